@@ -19,11 +19,9 @@ const MAX_OPEN_FILES: usize = 32;
 /// The limit on those rounds, in case the recording grows faster than it is copied.
 const MAX_ROUNDS: usize = 8;
 
-/// The result of a backup.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct BackupReport {
-    /// The backup.
     pub backup: Backup,
     /// Bytes that the repository did not have before.
     pub new_bytes: u64,

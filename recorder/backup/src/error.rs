@@ -18,12 +18,7 @@ pub enum BackupError {
     Place(#[from] TierError),
     /// A file cannot be read or written.
     #[error("{}: {source}", path.display())]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     /// An object of the repository is not as it was written.
     #[error(
         "{object} is damaged: {what}; restore an earlier backup, and remove this object before the next one"
@@ -31,21 +26,14 @@ pub enum BackupError {
     Damaged {
         /// Its address.
         object: String,
-        /// What is wrong.
         what: String,
     },
     /// Old data that is not in the recording's folder cannot be read.
     #[error("cannot read volume {volume}, which is in a tier or on other recorders: {what}")]
-    Volume {
-        /// Its number.
-        volume: u64,
-        /// The reason.
-        what: String,
-    },
+    Volume { volume: u64, what: String },
     /// There is no such backup.
     #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --from {place} --list` shows them")).unwrap_or_default())]
     NotFound {
-        /// The repository.
         place: String,
         /// The backup that was asked for, unless that was the latest.
         id: Option<String>,

@@ -9,7 +9,6 @@ pub const FORMAT: u32 = 1;
 /// Bytes of each chunk of a file but the last.
 pub const CHUNK_BYTES: u64 = 8 << 20;
 
-/// One backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     pub(crate) format: u32,

@@ -38,7 +38,6 @@ impl Repository {
         Ok(Self { place: ObjectStorage::open(address)? })
     }
 
-    /// Its address.
     pub fn address(&self) -> &str {
         self.place.address()
     }

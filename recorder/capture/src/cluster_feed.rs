@@ -23,7 +23,6 @@ use crate::topic::{Appended, TopicRecorder};
 const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
-
 const MAX_BATCH_ROWS: usize = 8192;
 
 /// Payload bytes buffered while the cluster commits nothing. Beyond them the oldest payloads are evicted.
@@ -53,7 +52,7 @@ struct PendingSample {
     /// Its payload was evicted.
     is_evicted: bool,
     /// It cannot be converted to a row.
-    wrong: bool,
+    invalid: bool,
 }
 
 /// The pending samples of one writer, in sequence order.
@@ -89,7 +88,7 @@ struct ProposalResult {
 
 pub(crate) struct ClusterFeed {
     store: Arc<Store>,
-    others: Arc<dyn Agree>,
+    peers: Arc<dyn Agree>,
     queues: HashMap<Guid, WriterQueue>,
     parts: Vec<Role>,
     /// Topic registrations that may not be replicated yet.
@@ -113,26 +112,26 @@ pub(crate) struct ClusterFeed {
 
 /// The outcome of one poll.
 #[derive(Default)]
-pub(crate) struct Turn {
+pub(crate) struct PollOutcome {
     /// Whether there was anything to do.
     pub moved: bool,
     /// Why the cluster rejects proposals; `None` if no proposal has finished.
     pub refusing: Option<Option<String>>,
     /// Samples that cannot be converted to rows, by topic.
-    pub wrong: Vec<(usize, RowError)>,
+    pub invalid: Vec<(usize, RowError)>,
 }
 
 impl ClusterFeed {
     /// `None` if the store is not replicated.
     pub fn of(store: &Arc<Store>, bus: &Participant) -> Result<Option<Self>, CaptureError> {
-        let Some(others) = store.others() else { return Ok(None) };
+        let Some(peers) = store.others() else { return Ok(None) };
         // Writers would otherwise block on the readers of a dead recorder.
         let own = bus.guid_prefix().iter().map(|byte| format!("{byte:02x}")).collect();
         let bus = bus.clone();
-        others.introduce(Some((own, Box::new(move |dead| declare_dead(&bus, dead)))));
+        peers.introduce(Some((own, Box::new(move |dead| declare_dead(&bus, dead)))));
         let (propose, loads) = sync_channel::<Proposal>(1);
-        let (tell, proposed) = sync_channel(1);
-        let carrier = others.clone();
+        let (sender, proposed) = sync_channel(1);
+        let carrier = peers.clone();
         let carry = move || {
             for mut proposal in loads {
                 let samples = std::mem::take(&mut proposal.samples);
@@ -140,7 +139,7 @@ impl ClusterFeed {
                 let known = topics.try_for_each(|topic| carrier.change(topic));
                 let mut samples = samples.into_iter().map(|samples| carrier.captured(samples));
                 let known = known.and_then(|()| samples.try_fold(0, |sum, known| Ok(sum + known?)));
-                if tell.send(ProposalResult { proposal, known }).is_err() {
+                if sender.send(ProposalResult { proposal, known }).is_err() {
                     return;
                 }
             }
@@ -152,7 +151,7 @@ impl ClusterFeed {
         let now = Instant::now();
         Ok(Some(Self {
             store: store.clone(),
-            others,
+            peers,
             queues: HashMap::new(),
             parts: Vec::new(),
             topics: Vec::new(),
@@ -190,8 +189,8 @@ impl ClusterFeed {
         self.bytes += sample.payload.len();
         self.count += 1;
         let (sample, since) = (sample.clone(), Instant::now());
-        let (proposed, is_evicted, wrong) = Default::default();
-        queue.waiting.push_back(PendingSample { sample, since, proposed, is_evicted, wrong });
+        let (proposed, is_evicted, invalid) = Default::default();
+        queue.waiting.push_back(PendingSample { sample, since, proposed, is_evicted, invalid });
         if self.bytes > MAX_PENDING_BYTES {
             self.evict_payloads();
         }
@@ -208,10 +207,9 @@ impl ClusterFeed {
 
     /// Whether everything is committed, or can no longer be proposed from here.
     pub fn is_done(&self) -> bool {
-        !self.busy && self.count == 0 || self.others.is_over()
+        !self.busy && self.count == 0 || self.peers.is_over()
     }
 
-    /// The number of pending samples.
     pub fn len(&self) -> usize {
         self.count
     }
@@ -241,11 +239,11 @@ impl ClusterFeed {
 
     /// Determines the live recorders, and this one's role for each topic.
     fn assign_roles(&mut self, topics: &[TopicRecorder], now: Instant) {
-        if self.others.trouble().is_some() || self.store.refusal().is_some() {
+        if self.peers.trouble().is_some() || self.store.refusal().is_some() {
             self.last_failure = now;
         }
         for (at, topic) in topics.iter().enumerate() {
-            let rank = self.others.rank(&topic.stats.topic);
+            let rank = self.peers.rank(&topic.stats.topic);
             match self.parts.get_mut(at) {
                 Some(part) if part.rank == rank => {}
                 Some(part) => *part = Role { rank, is_primary: rank == 0 },
@@ -255,8 +253,8 @@ impl ClusterFeed {
     }
 
     /// Counts what has been committed, and proposes what is due.
-    pub fn poll(&mut self, topics: &mut [TopicRecorder]) -> Turn {
-        let (now, mut turn) = (Instant::now(), Turn::default());
+    pub fn poll(&mut self, topics: &mut [TopicRecorder]) -> PollOutcome {
+        let (now, mut round) = (Instant::now(), PollOutcome::default());
         let is_old =
             self.reviewed.is_none_or(|last| now.duration_since(last) >= MEMBERSHIP_INTERVAL);
         if is_old || self.parts.len() < topics.len() {
@@ -266,10 +264,10 @@ impl ClusterFeed {
         match self.proposed.try_recv() {
             Ok(ProposalResult { proposal, known }) => {
                 self.busy = false;
-                turn.moved = true;
+                round.moved = true;
                 self.end(proposal, &known, now);
                 // The error's advice to send again does not apply to samples from the bus.
-                turn.refusing = Some(known.err().map(|error| match error {
+                round.refusing = Some(known.err().map(|error| match error {
                     StoreError::Alone { what } => what,
                     error => error.to_string(),
                 }));
@@ -278,12 +276,12 @@ impl ClusterFeed {
         }
         if now.duration_since(self.polled) >= POLL_INTERVAL {
             self.polled = now;
-            turn.moved |= self.release_committed(topics);
+            round.moved |= self.release_committed(topics);
         }
         if !self.busy && now >= self.retry_at {
-            self.propose(topics, now, &mut turn.wrong);
+            self.propose(topics, now, &mut round.invalid);
         }
-        turn
+        round
     }
 
     fn end(&mut self, proposal: Proposal, known: &Result<u64, StoreError>, now: Instant) {
@@ -315,13 +313,13 @@ impl ClusterFeed {
                 continue;
             }
             let mut infos = queue.waiting.iter().map(|waiting| &waiting.sample.info);
-            let known = self.others.known(&mut infos);
+            let known = self.peers.known(&mut infos);
             let mut last = 0;
             self.count -= known;
-            for PendingSample { sample, wrong, .. } in queue.waiting.drain(..known) {
+            for PendingSample { sample, invalid, .. } in queue.waiting.drain(..known) {
                 self.bytes -= sample.payload.len();
                 last = sample.info.reception_time;
-                topic.count(&sample, if wrong { Appended::Rejected } else { Appended::At(0) });
+                topic.count(&sample, if invalid { Appended::Rejected } else { Appended::At(0) });
             }
             if known > 0 {
                 // It is on the disks of a majority.
@@ -341,15 +339,15 @@ impl ClusterFeed {
         &mut self,
         topics: &mut [TopicRecorder],
         now: Instant,
-        wrong: &mut Vec<(usize, RowError)>,
+        invalid: &mut Vec<(usize, RowError)>,
     ) {
         let (mut samples, mut of) = (Samples::default(), Vec::new());
         // Samples that become rows, their size, and their positions in the queues.
-        let (mut as_rows, mut size, mut places) = (Vec::new(), 0, Vec::new());
+        let (mut as_rows, mut size, mut indices) = (Vec::new(), 0, Vec::new());
         // What the write hook reports, and which samples it rejects.
         let (mut hook_batch, mut stopped) = (None, Vec::new());
         let is_known = |waiting: &PendingSample| {
-            self.others.known(&mut std::iter::once(&waiting.sample.info)) > 0
+            self.peers.known(&mut std::iter::once(&waiting.sample.info)) > 0
         };
         for (writer, queue) in &mut self.queues {
             // A sample that is uncommitted and evicted will never arrive.
@@ -363,16 +361,16 @@ impl ClusterFeed {
                 queue.waiting.pop_front();
             }
             let part = &mut self.parts[queue.topic];
-            let patience = TAKEOVER_DELAY * (part.rank as u32 + 1);
-            let late = |waiting: &PendingSample| now.duration_since(waiting.since) > patience;
+            let delay = TAKEOVER_DELAY * (part.rank as u32 + 1);
+            let late = |waiting: &PendingSample| now.duration_since(waiting.since) > delay;
             let is_late = self.hurry || queue.waiting.front().is_some_and(late);
             let end = match part.is_primary || is_late {
                 true => queue.waiting.len(),
                 // The primary has skipped the earlier ones.
                 false => {
-                    let places = std::iter::successors(Some(1), |at| Some(2 * at));
-                    let mut places = places.take_while(|at| *at < queue.waiting.len());
-                    places.find(|at| is_known(&queue.waiting[*at])).unwrap_or(0)
+                    let indices = std::iter::successors(Some(1), |at| Some(2 * at));
+                    let mut indices = indices.take_while(|at| *at < queue.waiting.len());
+                    indices.find(|at| is_known(&queue.waiting[*at])).unwrap_or(0)
                 }
             };
             let mut any = false;
@@ -404,7 +402,7 @@ impl ClusterFeed {
                     None => {
                         size += waiting.sample.payload.len();
                         as_rows.push((queue.topic, waiting.sample.clone()));
-                        places.push((*writer, at));
+                        indices.push((*writer, at));
                     }
                 }
                 (waiting.proposed, any) = (true, true);
@@ -427,11 +425,11 @@ impl ClusterFeed {
         let mut problems = Vec::new();
         proposal.samples.extend(self.rows(&as_rows, topics, &mut problems));
         for (at, error) in problems {
-            let (writer, place) = places[at];
-            let waiting = self.queues.get_mut(&writer).and_then(|it| it.waiting.get_mut(place));
+            let (writer, index) = indices[at];
+            let waiting = self.queues.get_mut(&writer).and_then(|it| it.waiting.get_mut(index));
             // It may be proposed more than once.
-            if waiting.is_some_and(|waiting| !std::mem::replace(&mut waiting.wrong, true)) {
-                wrong.push((as_rows[at].0, error));
+            if waiting.is_some_and(|waiting| !std::mem::replace(&mut waiting.invalid, true)) {
+                invalid.push((as_rows[at].0, error));
             }
         }
         if !proposal.samples.is_empty() || !proposal.topics.is_empty() {
@@ -439,18 +437,18 @@ impl ClusterFeed {
         }
     }
 
-    /// Converts samples to rows, with their identities. `wrong` receives the index of each that cannot be converted.
+    /// Converts samples to rows, with their identities. `invalid` receives the index of each that cannot be converted.
     fn rows(
         &self,
         samples: &[(usize, Sample)],
         topics: &[TopicRecorder],
-        wrong: &mut Vec<(usize, RowError)>,
+        invalid: &mut Vec<(usize, RowError)>,
     ) -> Vec<Captured> {
         let (mut retry_at, mut loads) = (samples, Vec::new());
         while !retry_at.is_empty() {
             let mut batch = self.store.batch();
             let before = samples.len() - retry_at.len();
-            let mut note = |at: usize, error| wrong.push((before + at, error));
+            let mut note = |at: usize, error| invalid.push((before + at, error));
             let taken = rows::fill(&mut batch, retry_at, |topic| &topics[topic].table, &mut note);
             let (done, left) = retry_at.split_at(taken);
             let names =
@@ -484,7 +482,7 @@ impl ClusterFeed {
 impl Drop for ClusterFeed {
     fn drop(&mut self) {
         // The callback holds the participant.
-        self.others.introduce(None);
+        self.peers.introduce(None);
     }
 }
 

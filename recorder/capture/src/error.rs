@@ -9,31 +9,16 @@ use tidewire_store::StoreError;
 pub enum CaptureError {
     /// A reader could not be created.
     #[error("cannot read topic \"{topic}\" to record it: {source}")]
-    Reader {
-        /// The topic.
-        topic: String,
-        /// The underlying error.
-        source: BusError,
-    },
+    Reader { topic: String, source: BusError },
     /// A filter that does not fit the topic's type.
     #[error("the filter of topic \"{topic}\" cannot be used, so it is not recorded\n{source}")]
-    Filter {
-        /// The topic.
-        topic: String,
-        /// The underlying error.
-        source: FilterError,
-    },
+    Filter { topic: String, source: FilterError },
     /// A filter on a topic whose type is not known.
     #[error(
         "topic \"{topic}\" cannot be filtered, so it is not recorded: its type {type_name} is not \
          known here; add its IDL"
     )]
-    FilterType {
-        /// The topic.
-        topic: String,
-        /// Its type.
-        type_name: String,
-    },
+    FilterType { topic: String, type_name: String },
     /// The durability service could not start.
     #[error("cannot serve TRANSIENT and PERSISTENT topics: {0}")]
     Durable(BusError),

@@ -94,7 +94,7 @@ mod tests {
 
     /// A value and its dispose in one message, twice: only the value has a number.
     #[test]
-    fn what_came_without_a_number_is_no_repetition_of_another() {
+    fn samples_without_a_sequence_number_are_not_duplicates() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let id = store.register_topic(&TopicMeta::raw("states", "State")).unwrap();

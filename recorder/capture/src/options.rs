@@ -85,8 +85,8 @@ fn named(patterns: &[String], topic: &str) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DurableOptions {
-    /// The history depth per instance, where the writers announce the default DURABILITY_SERVICE (one sample) and no
-    /// QoS profile sets one.
+    /// The depth per instance, if neither the writers nor a QoS profile change DURABILITY_SERVICE from its default of
+    /// 1.
     pub depth: Option<u32>,
 }
 

@@ -93,17 +93,17 @@ pub(crate) fn fill<'a>(
             last = Some((*topic, batch.place(table(*topic))));
             columns = ColumnCache::default();
         }
-        let place = last.map_or(0, |(_, place)| place);
-        rows.resize(rows.len().max(place + 1), 0);
+        let index = last.map_or(0, |(_, index)| index);
+        rows.resize(rows.len().max(index + 1), 0);
         // A dispose or unregister does not become a row.
         if sample.info.state != InstanceState::Alive {
             continue;
         }
-        match put(batch, place, &mut columns, sample) {
-            Ok(()) => rows[place] += 1,
+        match put(batch, index, &mut columns, sample) {
+            Ok(()) => rows[index] += 1,
             Err(error) => on_error(at, error),
         }
-        if rows[place] * batch.at(place).columns().len() >= MAX_BATCH_CELLS {
+        if rows[index] * batch.at(index).columns().len() >= MAX_BATCH_CELLS {
             return at + 1;
         }
     }
@@ -112,7 +112,7 @@ pub(crate) fn fill<'a>(
 
 fn put(
     batch: &mut Batch,
-    place: usize,
+    index: usize,
     columns: &mut ColumnCache,
     sample: &Sample,
 ) -> Result<(), RowError> {
@@ -133,7 +133,7 @@ fn put(
         return Err(RowError::Name(NameError::TimeTag));
     }
     columns.check(&row.fields).map_err(RowError::Name)?;
-    let rows = batch.at(place);
+    let rows = batch.at(index);
     if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
         return Err(RowError::Name(NameError::Tags));
     }
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_row_costs_only_itself() {
+    fn an_invalid_row_does_not_affect_the_others() {
         let (dir, name) = (tempfile::tempdir().unwrap(), TableName::new("cpu"));
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let good = || sample(&row(&[], vec![("v", ScalarRef::Integer(1))]), 1);
@@ -307,17 +307,17 @@ mod tests {
         let tags = sample(&RowRef { tags: "host".into(), ..RowRef::default() }, 1);
         let mut gone = good();
         gone.1.info.state = InstanceState::Disposed;
-        let (mut batch, mut on_error) = (store.batch(), Vec::new());
+        let (mut batch, mut errors) = (store.batch(), Vec::new());
         let samples = [cut, good(), tags, gone];
-        let mut note = |_, error: RowError| on_error.push(error.to_string());
+        let mut note = |_, error: RowError| errors.push(error.to_string());
         assert_eq!(fill(&mut batch, &samples, |_| &name, &mut note), 4);
         assert_eq!(batch.len(), 1);
-        assert!(on_error[0].contains("not a `tidewire::line::Row`"), "{on_error:?}");
-        assert!(on_error[1].contains("`host` is no tag"), "{on_error:?}");
+        assert!(errors[0].contains("not a `tidewire::line::Row`"), "{errors:?}");
+        assert!(errors[1].contains("`host` is no tag"), "{errors:?}");
     }
 
     #[test]
-    fn names_that_make_no_table_are_told() {
+    fn invalid_names_are_reported() {
         let (dir, name) = (tempfile::tempdir().unwrap(), TableName::new("cpu"));
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let one = |name: &'static str| (name, ScalarRef::Integer(1));
@@ -330,21 +330,21 @@ mod tests {
             sample(&row(&[], vec![one("b"), one("b")]), 6),
             sample(&row(&[], vec![one("a")]), 7),
         ];
-        let (mut batch, mut on_error) = (store.batch(), Vec::new());
-        let mut note = |at, error: RowError| on_error.push((at, error.to_string()));
+        let (mut batch, mut errors) = (store.batch(), Vec::new());
+        let mut note = |at, error: RowError| errors.push((at, error.to_string()));
         assert_eq!(fill(&mut batch, &samples, |_| &name, &mut note), 7);
         store.write(batch).unwrap();
         let rows = ["1 a=Integer(1) b=Integer(1)", "5 b=Integer(1)", "7 a=Integer(1)"];
         assert_eq!(found(&store, &name), rows.map(|row| format!(r#"["point=gw"] {row}"#)));
-        let told = [
+        let expected = [
             (1, "a tag is called `time`"),
             (2, "a field is called `time`"),
             (3, "no name"),
             (5, "same name"),
         ];
-        assert_eq!(on_error.len(), told.len(), "{on_error:?}");
-        for ((at, error), (place, word)) in on_error.iter().zip(told) {
-            assert!(*at == place && error.contains(word), "{at}: {error}");
+        assert_eq!(errors.len(), expected.len(), "{errors:?}");
+        for ((at, error), (index, word)) in errors.iter().zip(expected) {
+            assert!(*at == index && error.contains(word), "{at}: {error}");
         }
     }
 

@@ -55,7 +55,6 @@ impl SnapshotBuffer {
         }
     }
 
-    /// Registers a topic.
     pub fn begin(&mut self, topic: usize, name: &str) {
         if self.options.is_trigger(name) {
             self.triggers.insert(topic);
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sign_asks_once_and_age_counts_from_reception() {
+    fn a_trigger_fires_once_and_age_counts_from_reception() {
         let second = Duration::from_secs(1);
         let options = SnapshotOptions {
             duration: Some(second),

@@ -7,7 +7,6 @@ use crate::latency::Latency;
 /// Counts of one topic since the recorder started.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TopicStats {
-    /// The topic.
     pub topic: String,
     /// Its DDS type name.
     pub type_name: String,
@@ -25,8 +24,7 @@ pub struct TopicStats {
     pub disposes: u64,
     /// Samples that are on disk.
     pub acknowledged: u64,
-    /// Samples that a filter dropped; they do not count as received. Where writers of a topic offer different QoS, one
-    /// may be counted twice.
+    /// Samples that a filter dropped, not counted as received. With writers of different QoS, one may count twice.
     pub filtered: u64,
     /// Samples that were written but never arrived, from the gaps in the writers' sequence numbers.
     pub lost: u64,
@@ -62,7 +60,6 @@ pub struct CaptureStats {
 /// The counters of the snapshot buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct SnapshotStats {
-    /// Snapshots begun.
     pub snapshots: u64,
     /// Samples of the last one.
     pub samples: u64,
@@ -88,7 +85,6 @@ pub struct DurableStats {
 }
 
 impl CaptureStats {
-    /// The counts of one topic.
     pub fn topic(&self, name: &str) -> Option<&TopicStats> {
         self.topics.iter().find(|t| t.topic == name)
     }

@@ -49,7 +49,6 @@ pub(crate) struct TopicRecorder {
     pub(crate) throttle: Option<Throttle>,
     /// Samples that were taken and are not recorded yet, and their bytes.
     waiting: (VecDeque<Sample>, usize),
-    /// The content filter expression.
     filter: Option<String>,
     key: Option<KeyReader>,
     slots: Vec<ClassReader>,
@@ -57,8 +56,7 @@ pub(crate) struct TopicRecorder {
     writers: HashMap<Guid, QosClass>,
     points: HashMap<KeyHash, Arc<str>>,
     latency: Histogram,
-    /// For each batch: its journal sequence number, the count of samples up to it, and the reception time of its last
-    /// sample.
+    /// For each batch: its journal sequence number, the samples up to it, and when its last one was received.
     unacknowledged: VecDeque<(u64, u64, i64)>,
     to_disk: Option<Stopwatch>,
     batch: Vec<Sample>,
@@ -330,8 +328,7 @@ impl TopicRecorder {
         }
     }
 
-    /// Notes that all samples recorded so far have a journal sequence number up to `seq`. The last was received at
-    /// `reception_time`.
+    /// All samples so far have a journal sequence number up to `seq`. The last was received at `reception_time`.
     pub(crate) fn settle(&mut self, seq: u64, reception_time: i64) {
         self.unacknowledged.push_back((seq, self.stats.recorded, reception_time));
         self.stats.lag_ns = now_ns() - reception_time;
@@ -440,7 +437,6 @@ fn check(info: &TopicInfo, ty: Option<&TypeHandle>, expression: &str) -> Result<
     }
 }
 
-/// The outcome of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Appended {
     /// It has this journal sequence number.

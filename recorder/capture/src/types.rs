@@ -58,18 +58,18 @@ impl Types {
             return Some(Some(known));
         }
         let lookups = self.lookups.entry(topic.name.clone()).or_insert_with(|| {
-            let (tell, told) = sync_channel(1);
+            let (sender, receiver) = sync_channel(1);
             let thread = std::thread::Builder::new().name("tidewire-type".into());
-            match thread.spawn(move || tell.send(fetch())) {
-                Ok(_) => Lookup::Pending(told),
+            match thread.spawn(move || sender.send(fetch())) {
+                Ok(_) => Lookup::Pending(receiver),
                 Err(error) => {
                     tracing::warn!(topic = topic.name, %error, "cannot start the type lookup");
                     Lookup::Done(None)
                 }
             }
         });
-        if let Lookup::Pending(told) = lookups {
-            match told.try_recv() {
+        if let Lookup::Pending(receiver) = lookups {
+            match receiver.try_recv() {
                 Ok(ty) => *lookups = Lookup::Done(ty),
                 Err(TryRecvError::Empty) => return None,
                 Err(TryRecvError::Disconnected) => *lookups = Lookup::Done(None),
@@ -99,17 +99,20 @@ mod tests {
     }
 
     #[test]
-    fn unknown_types_are_asked_for_once_and_nobody_waits_for_the_answer() {
+    fn unknown_types_are_looked_up_once_without_blocking() {
         let mut known = TypeRegistry::new();
         known.insert(Temperature::descriptor());
         let mut types = Types::new(known);
         let known = topic("t", Temperature::TYPE_NAME);
         assert!(types.look_up(&known, || unreachable!("it is known")).flatten().is_some());
 
-        let (tell, told) = sync_channel(1);
+        let (sender, receiver) = sync_channel(1);
         let unknown = topic("v", Vibration::TYPE_NAME);
-        assert!(types.look_up(&unknown, move || told.recv().ok()).is_none(), "it is being asked");
-        tell.send(Vibration::descriptor()).unwrap();
+        assert!(
+            types.look_up(&unknown, move || receiver.recv().ok()).is_none(),
+            "it is being asked"
+        );
+        sender.send(Vibration::descriptor()).unwrap();
         let found = loop {
             if let Some(found) = types.look_up(&unknown, || unreachable!("asked twice")) {
                 break found;
@@ -118,10 +121,10 @@ mod tests {
         };
         assert_eq!(found, Some(Vibration::descriptor()));
 
-        let nobodys = topic("n", "vendor::Blob");
-        while types.look_up(&nobodys, || None).is_none() {
+        let unresolved = topic("n", "vendor::Blob");
+        while types.look_up(&unresolved, || None).is_none() {
             std::thread::yield_now();
         }
-        assert_eq!(types.look_up(&nobodys, || unreachable!("asked twice")), Some(None));
+        assert_eq!(types.look_up(&unresolved, || unreachable!("asked twice")), Some(None));
     }
 }

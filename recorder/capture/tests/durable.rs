@@ -15,7 +15,7 @@ use tidewire_store::Store;
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const NOTHING: [u8; 0] = [];
 const DDS: Transports = Transports { dds: true, shm: false };
 const BOTH: Transports = Transports { dds: true, shm: true };
@@ -39,9 +39,9 @@ fn service(bus: &Participant, dir: &Path, depth: Option<u32>) -> Recorder {
 }
 
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done() {
-        assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}");
+        assert!(Instant::now() < deadline, "waited {TIMEOUT:?} for {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -115,7 +115,7 @@ fn as_the_other_process() {
                 _ => Durability::Persistent,
             };
             let writer = bus.writer::<Temperature>(&task, &qos(durability, 2)).unwrap();
-            writer.wait_for_readers(1, PATIENCE).unwrap();
+            writer.wait_for_readers(1, TIMEOUT).unwrap();
             for i in 0..10 {
                 writer.write(&temperature(i % 2, i as f64)).unwrap();
             }
@@ -135,23 +135,23 @@ fn left() -> BTreeMap<String, Vec<f64>> {
 fn writer_is_killed(transports: Transports) {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let keeper = participant(domain, "plant/keeper", transports);
-    let recorder = service(&keeper, dir.path(), Some(2));
+    let host = participant(domain, "plant/keeper", transports);
+    let recorder = service(&host, dir.path(), Some(2));
     let mut writer = Other::start("transient", domain, transports, dir.path());
     until(&recorder, "ten samples", |stats| stats.recorded() == 10);
     writer.kill();
     let desk = participant(domain, "desk", transports);
     let late = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
-    assert!(late.wait_for_historical_data(PATIENCE).unwrap());
+    assert!(late.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(values(&late), left());
     // A second life of the writer, and a reader that comes while it lives.
     let plant = participant(domain, "plant/again", transports);
     let again = plant.writer::<Temperature>("transient", &qos(Durability::Transient, 2)).unwrap();
-    again.wait_for_readers(2, PATIENCE).unwrap();
+    again.wait_for_readers(2, TIMEOUT).unwrap();
     again.write(&temperature(1, 10.0)).unwrap();
     until(&recorder, "the eleventh", |stats| stats.recorded() == 11);
     let later = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
-    assert!(later.wait_for_historical_data(PATIENCE).unwrap());
+    assert!(later.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(values(&later), expected([(0, &[6.0, 8.0]), (1, &[9.0, 10.0])]));
     again.write(&temperature(0, 11.0)).unwrap();
     for (reader, news) in [(&late, vec![10.0, 11.0]), (&later, vec![11.0])] {
@@ -165,7 +165,7 @@ fn writer_is_killed(transports: Transports) {
         assert_eq!(got, news, "and nothing twice");
     }
     until(&recorder, "the twelfth", |stats| stats.recorded() == 12);
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     let durable = stats.durable.unwrap();
     assert_eq!((durable.kept, durable.answered, durable.served), (4, 2, 8));
 }
@@ -194,20 +194,20 @@ fn service_is_killed(transports: Transports) {
     });
     writers.iter_mut().for_each(Other::kill);
     killed.kill();
-    // A reader that comes while nobody is there.
+    // A reader that joins while no writer is present.
     let desk = participant(domain, "desk", transports);
     let early = desk.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
-    let keeper = participant(domain, "plant/keeper", transports);
-    let recorder = service(&keeper, dir.path(), Some(2));
+    let host = participant(domain, "plant/keeper", transports);
+    let recorder = service(&host, dir.path(), Some(2));
     let late = desk.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
     let gone = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
     for reader in [&early, &late, &gone] {
-        assert!(reader.wait_for_historical_data(PATIENCE).unwrap());
+        assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
     }
     assert_eq!(values(&early), left());
     assert_eq!(values(&late), left());
     assert_eq!(values(&gone), BTreeMap::new(), "TRANSIENT ends with the service");
-    assert_eq!(recorder.stop(PATIENCE).unwrap().recorded(), 0, "what it served was not recorded");
+    assert_eq!(recorder.stop(TIMEOUT).unwrap().recorded(), 0, "what it served was not recorded");
 }
 
 #[test]
@@ -221,26 +221,26 @@ fn persistent_samples_outlive_the_service_over_shared_memory() {
 }
 
 #[test]
-fn of_a_disposed_instance_the_end_is_told_until_it_is_cleaned_up() {
+fn a_dispose_is_served_until_its_instance_is_cleaned_up() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let keeper = participant(domain, "plant/keeper", BOTH);
-    let recorder = service(&keeper, dir.path(), None);
+    let host = participant(domain, "plant/keeper", BOTH);
+    let recorder = service(&host, dir.path(), None);
     let mut transient = qos(Durability::Transient, 4);
     let plant = participant(domain, "plant", BOTH);
     let writer = plant.writer::<Temperature>("pumps", &transient).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(0, 1.0)).unwrap();
     writer.write(&temperature(1, 2.0)).unwrap();
     writer.dispose(&temperature(0, 0.0)).unwrap();
     until(&recorder, "both and the end of one", |stats| stats.recorded() == 3);
     let desk = participant(domain, "desk", BOTH);
     transient.history = History::KeepAll;
-    let late = |told: usize| {
+    let late = |number: usize| {
         let reader = desk.reader::<Temperature>("pumps", &transient).unwrap();
-        assert!(reader.wait_for_historical_data(PATIENCE).unwrap());
+        assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let changes: Vec<_> = std::iter::from_fn(|| reader.take_change().unwrap()).collect();
-        assert_eq!(changes.len(), told, "{changes:?}");
+        assert_eq!(changes.len(), number, "{changes:?}");
         changes
     };
     match late(3).last() {
@@ -259,13 +259,13 @@ fn of_a_disposed_instance_the_end_is_told_until_it_is_cleaned_up() {
 fn a_topic_without_key_has_one_instance_and_readers_get_what_they_match() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let keeper = participant(domain, "plant/keeper", BOTH);
-    let recorder = service(&keeper, dir.path(), Some(3));
+    let host = participant(domain, "plant/keeper", BOTH);
+    let recorder = service(&host, dir.path(), Some(3));
     let plant = participant(domain, "plant", BOTH);
     let writer = plant.writer::<Block64>("blocks", &qos(Durability::Transient, 3)).unwrap();
     let local = plant.writer::<Block64>("local", &qos(Durability::TransientLocal, 3)).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    local.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    local.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..9 {
         writer.write(&Block64 { data: [i; 64] }).unwrap();
         local.write(&Block64 { data: [i; 64] }).unwrap();
@@ -275,7 +275,7 @@ fn a_topic_without_key_has_one_instance_and_readers_get_what_they_match() {
     let desk = participant(domain, "desk", BOTH);
     let get = |topic: &str, durability| {
         let reader = desk.reader::<Block64>(topic, &qos(durability, 1)).unwrap();
-        assert!(reader.wait_for_historical_data(PATIENCE).unwrap());
+        assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let mut got = Vec::new();
         while let Some(sample) = reader.take().unwrap() {
             got.push(sample.data.data[0]);
@@ -294,12 +294,12 @@ fn a_topic_without_key_has_one_instance_and_readers_get_what_they_match() {
 fn the_instance_with_key_zero_is_kept_and_restored_like_others() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let keeper = participant(domain, "plant/keeper", BOTH);
+    let host = participant(domain, "plant/keeper", BOTH);
     let persistent = qos(Durability::Persistent, 2);
-    let recorder = service(&keeper, dir.path(), Some(2));
+    let recorder = service(&host, dir.path(), Some(2));
     let plant = participant(domain, "plant", BOTH);
     let writer = plant.writer::<KeyedSeq>("numbers", &persistent).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for seq in 0..8 {
         writer.write(&KeyedSeq { seq, keyval: seq % 2, baggage: vec![] }).unwrap();
     }
@@ -308,7 +308,7 @@ fn the_instance_with_key_zero_is_kept_and_restored_like_others() {
     let desk = participant(domain, "desk", BOTH);
     let late = || {
         let reader = desk.reader::<KeyedSeq>("numbers", &persistent).unwrap();
-        assert!(reader.wait_for_historical_data(PATIENCE).unwrap());
+        assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let mut got = [vec![], vec![]];
         while let Some(sample) = reader.take().unwrap() {
             got[sample.data.keyval as usize].push(sample.data.seq);
@@ -316,8 +316,8 @@ fn the_instance_with_key_zero_is_kept_and_restored_like_others() {
         got
     };
     assert_eq!(late(), [[4, 6], [5, 7]]);
-    recorder.stop(PATIENCE).unwrap();
-    let recorder = service(&keeper, dir.path(), Some(2));
+    recorder.stop(TIMEOUT).unwrap();
+    let recorder = service(&host, dir.path(), Some(2));
     assert_eq!(late(), [[4, 6], [5, 7]], "of a service that has read the recording");
-    assert_eq!(recorder.stop(PATIENCE).unwrap().durable.unwrap().kept, 4);
+    assert_eq!(recorder.stop(TIMEOUT).unwrap().durable.unwrap().kept, 4);
 }

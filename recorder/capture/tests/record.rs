@@ -14,7 +14,7 @@ use tidewire_qos::{Qos, Reliability};
 use tidewire_store::{Scan, Store, StoreReader};
 use tidewire_types::sensor::{Temperature, Vibration};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn participant(domain: u16, name: &str, transports: Transports) -> Participant {
     Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
@@ -30,9 +30,9 @@ fn recorder(
     Recorder::start(bus, store, options, types).unwrap()
 }
 
-/// Waits until the recorder's books say so; fails the test if they never do.
+/// Waits until the recorder's counters satisfy a condition; fails the test if they never do.
 fn until(recorder: &Recorder, what: &str, done: impl Fn(&CaptureStats) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done(&recorder.stats()) {
         assert!(Instant::now() < deadline, "{what}: {:#?}", recorder.stats());
         std::thread::sleep(Duration::from_millis(5));
@@ -72,8 +72,8 @@ fn both_ways(transports: Transports) {
     let vibration = site.writer::<Vibration>("plant/vibration", &patient()).unwrap();
     let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
     let blob = site.raw_writer(&raw, &patient()).unwrap();
-    vibration.wait_for_readers(1, PATIENCE).unwrap();
-    blob.wait_for_readers(1, PATIENCE).unwrap();
+    vibration.wait_for_readers(1, TIMEOUT).unwrap();
+    blob.wait_for_readers(1, TIMEOUT).unwrap();
 
     let start = now_ns();
     let mut expected = Vec::new();
@@ -88,7 +88,7 @@ fn both_ways(transports: Transports) {
         blob.write(&bytes, start + i, None).unwrap();
     }
     until(&recorder, "1000 samples", |stats| stats.recorded() == 1000);
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
 
     let found = stored(dir.path(), "plant/vibration");
     assert_eq!(found.len(), expected.len());
@@ -134,14 +134,14 @@ fn samples_of_any_source_time_are_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let recorder = recorder(&bus, dir.path(), CaptureOptions::default(), TypeRegistry::new());
     let writer = bus.raw_writer(&RawTopic::new("t", "vendor::Blob", false), &patient()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let times = [i64::MIN, now_ns(), i64::MAX];
     for time in times {
         writer.write(&[0, 1, 0, 0, 7, 7, 7, 7], time, None).unwrap();
     }
     until(&recorder, "three samples", |stats| stats.recorded() == 3);
     assert!(!recorder.has_ended());
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics[0].latency.max_ns, Some(i64::MAX), "{stats:#?}");
     let found: Vec<i64> = stored(dir.path(), "t").iter().map(|s| s.info.source_time).collect();
     assert_eq!(found, times);
@@ -162,7 +162,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     let domain = testing::free_domain();
     let site = participant(domain, "plant", Transports { dds: true, shm: true });
     let desk = participant(domain, "desk", Transports { dds: true, shm: true });
-    // Written before anyone listens: only a reader that asks for history gets it.
+    // Written before any reader exists: only a reader that requests history gets it.
     let early = site.writer::<Temperature>("t", &Qos::event()).unwrap();
     for i in 0..10 {
         early.write(&Temperature { point: "early".into(), celsius: f64::from(i) }).unwrap();
@@ -177,9 +177,9 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     loose_qos.history = tidewire_qos::policy::History::KeepLast(100);
     let loose = site.writer::<Temperature>("t", &loose_qos).unwrap();
     for writer in [&strict, &loose] {
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
     }
-    // The new writers' own readers come when discovery has told of their QoS.
+    // The new writers' own readers are created once their QoS is discovered.
     until(&recorder, "three writers", |stats| stats.topics[0].writers == 3);
     std::thread::sleep(Duration::from_millis(300));
     for i in 0..50 {
@@ -189,7 +189,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
         std::thread::sleep(Duration::from_millis(1));
     }
     until(&recorder, "160 samples", |stats| stats.recorded() >= 160);
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     let mut counts = BTreeMap::new();
     for sample in stored(dir.path(), "t") {
         *counts.entry(sample.info.point.to_string()).or_insert(0) += 1;
@@ -206,12 +206,12 @@ fn disposes_are_recorded_at_their_point() {
     let recorder =
         recorder(&bus, dir.path(), CaptureOptions::default(), tidewire_types::registry());
     let writer = bus.writer::<Temperature>("t", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let data = Temperature { point: "pump1".into(), celsius: 20.0 };
     writer.write(&data).unwrap();
     writer.dispose(&data).unwrap();
     until(&recorder, "two samples", |stats| stats.recorded() == 2);
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics[0].disposes, 1);
     let found = stored(dir.path(), "t");
     let gone = found.iter().find(|s| s.info.state == InstanceState::Disposed).unwrap();
@@ -223,7 +223,7 @@ fn disposes_are_recorded_at_their_point() {
 }
 
 #[test]
-fn options_choose_topics_and_a_second_type_is_told() {
+fn options_choose_topics_and_a_second_type_is_reported() {
     let domain = testing::free_domain();
     let bus = participant(domain, "plant", Transports { dds: true, shm: true });
     let dir = tempfile::tempdir().unwrap();
@@ -247,7 +247,7 @@ fn options_choose_topics_and_a_second_type_is_told() {
     until(&recorder, "one sample", |stats| stats.recorded() == 1);
     let _other = write("plant/a", "B");
     until(&recorder, "a problem", |stats| !stats.problems.is_empty());
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics.len(), 1);
     assert_eq!(stats.topics[0].topic, "plant/a");
     assert!(stats.problems[0].contains("is recorded with type A"), "{:?}", stats.problems);
@@ -287,7 +287,7 @@ fn a_recorder_that_comes_back_records_no_history_twice() {
 }
 
 #[test]
-fn a_recording_ends_when_it_is_told_to_while_sources_write_on() {
+fn a_recording_stops_on_time_while_sources_keep_writing() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
     let desk = participant(domain, "desk", Transports { dds: true, shm: true });
@@ -332,8 +332,8 @@ fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
     let _wrong = bus.writer::<Vibration>("plant/wrong", &Qos::event()).unwrap();
     let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
     let _blob = bus.raw_writer(&raw, &Qos::event()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    all.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    all.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..10u8 {
         let sample = Vibration { point: "p".into(), x: f32::from(i), ..Default::default() };
         writer.write(&sample).unwrap();
@@ -348,10 +348,10 @@ fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
     let t = stats.topic("plant/vibration").unwrap();
     assert_eq!((t.recorded, t.received, t.filtered, t.lost), (5, 5, 5, 0));
     assert_eq!(stored(dir.path(), "plant/vibration").len(), 5);
-    let told = stats.problems.join("\n");
+    let expected = stats.problems.join("\n");
     for word in ["has no member `speed`", "plant/wrong", "vendor::Blob is not known", "add its IDL"]
     {
-        assert!(told.contains(word), "{told}");
+        assert!(expected.contains(word), "{expected}");
     }
     assert!(stats.topic("plant/wrong").is_none() && stats.topic("plant/blob").is_none());
     for wrong in ["x > 3", ":=x > 3", "t:=x >"] {
@@ -375,7 +375,7 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     let (state, speed) = (writer("state", &Qos::event()), writer("speed", &patient()));
     let alarm = writer("alarm", &patient());
     for writer in [&state, &speed, &alarm] {
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
     }
     let write = |writer: &tidewire_bus::Writer<Temperature>, celsius: i32| {
         writer.write(&Temperature { point: "p".into(), celsius: celsius.into() }).unwrap();
@@ -393,13 +393,13 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     };
     let first = recorder.stats().topic("speed").unwrap().recorded as i32;
     assert!((50..250).contains(&first), "{first} samples do not take 60 kB");
-    // It goes on, and the next one has what came since.
+    // Recording continues, and the next snapshot has what arrived since.
     write(&speed, 1000);
     until(&recorder, "one more", |stats| stats.topic("speed").is_some_and(|t| t.received == 1001));
     recorder.snapshot();
     until(&recorder, "all of it", |stats| stats.recorded() == first as u64 + 3);
     write(&speed, 1001);
-    recorder.stop(PATIENCE).unwrap();
+    recorder.stop(TIMEOUT).unwrap();
     assert_eq!(celsius("state"), [-1]);
     assert_eq!(celsius("speed"), (1000 - first..=1000).collect::<Vec<_>>());
 }

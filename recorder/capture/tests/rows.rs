@@ -1,4 +1,4 @@
-//! Rows of line protocol are recorded into tables, whoever writes them.
+//! Rows of line protocol from any writer are recorded into tables.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -11,7 +11,7 @@ use tidewire_qos::{Qos, Reliability};
 use tidewire_store::{Piece, Store, StoreReader, TableName, Value, Want};
 use tidewire_types::line::{Cell, Field, Row, Scalar};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const START: i64 = 1_700_000_000_000_000_000;
 
 fn row(host: usize, fields: &[(&str, f64)]) -> Row {
@@ -54,7 +54,7 @@ fn table(dir: &Path, name: &str) -> Vec<(String, i64, Option<f64>, Option<f64>)>
 }
 
 fn until(recorder: &Recorder, done: impl Fn(&CaptureStats) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done(&recorder.stats()) {
         assert!(Instant::now() < deadline, "{:#?}", recorder.stats());
         std::thread::sleep(Duration::from_millis(5));
@@ -78,7 +78,7 @@ fn recorded(transports: Transports) {
     let writer = site.writer::<Row>("plant/cpu", &patient).unwrap();
     // As an ingress has one for those who read single fields.
     let copies = site.writer::<Field>("plant/cpu", &patient).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..600 {
         writer.write_at(&row(i % 3, &[("a", i as f64)]), START + i as i64 / 3).unwrap();
         // The same time once more, with another field.
@@ -86,12 +86,12 @@ fn recorded(transports: Transports) {
     }
     let broken = RawTopic::new("plant/cpu", Row::TYPE_NAME, true);
     let broken = site.raw_writer(&broken, &patient).unwrap();
-    broken.wait_for_readers(1, PATIENCE).unwrap();
+    broken.wait_for_readers(1, TIMEOUT).unwrap();
     broken.write(&[0, 1, 0, 0, 9, 9, 9, 9], 0, None).unwrap();
     until(&recorder, |stats| {
         stats.topics.first().is_some_and(|t| (t.received, t.rejected) == (1201, 1))
     });
-    let stats = recorder.stop(PATIENCE).unwrap();
+    let stats = recorder.stop(TIMEOUT).unwrap();
     drop(copies);
     let topic = stats.topic("plant/cpu").unwrap();
     assert_eq!((topic.recorded, topic.acknowledged, topic.lost), (1200, 1200, 0), "{stats:#?}");

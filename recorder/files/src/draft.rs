@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, open};
 use tempfile::{Builder, TempPath};
 
-/// A file that gets its name atomically when it is complete. Until then it is anonymous, so a crash leaves nothing
-/// behind.
+/// A file that gets its name atomically when it is complete. Until then it is anonymous, so a crash leaves nothing.
 ///
 /// ```
 /// use std::io::Write;
@@ -71,7 +70,6 @@ impl Draft {
         Ok(draft)
     }
 
-    /// What to write to.
     pub fn file(&self) -> &File {
         &self.file
     }

@@ -7,7 +7,6 @@ use tidewire_store::Store;
 
 use crate::{FilesError, messages};
 
-/// Options of an import.
 #[derive(Clone, Debug, Default)]
 pub struct Import {
     /// Collection point of messages that name none; `None`: the name of the file or folder.
@@ -16,7 +15,6 @@ pub struct Import {
     pub types: Option<TypeRegistry>,
 }
 
-/// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// Messages that are new in the recording.
@@ -32,9 +30,7 @@ pub struct Imported {
 /// A topic with the messages that a file has of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicCount {
-    /// Its name.
     pub name: String,
-    /// The name of its type.
     pub type_name: String,
     /// How many.
     pub messages: u64,
@@ -49,7 +45,6 @@ pub struct LeftOut {
     pub topic: String,
     /// How many.
     pub messages: u64,
-    /// The reason.
     pub why: String,
 }
 

@@ -1,7 +1,6 @@
 //! Import and export: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun.
 //!
-//! [`import`] adds a file of messages to a recording, and [`export`] writes topics to one. [`rows`] imports tabular
-//! files.
+//! [`import`] adds a file of messages to a recording, [`export`] writes topics to one. [`rows`] imports tabular files.
 //!
 //! ```
 //! use tidewire_files::{Export, export, import};
@@ -52,44 +51,28 @@ use std::path::{Path, PathBuf};
 
 use tidewire_store::StoreError;
 
+/// Messages or rows between two progress reports.
+const PROGRESS_INTERVAL: u64 = 10_000;
+
 /// Why a file cannot be imported or exported.
 #[derive(Debug, thiserror::Error)]
 pub enum FilesError {
     /// An I/O error.
     #[error("cannot {doing} {path}")]
-    Io {
-        /// The operation that failed.
-        doing: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: std::io::Error,
-    },
+    Io { doing: &'static str, path: PathBuf, source: std::io::Error },
     /// The file's format is not supported.
     #[error("{path}: {what}")]
     Unknown {
-        /// The file.
         path: PathBuf,
         /// What it is, and a remedy.
         what: String,
     },
     /// MCAP cannot be written.
     #[error("cannot write {path}")]
-    Write {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: mcap::McapError,
-    },
+    Write { path: PathBuf, source: mcap::McapError },
     /// It is not a ROS 2 bag, or it is damaged.
     #[error("cannot read {path} as a bag of ROS 2")]
-    Sqlite {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: rusqlite::Error,
-    },
-    /// An error of the store.
+    Sqlite { path: PathBuf, source: rusqlite::Error },
     #[error(transparent)]
     Store(#[from] StoreError),
 }

@@ -13,8 +13,8 @@ thread_local! {
 ///
 /// ```
 /// let bytes = vec![1, 2];
-/// assert_eq!(tidewire_files::unharmed(|| bytes[1]), Some(2));
-/// assert_eq!(tidewire_files::unharmed(|| bytes[2]), None);
+/// assert_eq!(tidewire_files::catch_panic(|| bytes[1]), Some(2));
+/// assert_eq!(tidewire_files::catch_panic(|| bytes[2]), None);
 /// ```
 pub fn catch_panic<T>(read: impl FnOnce() -> T) -> Option<T> {
     static HOOK: Once = Once::new();

@@ -41,7 +41,7 @@ fn latched_topics_stay_latched() {
     let reader = StoreReader::open(&run).unwrap();
     let qos: Qos = serde_json::from_value(reader.topics()[0].meta.qos.clone()).unwrap();
     assert_eq!(qos.durability, Durability::TransientLocal);
-    // Nobody knows which of the two wrote what.
+    // It is unknown which of the two wrote what.
     assert!(matches!(qos.history, History::KeepLast(depth) if depth > 2), "{qos}");
 
     export(&reader, &back, &Export::default(), &mut |_| {}).unwrap();
@@ -54,7 +54,7 @@ fn latched_topics_stay_latched() {
 }
 
 #[test]
-fn what_is_not_taken_in_is_told() {
+fn what_is_not_imported_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.mcap");
     let options = WriteOptions::new().compression(None);

@@ -1,4 +1,4 @@
-//! Tables of files: whatever is wrong with them costs themselves alone.
+//! Imports of tabular files: invalid rows do not affect the others.
 
 use std::fs::File;
 use std::io::Write;
@@ -86,9 +86,9 @@ fn broken_files_are_read_in_part_or_refused() {
 }
 
 #[test]
-fn what_a_file_does_not_tell_is_asked_for() {
+fn an_ambiguous_file_needs_an_option() {
     let none = Options::default();
-    for (name, content, told) in [
+    for (name, content, expected) in [
         ("a.csv", "time,v\n05/06/2022 06:30,1\n05/06/2022 06:40,2\n", "--time-format day-first"),
         ("a.csv", "x,v\n1,1\n2,2\n", "no column holds a time"),
         ("a.jsonl", "{\"id\": \"a\", \"data\": [1]}\n", "no column holds a time"),
@@ -96,7 +96,7 @@ fn what_a_file_does_not_tell_is_asked_for() {
         ("a.bin", "\0\0\0\0", "not a table"),
     ] {
         let error = text(name, content, &none).unwrap_err().to_string();
-        assert!(error.contains(told), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     let tags = Options { tags: vec!["site".into()], ..Options::default() };
     let error = text("a.csv", "time,place,v\n2026-05-01T12:00:00Z,oslo,1\n", &tags).unwrap_err();
@@ -122,7 +122,7 @@ fn rows_in_no_order_all_have_a_place() {
 }
 
 #[test]
-fn a_legend_below_a_table_is_no_row() {
+fn a_legend_below_a_table_is_not_a_row() {
     let table = "time;v;w\n2026-05-01T12:00:00Z;1;'=1+1\nv: irradiance (W/m2);;\n";
     let taken = text("a.csv", table, &Options::default()).unwrap();
     assert_eq!((taken.rows, taken.rejected), (1, 0), "{:?}", taken.rejections);
@@ -169,12 +169,12 @@ fn another_file_does_not_take_the_place_of_rows() {
     let before = rows(&store, "data");
     for _ in 0..2 {
         let error = take(&other, &store, &none).unwrap_err().to_string();
-        for told in [
+        for expected in [
             "line2/data.csv: ",
             "`level` at 2026-05-01T10:00:00Z was 1, and here it is 10",
             "--table",
         ] {
-            assert!(error.contains(told), "{told} is not in: {error}");
+            assert!(error.contains(expected), "{expected} is not in: {error}");
         }
         assert_eq!(rows(&store, "data"), before);
     }
@@ -222,7 +222,7 @@ fn a_file_does_not_come_twice_in_two_ways() {
     );
     take(&path, &store, &none).unwrap();
     let before = rows(&store, "plant");
-    for (options, told) in [
+    for (options, expected) in [
         (
             &zone,
             "zone UTC. With time `time`, year, month, day, zone Europe/Berlin they would be there twice",
@@ -230,7 +230,7 @@ fn a_file_does_not_come_twice_in_two_ways() {
         (&tags, "`site` would be a tag, and in table `plant` of the recording it is none"),
     ] {
         let error = take(&path, &store, options).unwrap_err().to_string();
-        assert!(error.contains(told) && error.contains("delete -d"), "{error}");
+        assert!(error.contains(expected) && error.contains("delete -d"), "{error}");
         assert_eq!(rows(&store, "plant"), before);
     }
     // What the words for it are may not change: recordings have them.
@@ -263,7 +263,7 @@ fn numbers_keep_their_kind_and_their_digits() {
     assert_eq!(values(file(dir.path(), "a.csv", csv), "digits"), (exact.clone(), 0));
     let lines = [line(0, "9007199254740993"), line(1, "5")].concat();
     assert_eq!(values(file(dir.path(), "b.jsonl", &lines), "digits"), (exact, 0));
-    // Beside a fraction they cannot stay, which is told.
+    // Beside a fraction they cannot stay exact, which is reported.
     let mixed = [line(0, "9007199254740993"), line(1, "0.5")].concat();
     assert_eq!(values(file(dir.path(), "c.jsonl", &mixed), "digits").1, 1);
     assert_eq!(values(file(dir.path(), "d.csv", &csv.replace(",5", ",0.5")), "digits").1, 1);
@@ -287,7 +287,7 @@ fn lines_have_one_unit_of_time() {
     let nanoseconds = lines.replace("m v", "a v");
     let marked = format!("{}\n{nanoseconds}", tidewire_line::NANOSECONDS);
     assert_eq!(times("a", &marked), [0, 50_000_000, 100_000_000_000]);
-    // The largest tells it: these are milliseconds, the first of them of 1970.
+    // The largest decides: these are milliseconds, the first of them of 1970.
     let milliseconds = "b v=1 5000\nb v=2 1777636800000\n";
     assert_eq!(times("b", milliseconds), [5_000_000_000, 1_777_636_800_000_000_000]);
 }

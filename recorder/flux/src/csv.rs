@@ -74,8 +74,8 @@ impl<'a> Writer<'a> {
     }
 
     fn line(&mut self, cells: &[&str]) {
-        for (place, cell) in cells.iter().enumerate() {
-            if place > 0 {
+        for (index, cell) in cells.iter().enumerate() {
+            if index > 0 {
                 push(self.dialect.delimiter, &mut self.buffer);
             }
             quoted(cell, self.dialect.delimiter, &mut self.buffer);
@@ -196,8 +196,8 @@ fn quoted(text: &str, delimiter: char, out: &mut Vec<u8>) {
         return out.extend(text.as_bytes());
     }
     out.push(b'"');
-    for (place, part) in text.split('"').enumerate() {
-        if place > 0 {
+    for (index, part) in text.split('"').enumerate() {
+        if index > 0 {
             out.extend(b"\"\"");
         }
         out.extend(part.as_bytes());
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_quoted_where_they_must_be() {
+    fn strings_are_quoted_where_they_must_be() {
         for (text, written) in [
             ("plain text", "plain text"),
             ("a,b", "\"a,b\""),

@@ -21,15 +21,13 @@ use tidewire_influxql::QueryError;
 #[non_exhaustive]
 pub enum FluxError {
     /// The query is not valid Flux, or uses something that is not supported.
-    #[error("{}{message}{}", place(*line, *column), remedy(help))]
+    #[error("{}{message}{}", position(*line, *column), remedy(help))]
     Invalid {
         /// From 1; 0 for the request's `extern`.
         line: usize,
         /// From 1, in characters.
         column: usize,
-        /// The problem.
         message: String,
-        /// The remedy.
         help: Option<String>,
     },
     /// The request body is malformed.
@@ -48,7 +46,7 @@ pub enum FluxError {
     Write(#[from] io::Error),
 }
 
-fn place(line: usize, column: usize) -> String {
+fn position(line: usize, column: usize) -> String {
     match line {
         0 => "in `extern`: ".to_owned(),
         line => format!("line {line}, column {column}: "),
@@ -87,7 +85,6 @@ impl Failure {
         Self::Invalid { at, message: message.into(), help: None }
     }
 
-    /// Adds a remedy.
     pub fn help(mut self, text: impl Into<String>) -> Self {
         if let Self::Invalid { help, .. } = &mut self {
             *help = Some(text.into());

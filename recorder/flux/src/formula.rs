@@ -65,7 +65,6 @@ impl Formula {
         parts.into_iter().fold((1, 1), join)
     }
 
-    /// Whether it reads a column.
     pub fn reads(&self, name: &str) -> bool {
         matches!(self, Self::Column(column) if **column == *name)
             || self.parts().into_iter().any(|part| part.reads(name))
@@ -128,11 +127,11 @@ impl Formula {
     /// Binds the formula to the columns of a table.
     pub fn of(&self, table: &Table, loose: bool) -> Result<Self, EvalError> {
         let known = |name: &str| {
-            let Some(place) = table.place(name) else { return Some(Self::Value(Value::Null)) };
-            let column = &table.columns[place];
+            let Some(index) = table.place(name) else { return Some(Self::Value(Value::Null)) };
+            let column = &table.columns[index];
             Some(match column.cells.same() {
                 Some(value) => Self::Value(value.clone()),
-                None => Self::Index(place, column.kind),
+                None => Self::Index(index, column.kind),
             })
         };
         self.specialize(&known, loose)
@@ -162,7 +161,7 @@ impl Formula {
         Ok(match self {
             Self::Value(value) => value.clone(),
             Self::Column(_) => Value::Null,
-            Self::Index(place, _) => table.columns[*place].cells.get(row).clone(),
+            Self::Index(index, _) => table.columns[*index].cells.get(row).clone(),
             Self::Not(of) => boolean(of)?.map_or(Value::Null, |value| Value::Boolean(!value)),
             Self::Negate(of) => match of.value(table, row)? {
                 Value::Null => Value::Null,

@@ -72,8 +72,7 @@ pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError
 
 /// Runs a query, and writes its result as annotated CSV.
 ///
-/// If it fails after a part of the result is written, the result ends with an error table, as InfluxDB 2 clients
-/// expect.
+/// If it fails after a part is written, the result ends with an error table, as InfluxDB 2 clients expect.
 ///
 /// # Errors
 /// The query is invalid or reading fails before anything is written; or writing to `out` fails.

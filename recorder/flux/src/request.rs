@@ -11,7 +11,7 @@ use crate::error::FluxError;
 /// use tidewire_flux::Request;
 ///
 /// let request = Request::read(br#"{"query": "buckets()", "dialect": {"annotations": ["group"]}}"#)?;
-/// assert_eq!(question.text(), "buckets()");
+/// assert_eq!(request.text(), "buckets()");
 /// # Ok::<(), tidewire_flux::FluxError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
@@ -74,23 +74,23 @@ impl Request {
     /// # Errors
     /// [`FluxError::Request`] describes the problem.
     pub fn read(json: &[u8]) -> Result<Self, FluxError> {
-        let wrong = |text: String| FluxError::Request(text);
+        let invalid = |text: String| FluxError::Request(text);
         let body: Body = serde_json::from_slice(json).map_err(|error| {
-            wrong(format!(
+            invalid(format!(
                 "{error}; send an object such as {{\"query\": \"from(bucket: …)\"}}, or the text alone \
                  with the content type application/vnd.flux"
             ))
         })?;
         if let Some(kind) = body.kind.filter(|kind| !kind.is_empty() && kind != "flux") {
-            return Err(wrong(format!("there is no query type `{kind}`; leave `type` out")));
+            return Err(invalid(format!("there is no query type `{kind}`; leave `type` out")));
         }
         let text = body.query.filter(|text| !text.is_empty());
-        let text = text.ok_or_else(|| wrong("`query` is missing: the Flux query".to_owned()))?;
+        let text = text.ok_or_else(|| invalid("`query` is missing: the Flux query".to_owned()))?;
         let now = match body.now {
             // Go clients send the year 1 for an unset time.
             Some(now) => match now.parse::<jiff::Timestamp>() {
                 Ok(time) => i64::try_from(time.as_nanosecond()).ok(),
-                Err(error) => return Err(wrong(format!("`now` is not a time: {error}"))),
+                Err(error) => return Err(invalid(format!("`now` is not a time: {error}"))),
             },
             None => None,
         };
@@ -99,10 +99,10 @@ impl Request {
         let delimiter = delimiter.unwrap_or_else(|| ",".to_owned());
         let mut letters = delimiter.chars();
         let (Some(delimiter), None) = (letters.next(), letters.next()) else {
-            return Err(wrong(format!("the delimiter {delimiter:?} is not one character")));
+            return Err(invalid(format!("the delimiter {delimiter:?} is not one character")));
         };
         if matches!(delimiter, '"' | '\r' | '\n' | '\u{fffd}') {
-            return Err(wrong(format!("{delimiter:?} cannot separate columns")));
+            return Err(invalid(format!("{delimiter:?} cannot separate columns")));
         }
         let dialect = Dialect {
             header: requested.header.unwrap_or(true),
@@ -112,7 +112,6 @@ impl Request {
         Ok(Self { text, given: body.given.unwrap_or_default(), now, dialect })
     }
 
-    /// The query text.
     pub fn text(&self) -> &str {
         &self.text
     }

@@ -9,7 +9,6 @@ use tidewire_influxql::{FieldType, QueryError, Value};
 
 use crate::error::{Failure, Offset, Result};
 
-/// The type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Boolean,
@@ -84,7 +83,6 @@ impl Cells {
         }
     }
 
-    /// The cells of some rows.
     fn take(&self, rows: &[usize]) -> Self {
         match self {
             Self::Same(value) => Self::Same(value.clone()),
@@ -172,7 +170,6 @@ impl Table {
         mark
     }
 
-    /// Bytes in memory.
     fn memory_bytes(&self) -> usize {
         let cells = self.columns.iter().map(|column| match &column.cells {
             Cells::Same(_) => 0,
@@ -232,14 +229,14 @@ impl Limits {
 
 /// Merges tables with equal group keys, in order of arrival.
 pub(crate) fn merge(tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Vec<Table>> {
-    let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
+    let mut indices: HashMap<Vec<u8>, usize> = HashMap::new();
     let mut groups: Vec<Vec<Table>> = Vec::new();
     for table in tables {
-        let place = *places.entry(table.append_key()).or_insert(groups.len());
-        if place == groups.len() {
+        let index = *indices.entry(table.append_key()).or_insert(groups.len());
+        if index == groups.len() {
             groups.push(Vec::new());
         }
-        groups[place].push(table);
+        groups[index].push(table);
     }
     groups.into_iter().map(|group| join(group, limits, at)).collect()
 }
@@ -253,8 +250,8 @@ fn join(mut tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Table> {
     let mut columns: Vec<Column> = Vec::new();
     for column in tables.iter().flat_map(|table| &table.columns) {
         match names.get(&column.name) {
-            Some(place) if columns[*place].kind != column.kind => {
-                let (name, a, b) = (&column.name, columns[*place].kind, column.kind);
+            Some(index) if columns[*index].kind != column.kind => {
+                let (name, a, b) = (&column.name, columns[*index].kind, column.kind);
                 let message =
                     format!("the column `{name}` would hold both {} and {}", a.name(), b.name());
                 return Err(Failure::new(at, message).help(

@@ -165,8 +165,8 @@ mod tests {
         is("1h30m", 0, 5400 * SECOND);
         is("1y2mo3ns", 14, 3);
         is("7µs", 0, 7000);
-        for wrong in ["", "h", "1", "1x", "1h3", "99999999999w", "99999999y"] {
-            assert_eq!(Duration::parse(wrong), None, "{wrong}");
+        for invalid in ["", "h", "1", "1x", "1h3", "99999999999w", "99999999y"] {
+            assert_eq!(Duration::parse(invalid), None, "{invalid}");
         }
         let month = Duration { months: -1, ns: 0 };
         assert_eq!(month.after(time("2024-03-31T01:00:00Z")), time("2024-02-29T01:00:00Z"));

@@ -1,5 +1,5 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
-mod answers;
-mod mistakes;
+mod errors;
+mod results;
 mod support;

@@ -1,8 +1,7 @@
-//! What questions cost, over series in memory:
+//! What queries cost, over series in memory:
 //! `cargo run --profile demo -p tidewire-influxql -p tidewire-unify --example statements`
 //!
-//! The tables hand over slices and know no summaries, so this is the price of planning, aggregating
-//! and writing JSON.
+//! The tables supply slices and no summaries, so this is the cost of planning, aggregating and writing JSON.
 
 use std::time::Instant;
 
@@ -86,7 +85,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         times: (0..ROWS as i64).map(|i| i * 10 * SECOND).collect(),
         values: (0..ROWS).map(|i| (i * 7919 % 1000) as f64 / 10.0).collect(),
     };
-    println!("{:>9} {:>9}  question", "ms", "M values/s");
+    println!("{:>9} {:>9}  query", "ms", "M values/s");
     for (values, text) in [
         (
             360,

@@ -20,9 +20,7 @@ pub struct ParseError {
     pub line: usize,
     /// From 1, in characters.
     pub column: usize,
-    /// The problem.
     pub message: String,
-    /// The remedy.
     pub help: Option<String>,
 }
 
@@ -32,12 +30,7 @@ pub struct ParseError {
 pub enum QueryError {
     /// It refers to something that does not exist, or is semantically invalid.
     #[error("{message}; {help}")]
-    Invalid {
-        /// The problem.
-        message: String,
-        /// The remedy.
-        help: String,
-    },
+    Invalid { message: String, help: String },
     /// The result would have too many rows.
     #[error(
         "the result would have more than {most} rows; select a shorter time, a longer interval in \

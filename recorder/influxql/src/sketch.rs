@@ -49,7 +49,6 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    /// Adds a number.
     pub fn add(&mut self, number: f64) {
         if !number.is_nan() {
             self.put(bin(number), 1);
@@ -63,8 +62,7 @@ impl Sketch {
         self.reach(other.min, other.max);
     }
 
-    /// Merges a sketch in its text form, given its minimum and maximum. Returns whether it could be parsed; otherwise
-    /// nothing changes.
+    /// Merges a sketch in its text form, given its minimum and maximum. If it is invalid, returns false.
     pub fn merge_text(&mut self, text: &str, min: f64, max: f64) -> bool {
         let Some(bins) = read(text) else { return false };
         if !bins.is_empty() {
@@ -74,7 +72,6 @@ impl Sketch {
         true
     }
 
-    /// How many numbers there are.
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -85,24 +82,24 @@ impl Sketch {
     }
 
     /// The number of a rank, counted from 0.
-    pub fn at(&self, place: u64) -> Option<f64> {
-        if place == 0 || place.saturating_add(1) >= self.count {
-            let end = if place == 0 { self.min } else { self.max };
-            return (place < self.count).then_some(end);
+    pub fn at(&self, index: u64) -> Option<f64> {
+        if index == 0 || index.saturating_add(1) >= self.count {
+            let end = if index == 0 { self.min } else { self.max };
+            return (index < self.count).then_some(end);
         }
         let mut before = 0_u64;
         let bin = self.bins.iter().find_map(|(bin, count)| {
             before = before.saturating_add(*count);
-            (before > place).then_some(*bin)
+            (before > index).then_some(*bin)
         });
         bin.map(|bin| middle(bin).max(self.min).min(self.max))
     }
 
     /// The quantile for a fraction, interpolated linearly: the median for 0.5.
     pub fn percentile(&self, part: f64) -> Option<f64> {
-        let place = part.clamp(0.0, 1.0) * self.count.checked_sub(1)? as f64;
-        let (below, above) = (self.at(place.floor() as u64)?, self.at(place.ceil() as u64)?);
-        let between = place.fract();
+        let index = part.clamp(0.0, 1.0) * self.count.checked_sub(1)? as f64;
+        let (below, above) = (self.at(index.floor() as u64)?, self.at(index.ceil() as u64)?);
+        let between = index.fract();
         Some(if below == above { below } else { below * (1.0 - between) + above * between })
     }
 
@@ -216,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_as_exact_as_told() {
+    fn percentiles_are_within_the_error_bound() {
         let mut seed = 7;
         let mut some = |count: usize, make: &dyn Fn(f64) -> f64| -> Vec<f64> {
             (0..count).map(|_| make(chance(&mut seed))).collect()
@@ -247,10 +244,10 @@ mod tests {
             whole.extend(numbers.iter().copied());
             assert_eq!(sketch, whole);
             numbers.sort_by(f64::total_cmp);
-            for (place, number) in numbers.iter().enumerate() {
-                let found = sketch.at(place as u64).unwrap();
+            for (index, number) in numbers.iter().enumerate() {
+                let found = sketch.at(index as u64).unwrap();
                 let off = (found - number).abs();
-                assert!(off <= number.abs() * ERROR * 1.000_001, "{place}: {found} for {number}");
+                assert!(off <= number.abs() * ERROR * 1.000_001, "{index}: {found} for {number}");
             }
             assert_eq!(sketch.percentile(0.0), numbers.first().copied());
             assert_eq!(sketch.percentile(1.0), numbers.last().copied());
@@ -258,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_takes_little_room() {
+    fn a_minute_takes_little_space() {
         let mut seed = 3;
         let mut noise = || (0..12).map(|_| chance(&mut seed)).sum::<f64>() - 6.0;
         // Ten temperatures a second, and a thousand vibrations on both sides of 0.
@@ -286,14 +283,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_sketch_changes_nothing() {
+    fn an_invalid_sketch_changes_nothing() {
         let mut sketch = Sketch::default();
         (0..50).for_each(|number| sketch.add(f64::from(number)));
         let before = sketch.clone();
         let text = sketch.to_string();
         let far = "g".repeat(14) + "AB";
-        for wrong in ["A", "g", "A?", "AA", "é", &text[..text.len() - 1], &far, "//////DB"] {
-            assert!(!sketch.merge_text(wrong, 0.0, 0.0), "{wrong}");
+        for invalid in ["A", "g", "A?", "AA", "é", &text[..text.len() - 1], &far, "//////DB"] {
+            assert!(!sketch.merge_text(invalid, 0.0, 0.0), "{invalid}");
         }
         assert_eq!(sketch, before);
     }

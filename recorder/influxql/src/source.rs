@@ -8,29 +8,20 @@ use std::ops::{ControlFlow, Range, RangeInclusive};
 use crate::sketch::Sketch;
 use crate::value::{FieldType, Value};
 
-/// Reading failed; the message goes into the result.
+/// The error of any method of a source or table. Its message goes into the result.
 pub type SourceError = Box<dyn std::error::Error + Send + Sync>;
 
 /// One consistent view of one database.
 pub trait Source: Sync {
     /// The retention policies. Measurements of one name in two policies are two measurements.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn policies(&self) -> Result<Vec<Policy>, SourceError> {
         Ok(vec![Policy::default()])
     }
 
     /// The names of a policy's measurements, ascending; of the default policy if none is given.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn measurements(&self, policy: Option<&str>) -> Result<Vec<String>, SourceError>;
 
     /// One measurement, if it exists.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn table(
         &self,
         policy: Option<&str>,
@@ -48,9 +39,6 @@ pub trait Table: Sync {
 
     /// Called before any method about series: the statement reads only this time range. A table that has to read to
     /// know its series can do so now, and leave out those without rows in it.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn prepare(&self, _times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         Ok(())
     }
@@ -74,25 +62,15 @@ pub trait Table: Sync {
 
     /// Reads rows of some series, one series after the other in any order, and passes them on in chunks. `Break` skips
     /// the rest of the current series only.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError>;
 
-    /// Called before a [`Table::scan`] for functions that need every row, so that a table whose rows have expired can
-    /// warn the client.
-    ///
-    /// # Errors
-    /// Reading fails.
+    /// Called before a [`Table::scan`] for functions that need every row, so that a table can warn of expired rows.
     fn miss(&self, _scan: &Scan<'_>) -> Result<(), SourceError> {
         Ok(())
     }
 
     /// As [`Table::scan`], for functions that can use summaries: a summary may replace rows that lie `together` in one
     /// window. Where rows have expired, it may replace any.
-    ///
-    /// # Errors
-    /// Reading fails.
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
@@ -102,8 +80,7 @@ pub trait Table: Sync {
         self.scan(scan, &mut |series, chunk| take(series, Piece::Rows(chunk)))
     }
 
-    /// The summary of a field in a range, without reading its rows. `None` if there is none, or if reading the rows is
-    /// as fast.
+    /// The summary of a field in a range, without reading its rows. `None` if there is none, or a scan is as fast.
     fn summary(
         &self,
         _series: usize,
@@ -124,7 +101,6 @@ pub type TakePiece<'a> = dyn FnMut(usize, Piece<'_>) -> ControlFlow<()> + 'a;
 /// Some rows of one series, or their summaries.
 #[derive(Clone, Copy, Debug)]
 pub enum Piece<'a> {
-    /// The rows.
     Rows(&'a Chunk<'a>),
     /// One for each of [`Scan::fields`]. [`Summary::first`] and [`Summary::last`] are used only where nothing lies
     /// together, and times may be any that is not after theirs.
@@ -136,18 +112,15 @@ pub enum Piece<'a> {
 pub struct Field {
     /// Unique in its table. A tag may have the same name.
     pub name: String,
-    /// Its type.
     pub kind: FieldType,
 }
 
 impl Field {
-    /// A field.
     pub fn new(name: impl Into<String>, kind: FieldType) -> Self {
         Self { name: name.into(), kind }
     }
 }
 
-/// Which rows to read.
 #[derive(Clone, Debug)]
 pub struct Scan<'a> {
     /// Numbers of series, ascending.
@@ -158,8 +131,7 @@ pub struct Scan<'a> {
     pub times: RangeInclusive<i64>,
     /// The latest chunk of a series comes first. The rows of a chunk are ascending all the same.
     pub newest_first: bool,
-    /// A hint: this many rows of each series are enough, counting those that have a value in one of the fields. More
-    /// are allowed.
+    /// A hint: this many rows of each series are enough, counting those with a value in some field. More are allowed.
     pub enough: Option<usize>,
     /// Whether summaries need a [`Summary::sketch`].
     pub sketches: bool,
@@ -183,20 +155,15 @@ pub struct Column<'a> {
     pub valid: Option<&'a [bool]>,
 }
 
-/// A slice of values.
 #[derive(Clone, Copy, Debug)]
 pub enum Cells<'a> {
     /// No row has a value.
     Nothing,
     /// Floats. NaN counts as null.
     Float(&'a [f64]),
-    /// Signed integers.
     Integer(&'a [i64]),
-    /// Unsigned integers.
     Unsigned(&'a [u64]),
-    /// Strings.
     String(&'a [&'a str]),
-    /// Booleans.
     Boolean(&'a [bool]),
 }
 
@@ -222,7 +189,6 @@ pub struct Summary {
 /// A retention policy, for `SHOW RETENTION POLICIES`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Its name.
     pub name: String,
     /// The retention period in nanoseconds; 0 is unlimited.
     pub duration: i64,
@@ -279,7 +245,6 @@ impl Column<'_> {
         }
     }
 
-    /// The value of a row.
     pub(crate) fn get(&self, row: usize) -> Value {
         if !self.has(row) {
             return Value::Null;

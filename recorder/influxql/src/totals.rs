@@ -17,13 +17,11 @@ pub struct Totals {
     pub whole: i128,
     /// The minimum; strings have none.
     pub min: Value,
-    /// The maximum.
     pub max: Value,
     /// The first one and its time.
     pub first: (i64, Value),
     /// The last one and its time.
     pub last: (i64, Value),
-    /// The quantile sketch.
     pub sketch: Sketch,
     /// Whether NaN was left out.
     pub has_nan: bool,

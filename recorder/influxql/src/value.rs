@@ -30,7 +30,6 @@ impl FieldType {
         }
     }
 
-    /// Whether it is numeric.
     pub fn is_number(self) -> bool {
         matches!(self, Self::Float | Self::Integer | Self::Unsigned)
     }
@@ -48,11 +47,8 @@ pub enum Value {
     /// No value.
     #[default]
     Null,
-    /// A floating point number.
     Float(f64),
-    /// A signed integer.
     Integer(i64),
-    /// An unsigned integer.
     Unsigned(u64),
     /// `true` or `false`.
     Boolean(bool),
@@ -73,7 +69,6 @@ impl Value {
         }
     }
 
-    /// Whether it is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }

@@ -1,10 +1,10 @@
-//! Answers are those that InfluxDB 1.6 gives; `support/cases.rs` describes the recorded ones.
+//! Results match those of InfluxDB 1.6; `support/cases.rs` describes the recorded ones.
 
 use crate::support::Server;
 use crate::support::cases::check;
 
 #[test]
-fn answers_are_those_of_influxdb() {
+fn results_match_influxdb() {
     check("cases.jsonl", &[], || Server::new(7, false));
     check("more.jsonl", &[], || Server::new(7, false));
 }

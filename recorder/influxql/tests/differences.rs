@@ -1,9 +1,9 @@
-//! Where answers deliberately are not those of InfluxDB 1.6; the crate's first page lists it.
+//! Where results deliberately differ from InfluxDB 1.6; the crate's documentation lists it.
 
 use crate::support::{Database, Server};
 
 #[test]
-fn answers_are_what_one_expects() {
+fn results_are_what_one_expects() {
     let mut server = Server::new(7, false);
     server.write("autogen", "m,t=a v=-3i,w=2 10\nm,t=a v=8i,w=0 20\nm,t=b v=1i,w=6 50", "s");
     for (text, values) in [

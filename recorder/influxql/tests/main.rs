@@ -3,6 +3,6 @@
 mod changes;
 mod conformance;
 mod differences;
-mod mistakes;
+mod errors;
 mod mutations;
 mod support;

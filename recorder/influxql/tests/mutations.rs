@@ -133,7 +133,7 @@ fn mutated_statements_are_read_or_refused() {
 }
 
 #[test]
-fn deep_and_long_statements_are_refused_or_answered() {
+fn deep_and_long_statements_are_refused_or_executed() {
     let deep = |open: &str, close: &str| {
         format!("SELECT {}v{} FROM m", open.repeat(100_000), close.repeat(100_000))
     };

@@ -1,8 +1,7 @@
 //! How fast points become rows in memory, for each format:
 //! `cargo run --release -p tidewire-points --example formats -- [POINTS] [ROUNDS] [FORMAT]`
 //!
-//! Each request has 5,000 points of 100 hosts, with two tags, two fields and a time. Each figure is the median
-//! of all rounds, in time of one processor.
+//! A request has 5,000 points of 100 hosts, with two tags, two fields and a time. Results are median CPU times.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -66,7 +65,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Time that a processor has spent on this thread.
+/// The CPU time of this thread.
 fn used() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
@@ -115,7 +114,7 @@ fn excel(text: &str) -> String {
     out
 }
 
-/// A field with a text, a message or packed numbers.
+/// A length-delimited field.
 fn field(out: &mut Vec<u8>, number: u8, bytes: &[u8]) {
     out.push(number << 3 | 2);
     let mut len = bytes.len();

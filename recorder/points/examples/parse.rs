@@ -1,8 +1,8 @@
 //! How fast lines become rows on disk:
 //! `cargo run --profile demo -p tidewire-points -p tidewire-unify --example parse -- [HOSTS] [BATCHES]`
 //!
-//! Each batch has 5,000 lines with 10 tags and 10 fields, as monitoring of servers makes them. Times
-//! are those of the processor, so that other programs do not count.
+//! Each batch has 5,000 lines with 10 tags and 10 fields, as monitoring of servers makes them. Times are CPU times, so
+//! that other programs do not count.
 
 use std::fmt::Write;
 use std::time::{Duration, Instant};
@@ -55,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Time that a processor has spent on this thread or process.
+/// The CPU time of this thread or process.
 fn used(clock: ClockId) -> Duration {
     let time = clock_gettime(clock);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)

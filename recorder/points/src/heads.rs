@@ -24,7 +24,7 @@ pub(crate) struct HeadCache {
     /// The namespaces of heads.
     spaces: Vec<Space>,
     heads: Vec<Head>,
-    places: HashTable<u32>,
+    indices: HashTable<u32>,
     hasher: DefaultHashBuilder,
     /// The bytes of all heads, concatenated.
     text: Vec<u8>,
@@ -67,7 +67,6 @@ pub(crate) struct NewHead {
 }
 
 impl Heads {
-    /// The ID of a namespace.
     pub(crate) fn space(&self, wire_format: WireFormat, database: &str, policy: &str) -> u32 {
         let is_it =
             |(how, of, name): &Space| *how == wire_format && of == database && name == policy;
@@ -110,42 +109,41 @@ impl HeadCache {
         if self.text.len() + size_of::<Head>() * self.heads.len() > MAX_CACHE_BYTES {
             self.text.clear();
             self.heads.clear();
-            self.places.clear();
+            self.indices.clear();
         }
         let NewHead { table, series, tags, .. } = *new;
-        if let Some(place) = self.place(space, text) {
-            let head = &mut self.heads[place as usize];
+        if let Some(index) = self.place(space, text) {
+            let head = &mut self.heads[index as usize];
             (head.table, head.series) = (table, series);
             return;
         }
         let start = self.text.len() as u32;
         self.text.extend_from_slice(text);
         let head = Head { start, end: self.text.len() as u32, space, table, series, tags };
-        let place = self.heads.len() as u32;
+        let index = self.heads.len() as u32;
         self.heads.push(head);
-        let Self { heads, places, hasher, text: all, .. } = self;
-        let hash = |place: &u32| hasher.hash_one(heads[*place as usize].text(all));
-        places.insert_unique(hasher.hash_one(text), place, hash);
+        let Self { heads, indices, hasher, text: all, .. } = self;
+        let hash = |index: &u32| hasher.hash_one(heads[*index as usize].text(all));
+        indices.insert_unique(hasher.hash_one(text), index, hash);
     }
 
     fn place(&self, space: u32, text: &[u8]) -> Option<u32> {
-        let same = |place: &u32| {
-            let head = &self.heads[*place as usize];
+        let same = |index: &u32| {
+            let head = &self.heads[*index as usize];
             head.space == space && head.text(&self.text) == text
         };
-        self.places.find(self.hasher.hash_one(text), same).copied()
+        self.indices.find(self.hasher.hash_one(text), same).copied()
     }
 
-    /// Looks up a head.
     pub fn find(&self, space: u32, text: &[u8]) -> Option<(usize, &Head)> {
-        self.place(space, text).map(|place| (place as usize, &self.heads[place as usize]))
+        self.place(space, text).map(|index| (index as usize, &self.heads[index as usize]))
     }
 
     /// The head at a predicted index, if the line begins with it. Clients send their series in the same order each
     /// time, so the head after the previous one usually matches.
     #[inline]
-    pub fn expect(&self, place: usize, space: u32, line: &[u8]) -> Option<&Head> {
-        let head = self.heads.get(place)?;
+    pub fn expect(&self, index: usize, space: u32, line: &[u8]) -> Option<&Head> {
+        let head = self.heads.get(index)?;
         let text = head.text(&self.text);
         (line.get(text.len()) == Some(&b' ') && line.starts_with(text) && head.space == space)
             .then_some(head)
@@ -156,12 +154,12 @@ impl HeadCache {
     #[inline]
     pub fn expect_parts(
         &self,
-        place: usize,
+        index: usize,
         space: u32,
         first: &[u8],
         rest: &[u8],
     ) -> Option<(&Head, usize)> {
-        let head = self.heads.get(place).filter(|head| head.space == space)?;
+        let head = self.heads.get(index).filter(|head| head.space == space)?;
         let second = head.text(&self.text).strip_prefix(first)?;
         (!second.is_empty() && rest.starts_with(second)).then_some((head, second.len()))
     }

@@ -1,7 +1,6 @@
 //! Field names, prepared for fast comparison with the next point.
 
-/// A field's name as it is written, including what delimits it: the `=` in line protocol, quotes in JSON, its length in
-/// Protobuf.
+/// A field's written name, with its delimiter: the `=` in line protocol, quotes in JSON, its length in Protobuf.
 #[derive(Debug)]
 pub struct Name {
     text: Box<[u8]>,

@@ -189,21 +189,19 @@ pub fn since(bytes: &[u8], start: usize, unit: i64) -> Option<(i64, usize)> {
     if bytes.get(end) != Some(&b'.') {
         return Some((whole, end));
     }
-    let (part, behind) = digits(bytes, end + 1, 0);
-    let decimals = behind - end - 1;
+    let (part, after) = digits(bytes, end + 1, 0);
+    let decimals = after - end - 1;
     if !matches!(decimals, 1..=9) {
         return None;
     }
     let part = part * unit as u64 / INTEGER_POWERS[decimals];
-    Some((whole.checked_add(part as i64)?, behind))
+    Some((whole.checked_add(part as i64)?, after))
 }
 
-/// A JSON number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Literal {
     /// A non-negative integer.
     Whole(u64),
-    /// A negative integer.
     Negative(i64),
     Float(f64),
 }
@@ -251,17 +249,17 @@ fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
         };
         return Some((number, end));
     }
-    let (number, behind) = digits(bytes, end + 1, number);
-    let decimals = behind - end - 1;
-    let next = *bytes.get(behind)?;
-    if decimals == 0 || !is_usual(behind - first - 1) || matches!(next, b'e' | b'E') {
+    let (number, after) = digits(bytes, end + 1, number);
+    let decimals = after - end - 1;
+    let next = *bytes.get(after)?;
+    if decimals == 0 || !is_usual(after - first - 1) || matches!(next, b'e' | b'E') {
         return any_json(bytes, start);
     }
     let power = INTEGER_POWERS[decimals];
     // If both operands are exact, the quotient is correctly rounded.
     let number =
         if number < 1 << 53 { number as f64 / power as f64 } else { divide(number, power) };
-    Some((Literal::Float(if negative { -number } else { number }), behind))
+    Some((Literal::Float(if negative { -number } else { number }), after))
 }
 
 #[cold]
@@ -381,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_have_64_bits() {
+    fn integers_have_64_bits() {
         for (text, number) in [
             ("0", Some(0)),
             ("-5", Some(-5)),

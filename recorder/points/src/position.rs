@@ -1,6 +1,5 @@
 //! Helpers for text that arrives in chunks: the current position, and when to retry an incomplete point.
 
-/// A position in a text.
 #[derive(Clone, Copy, Debug)]
 pub struct Position {
     /// From 1.
@@ -17,7 +16,7 @@ impl Default for Position {
 
 impl Position {
     /// The position after a text that begins here.
-    pub fn behind(self, text: &[u8]) -> Self {
+    pub fn after(self, text: &[u8]) -> Self {
         let (before, last) = match memchr::memrchr(b'\n', text) {
             Some(feed) => text.split_at(feed + 1),
             None => (&[][..], text),
@@ -71,10 +70,10 @@ mod tests {
 
     #[test]
     fn places_are_counted_in_lines_and_characters() {
-        let place = Position::default().behind("a\r\nbé\n東京".as_bytes());
-        assert_eq!((place.line, place.column), (3, 3));
-        let place = place.behind(b"xy");
-        assert_eq!((place.line, place.column), (3, 5));
+        let index = Position::default().after("a\r\nbé\n東京".as_bytes());
+        assert_eq!((index.line, index.column), (3, 3));
+        let index = index.after(b"xy");
+        assert_eq!((index.line, index.column), (3, 5));
     }
 
     #[test]

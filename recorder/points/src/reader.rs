@@ -8,7 +8,6 @@ use crate::json::Json;
 use crate::protobuf::Protobuf;
 use crate::{CsvOptions, Heads, Lines, PointError, Report, Target};
 
-/// The format of points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "there is one for each request")]
@@ -17,7 +16,6 @@ pub enum Format {
     Lines,
     /// Points in JSON: one, an array, or a sequence of them.
     Json,
-    /// A table in CSV.
     Csv(CsvOptions),
     /// `tidewire.v1.Points`, as `points.proto` describes it.
     Protobuf,

@@ -44,7 +44,7 @@ pub struct Report {
 /// let (_, report) = reader.end();
 /// assert_eq!(
 ///     serde_json::to_string(&report.mistakes[0])?,
-///     r#"{"line":1,"column":45,"member":"fields.level","reason":"expected a number, a text, true or false, found an array"}"#
+///     r#"{"line":1,"column":45,"member":"fields.level","reason":"expected a number, a string, true or false, found an array"}"#
 /// );
 /// # Ok::<(), serde_json::Error>(())
 /// ```
@@ -83,9 +83,7 @@ pub enum Refusal {
     Conflict {
         /// Its number, from 1.
         line: u64,
-        /// The measurement.
         measurement: String,
-        /// The field.
         field: String,
         /// What the line has.
         found: Kind,
@@ -96,16 +94,13 @@ pub enum Refusal {
     Name {
         /// Its number, from 1.
         line: u64,
-        /// The measurement.
         measurement: String,
-        /// Whether it is a tag.
         is_tag: bool,
     },
     /// Its measurement would have too many different tags.
     Tags {
         /// Its number, from 1.
         line: u64,
-        /// The measurement.
         measurement: String,
     },
     /// It is older than its retention period.
@@ -144,9 +139,9 @@ impl Refusal {
                 // The parser puts the position first: `column 12: expected a tag`.
                 let positioned =
                     reason.strip_prefix("column ").and_then(|rest| rest.split_once(": "));
-                let place =
+                let index =
                     positioned.and_then(|(column, what)| Some((column.parse().ok()?, what)));
-                let (column, reason) = place.map_or((None, reason.as_str()), |(c, w)| (Some(c), w));
+                let (column, reason) = index.map_or((None, reason.as_str()), |(c, w)| (Some(c), w));
                 return PointError { column, ..PointError::new(reason).line(*line) };
             }
             Self::Conflict { line, field, found, known, .. } => {
@@ -182,14 +177,14 @@ impl PointError {
 
 impl fmt::Display for PointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut places = Vec::new();
-        places.extend(self.line.map(|line| format!("line {line}")));
-        places.extend(self.column.map(|column| format!("column {column}")));
-        places.extend(self.index.map(|index| format!("point {index}")));
-        places.extend(self.member.as_ref().map(|member| format!("`{member}`")));
-        match places.is_empty() {
+        let mut indices = Vec::new();
+        indices.extend(self.line.map(|line| format!("line {line}")));
+        indices.extend(self.column.map(|column| format!("column {column}")));
+        indices.extend(self.index.map(|index| format!("point {index}")));
+        indices.extend(self.member.as_ref().map(|member| format!("`{member}`")));
+        match indices.is_empty() {
             true => f.write_str(&self.reason),
-            false => write!(f, "{}: {}", places.join(", "), self.reason),
+            false => write!(f, "{}: {}", indices.join(", "), self.reason),
         }
     }
 }

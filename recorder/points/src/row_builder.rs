@@ -17,7 +17,7 @@ use crate::{Heads, Report, Target};
 /// Rows of a table times its columns, including nulls.
 pub const MAX_BATCH_CELLS: i64 = 8 << 20;
 
-const NEW_HEADS_PER_FLUSH: usize = 256;
+pub const NEW_HEADS_PER_FLUSH: usize = 256;
 
 /// Integers up to this one are exactly representable as floats.
 pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
@@ -32,8 +32,8 @@ pub struct RowBuilder<'a> {
     /// The namespace in the series cache.
     space: u32,
     pub batch: Batch,
-    forms: Vec<Shape>,
-    /// Indices into `forms`, by the measurement as it is written.
+    shapes: Vec<Shape>,
+    /// Indices into `shapes`, by the measurement as it is written.
     names: HashMap<Box<[u8]>, usize>,
     /// The shape of the previous point.
     pub latest: Option<usize>,
@@ -64,8 +64,7 @@ pub struct RowBuilder<'a> {
 struct Shape {
     measurement: Box<[u8]>,
     /// The index of its rows in the batch.
-    place: usize,
-    /// The table's ID.
+    index: usize,
     table: u32,
     /// The series without tags.
     bare: Option<u32>,
@@ -95,7 +94,6 @@ enum OwnedValue {
     Other(Value<'static>),
 }
 
-/// Why a name is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameError {
     /// It is empty or contains NUL.
@@ -125,7 +123,7 @@ impl<'a> RowBuilder<'a> {
             target,
             space: heads.space(wire_format, target.database, target.policy),
             batch,
-            forms: Vec::new(),
+            shapes: Vec::new(),
             names: HashMap::new(),
             latest: None,
             head: 0,
@@ -151,7 +149,7 @@ impl<'a> RowBuilder<'a> {
 
     /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
-        self.forms.clear();
+        self.shapes.clear();
         self.names.clear();
         self.given.clear();
         (self.latest, self.cells_left) = (None, MAX_BATCH_CELLS);
@@ -178,15 +176,15 @@ impl<'a> RowBuilder<'a> {
     }
 
     /// Rolls back the values of a rejected point.
-    pub fn undo(&mut self, form: usize) {
-        let rows = self.batch.at(self.forms[form].place);
+    pub fn undo(&mut self, shape: usize) {
+        let rows = self.batch.at(self.shapes[shape].index);
         self.given.drain(..).for_each(|column| rows.unset(column));
         self.waiting.clear();
     }
 
     /// The shape of a measurement by its written form. `name` decodes and validates it on a miss.
     #[inline]
-    pub fn form<'n>(
+    pub fn shape<'n>(
         &mut self,
         written: &[u8],
         name: impl FnOnce() -> Option<Cow<'n, str>>,
@@ -194,42 +192,41 @@ impl<'a> RowBuilder<'a> {
         // Usually it is that of the previous point, or the one that followed it last time.
         let latest = self.latest.unwrap_or(0);
         for guess in [latest, latest + 1] {
-            if self.forms.get(guess).is_some_and(|form| *form.measurement == *written) {
+            if self.shapes.get(guess).is_some_and(|shape| *shape.measurement == *written) {
                 self.latest = Some(guess);
                 return self.latest;
             }
         }
         let known = self.names.get(written).copied();
         self.latest = match known {
-            Some(form) => Some(form),
+            Some(shape) => Some(shape),
             None => Some(self.add_form(written, &name()?)),
         };
         self.latest
     }
 
     fn add_form(&mut self, written: &[u8], name: &str) -> usize {
-        let place = self.batch.place(&self.target.table(name));
-        self.forms.push(Shape {
+        let index = self.batch.place(&self.target.table(name));
+        self.shapes.push(Shape {
             measurement: written.into(),
-            place,
-            table: self.batch.at(place).table().id,
+            index,
+            table: self.batch.at(index).table().id,
             bare: None,
             fields: Vec::new(),
             names: HashMap::new(),
             rows: 0,
             columns: 0,
         });
-        self.names.insert(written.into(), self.forms.len() - 1);
-        self.forms.len() - 1
+        self.names.insert(written.into(), self.shapes.len() - 1);
+        self.shapes.len() - 1
     }
 
-    /// The current point's row.
     #[inline]
-    pub fn row(&mut self, form: usize) -> Row<'_> {
-        let form = &mut self.forms[form];
+    pub fn row(&mut self, shape: usize) -> Row<'_> {
+        let shape = &mut self.shapes[shape];
         Row {
-            rows: self.batch.at(form.place),
-            form,
+            rows: self.batch.at(shape.index),
+            shape,
             given: &mut self.given,
             waiting: &mut self.waiting,
             point: self.point,
@@ -238,11 +235,10 @@ impl<'a> RowBuilder<'a> {
         }
     }
 
-    /// The fast path: if `rest` begins with the tags that followed the previous head last time, returns their series
-    /// and their length.
+    /// The fast path: if `rest` begins with the predicted tags, returns their series and their length.
     #[inline]
-    pub fn expect(&mut self, known: &HeadCache, form: usize, rest: &[u8]) -> Option<(u32, usize)> {
-        let Shape { measurement, table, .. } = &self.forms[form];
+    pub fn expect(&mut self, known: &HeadCache, shape: usize, rest: &[u8]) -> Option<(u32, usize)> {
+        let Shape { measurement, table, .. } = &self.shapes[shape];
         let (head, len) = known.expect_parts(self.head + 1, self.space, measurement, rest)?;
         (head.table == *table).then(|| {
             self.head += 1;
@@ -251,14 +247,14 @@ impl<'a> RowBuilder<'a> {
     }
 
     /// Looks up the series of these written tags in the cache.
-    pub fn find(&mut self, known: &HeadCache, form: usize, tags: &[u8]) -> Option<u32> {
-        let Shape { measurement, table, .. } = &self.forms[form];
+    pub fn find(&mut self, known: &HeadCache, shape: usize, tags: &[u8]) -> Option<u32> {
+        let Shape { measurement, table, .. } = &self.shapes[shape];
         self.key.clear();
         self.key.extend_from_slice(measurement);
         self.key.extend_from_slice(tags);
-        let (place, head) = known.find(self.space, &self.key)?;
+        let (index, head) = known.find(self.space, &self.key)?;
         (head.table == *table).then(|| {
-            self.head = place;
+            self.head = index;
             head.series
         })
     }
@@ -267,21 +263,21 @@ impl<'a> RowBuilder<'a> {
     pub fn series<'t, T: AsRef<str> + 't>(
         &mut self,
         known: &HeadCache,
-        form: usize,
+        shape: usize,
         tags: &[u8],
         read: impl FnOnce() -> Option<Vec<(T, T)>>,
     ) -> Option<u32> {
         if tags.is_empty()
-            && let Some(series) = self.forms[form].bare
+            && let Some(series) = self.shapes[shape].bare
         {
             return Some(series);
         }
-        if let Some(series) = self.find(known, form, tags) {
+        if let Some(series) = self.find(known, shape, tags) {
             return Some(series);
         }
-        let Shape { place, table, bare, .. } = &mut self.forms[form];
+        let Shape { index, table, bare, .. } = &mut self.shapes[shape];
         let tags_read = if tags.is_empty() { Vec::new() } else { read()? };
-        let rows = self.batch.at(*place);
+        let rows = self.batch.at(*index);
         if !rows.table().takes(tags_read.iter().map(|(name, _)| name.as_ref())) {
             return None;
         }
@@ -298,8 +294,8 @@ impl<'a> RowBuilder<'a> {
     }
 
     /// Caches another spelling of a series' tags. It is not used to predict the next point.
-    pub fn add_ordered(&mut self, form: usize, tags: &[u8], series: u32) {
-        let Shape { measurement, table, .. } = &self.forms[form];
+    pub fn add_ordered(&mut self, shape: usize, tags: &[u8], series: u32) {
+        let Shape { measurement, table, .. } = &self.shapes[shape];
         let start = self.text.len();
         self.text.extend_from_slice(measurement);
         self.text.extend_from_slice(tags);
@@ -322,24 +318,23 @@ impl<'a> RowBuilder<'a> {
         }
     }
 
-    /// Ends a row.
     #[inline]
-    pub fn end(&mut self, form: usize, series: u32, time: i64) {
+    pub fn end(&mut self, shape: usize, series: u32, time: i64) {
         if !self.waiting.is_empty() {
-            self.settle(form);
+            self.settle(shape);
         }
-        let form = &mut self.forms[form];
-        self.batch.at(form.place).end(series, time);
-        form.rows += 1;
-        self.cells_left -= form.columns.max(1);
+        let shape = &mut self.shapes[shape];
+        self.batch.at(shape.index).end(series, time);
+        shape.rows += 1;
+        self.cells_left -= shape.columns.max(1);
         self.report.taken += 1;
     }
 
     /// Creates the columns that this point is the first to have.
     #[cold]
-    fn settle(&mut self, form: usize) {
+    fn settle(&mut self, shape: usize) {
         let waiting = std::mem::take(&mut self.waiting);
-        let mut row = self.row(form);
+        let mut row = self.row(shape);
         for (field, value) in waiting {
             let value = match &value {
                 OwnedValue::Text(text) => Value::Text(text),
@@ -351,10 +346,10 @@ impl<'a> RowBuilder<'a> {
     }
 
     /// Counts rows that were added directly to those of a shape.
-    pub fn count_rows(&mut self, form: usize, rows: u64) {
-        let form = &mut self.forms[form];
-        form.rows += rows as i64;
-        self.cells_left -= form.columns.max(1) * rows as i64;
+    pub fn count_rows(&mut self, shape: usize, rows: u64) {
+        let shape = &mut self.shapes[shape];
+        shape.rows += rows as i64;
+        self.cells_left -= shape.columns.max(1) * rows as i64;
         self.report.taken += rows;
     }
 
@@ -369,7 +364,7 @@ impl<'a> RowBuilder<'a> {
 #[derive(Debug)]
 pub struct Row<'i> {
     pub rows: &'i mut Rows,
-    form: &'i mut Shape,
+    shape: &'i mut Shape,
     given: &'i mut Vec<usize>,
     waiting: &'i mut Vec<(usize, OwnedValue)>,
     point: u64,
@@ -381,19 +376,19 @@ impl Row<'_> {
     /// The predicted field and the length of its written name, if `rest` begins with it.
     #[inline]
     pub fn expect(&mut self, rest: &[u8]) -> Option<(usize, usize)> {
-        let place = *self.next;
-        let name = &self.form.fields.get(place)?.written;
+        let index = *self.next;
+        let name = &self.shape.fields.get(index)?.written;
         name.begins(rest).then(|| {
-            *self.next = place + 1;
-            (place, name.len())
+            *self.next = index + 1;
+            (index, name.len())
         })
     }
 
     /// Looks up a field by its written form.
     pub fn find(&mut self, written: &[u8]) -> Option<usize> {
-        let place = *self.form.names.get(written)?;
-        *self.next = place + 1;
-        Some(place)
+        let index = *self.shape.names.get(written)?;
+        *self.next = index + 1;
+        Some(index)
     }
 
     /// Resolves a field by its written form. `name` decodes and validates it on a miss.
@@ -403,17 +398,17 @@ impl Row<'_> {
         name: impl FnOnce() -> Option<Cow<'n, str>>,
     ) -> Option<usize> {
         self.find(written).or_else(|| {
-            let place = self.add_field(written, name()?);
-            *self.next = place + 1;
-            Some(place)
+            let index = self.add_field(written, name()?);
+            *self.next = index + 1;
+            Some(index)
         })
     }
 
     fn add_field(&mut self, written: &[u8], name: Cow<'_, str>) -> usize {
-        let Shape { fields, names, .. } = &mut *self.form;
+        let Shape { fields, names, .. } = &mut *self.shape;
         // One name can have several written forms.
         let plain = [b"\0", name.as_bytes()].concat();
-        let place = *names.entry(plain.into()).or_insert_with(|| {
+        let index = *names.entry(plain.into()).or_insert_with(|| {
             fields.push(Field {
                 written: Name::new(written.into()),
                 first: self.rows.table().schema.read().kind(&name),
@@ -423,30 +418,29 @@ impl Row<'_> {
             });
             fields.len() - 1
         });
-        names.insert(written.into(), place);
-        place
+        names.insert(written.into(), index);
+        index
     }
 
     pub fn name(&self, field: usize) -> &str {
-        &self.form.fields[field].name
+        &self.shape.fields[field].name
     }
 
     /// Whether the current point has not set this field yet.
     #[inline]
     pub fn is_new(&mut self, field: usize) -> bool {
-        std::mem::replace(&mut self.form.fields[field].point, self.point) != self.point
+        std::mem::replace(&mut self.shape.fields[field].point, self.point) != self.point
     }
 
-    /// Unsets a field.
     pub fn clear(&mut self, field: usize) {
         self.waiting.retain(|(of, _)| *of != field);
-        let columns = self.form.fields[field].columns;
+        let columns = self.shape.fields[field].columns;
         columns.iter().filter(|at| **at != NONE).for_each(|column| self.rows.unset(*column));
     }
 
     #[inline(always)]
     pub fn set(&mut self, field: usize, value: Value<'_>) {
-        match self.form.fields[field].columns[value.kind() as usize] {
+        match self.shape.fields[field].columns[value.kind() as usize] {
             NONE => self.wait(field, value),
             column => {
                 self.rows.set(column, value);
@@ -471,7 +465,7 @@ impl Row<'_> {
     /// The index of a field's column, which is created if necessary.
     #[inline]
     pub fn column(&mut self, field: usize, kind: Kind) -> usize {
-        match self.form.fields[field].columns[kind as usize] {
+        match self.shape.fields[field].columns[kind as usize] {
             NONE => self.add_column(field, kind),
             column => column,
         }
@@ -480,20 +474,20 @@ impl Row<'_> {
     /// Sets a field to a number, coerced to the field's type.
     #[inline(always)]
     pub fn set_number(&mut self, field: usize, number: Literal) {
-        let first = self.form.fields[field].first;
+        let first = self.shape.fields[field].first;
         self.set(field, coerce(number, || first));
     }
 
     #[cold]
     fn add_column(&mut self, field: usize, kind: Kind) -> usize {
-        let Self { rows, form, .. } = self;
-        let field = &mut form.fields[field];
+        let Self { rows, shape, .. } = self;
+        let field = &mut shape.fields[field];
         let column = rows.column(&field.name, kind);
         field.columns[kind as usize] = column;
         field.first = rows.table().schema.read().kind(&field.name);
         // The earlier rows get nulls in the new column.
-        *self.cells_left -= form.rows;
-        form.columns += 1;
+        *self.cells_left -= shape.rows;
+        shape.columns += 1;
         column
     }
 }

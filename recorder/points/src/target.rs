@@ -10,9 +10,7 @@ use crate::number::Literal;
 /// Where points are written, and the defaults for what they omit.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
-    /// Their database.
     pub database: &'a str,
-    /// Their retention policy.
     pub policy: &'a str,
     /// The unit of timestamps in line protocol, in nanoseconds. With 0 it is inferred from the magnitude of each.
     pub unit: i64,

@@ -31,7 +31,7 @@ fn rows(parameters: &[(&str, &str)], text: &str) -> Vec<String> {
     rows
 }
 
-fn told(parameters: &[(&str, &str)], text: &str) -> (u64, String) {
+fn message(parameters: &[(&str, &str)], text: &str) -> (u64, String) {
     let (_, report) = read(parameters, text.as_bytes());
     (report.taken, report.to_string())
 }
@@ -53,7 +53,7 @@ fn columns_become_tags_and_fields() {
 }
 
 #[test]
-fn quotes_around_texts_mean_nothing() {
+fn quotes_around_strings_mean_nothing() {
     let text = "\"time\",\"host name\",\"a\"\n\"2026-05-01 12:00\",\"h 1\",1\n\"2026-05-01 12:01\",\"h,1\",\"2\"\n";
     assert_eq!(
         rows(&[("tags", "host name")], text),
@@ -97,7 +97,7 @@ fn what_sim_csv_plays_is_taken_in() {
 }
 
 #[test]
-fn two_readings_ask_for_a_parameter() {
+fn an_ambiguous_table_needs_a_parameter() {
     for (text, words) in [
         ("time,a\n05/06/2022 06:30,1\n", "`time-format=day-first` or `time-format=month-first`"),
         ("t_ms,a\n1684311600,5\n", "say `time-format=s`"),
@@ -105,14 +105,14 @@ fn two_readings_ask_for_a_parameter() {
         ("when,a\nnoon,1\n", "name it with `time`"),
         ("time,a\n", "no rows below the header"),
     ] {
-        let (taken, told) = told(&[], text);
+        let (taken, message) = message(&[], text);
         assert_eq!(taken, 0, "{text}");
-        assert!(told.contains(words) && !told.contains("--"), "{text}\n{told}");
+        assert!(message.contains(words) && !message.contains("--"), "{text}\n{message}");
     }
     let text = "time,a\n05/06/2022 06:30,1\n";
     assert_eq!(rows(&[("time-format", "day-first")], text), ["m 1654410600000000000 a=Float(1.0)"]);
-    let (_, told) = told(&[("tags", "site")], "time,a\n2026-05-01 12:00,1\n");
-    assert_eq!(told, "`tags=site`: there is no such column; there are `a`");
+    let (_, message) = message(&[("tags", "site")], "time,a\n2026-05-01 12:00,1\n");
+    assert_eq!(message, "`tags=site`: there is no such column; there are `a`");
 }
 
 #[test]
@@ -128,9 +128,9 @@ fn a_bad_row_costs_itself() {
                 e\"\n\
                 2026-05-01T12:00:50Z,5,f,7\n\
                 2026-05-01T12:01:00Z,NaN,g\n";
-    let (taken, told) = told(&[], text);
-    assert_eq!(taken, 3, "{told}");
-    let lines: Vec<&str> = told.lines().collect();
+    let (taken, message) = message(&[], text);
+    assert_eq!(taken, 3, "{message}");
+    let lines: Vec<&str> = message.lines().collect();
     let expected = [
         "line 3, column 22, `level`: `OVL` in column `level` is no number; say `missing=OVL` if it stands for no value, or `text=level` if the column holds text",
         "line 4, column 1: `noon` is no time",
@@ -138,23 +138,23 @@ fn a_bad_row_costs_itself() {
         "line 10, column 26: 4 cells, where the table has 3",
     ];
     for (line, expected) in lines.iter().zip(expected) {
-        assert!(line.starts_with(expected), "{told}");
+        assert!(line.starts_with(expected), "{message}");
     }
-    assert_eq!(lines.len(), expected.len(), "{told}");
+    assert_eq!(lines.len(), expected.len(), "{message}");
     assert_eq!(rows(&[("missing", "OVL")], &text[..text.find("noon").unwrap()]).len(), 2);
 }
 
 #[test]
 fn a_quote_that_is_never_closed_costs_its_line() {
-    let (taken, told) = told(
+    let (taken, message) = message(
         &[],
         "time,a\n2026-05-01 12:00:00,x\n2026-05-01 12:00:01,\"y\n2026-05-01 12:00:02,z\n",
     );
     assert_eq!(taken, 2);
-    assert!(told.starts_with("line 3, column 1: a quote that opens here"), "{told}");
+    assert!(message.starts_with("line 3, column 1: a quote that opens here"), "{message}");
 }
 
-/// A long table is read by what its beginning tells.
+/// The layout of a long table is detected from its beginning.
 #[test]
 fn columns_that_begin_late_and_change_are_taken_in() {
     let mut text = String::from("time,host,usage,error\n");

@@ -1,4 +1,4 @@
-//! Points in JSON: what they become, and what is said of wrong ones.
+//! Points in JSON: the rows that they become, and their errors.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ fn a_point_becomes_a_row() {
 }
 
 #[test]
-fn the_size_of_a_time_tells_its_unit() {
+fn the_unit_of_a_timestamp_is_inferred() {
     for (time, ns) in [
         ("1678886400", 1_678_886_400_000_000_000),
         ("1678886400123", 1_678_886_400_123_000_000),
@@ -80,7 +80,7 @@ fn the_size_of_a_time_tells_its_unit() {
 }
 
 #[test]
-fn whole_numbers_suit_their_field() {
+fn integers_are_coerced_to_their_field() {
     let registry = Arc::default();
     let point = |value: &str| format!(r#"{{"measurement": "m", "value": {value}}}"#);
     let rows = |value: &str| read(&registry, &point(value)).unwrap().remove(0);

@@ -1,4 +1,4 @@
-//! Whatever lines look like, the quick way and the careful one find the same in them.
+//! The fast path and the slow path agree on all lines.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -139,8 +139,8 @@ fn the_name_of_the_time_is_taken() {
     let text = "t,a=1 v=1 1\nt,time=1 v=1 2\nt v=1,time=5i 3\ntime v=1 4\n";
     let (rows, report) = read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len());
     assert_eq!((rows.len(), report.taken, report.refused), (2, 2, 2));
-    let told = report.to_string();
-    let (tag, field) = told.split_once('\n').unwrap();
+    let message = report.to_string();
+    let (tag, field) = message.split_once('\n').unwrap();
     let tag_words = "invalid tag key: line 2: input tag \"time\" on measurement \"t\" is invalid";
     assert!(tag.starts_with(tag_words), "{tag}");
     let field_words =
@@ -180,6 +180,9 @@ fn a_measurement_has_a_limited_number_of_tags() {
     let text: String = (0..1100).map(|i| format!("t,tag{i}=a v=1 {i}\n")).collect();
     let (_, report) = read(&Heads::default(), &Arc::default(), text.as_bytes(), || text.len());
     assert_eq!((report.taken, report.refused), (1024, 76));
-    let told = report.to_string();
-    assert!(told.starts_with("max-tags limit exceeded: line 1025: measurement \"t\""), "{told}");
+    let message = report.to_string();
+    assert!(
+        message.starts_with("max-tags limit exceeded: line 1025: measurement \"t\""),
+        "{message}"
+    );
 }

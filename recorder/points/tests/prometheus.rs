@@ -1,4 +1,4 @@
-//! What Prometheus 2.42 sent: a scrape through remote write, and a question through remote read.
+//! What Prometheus 2.42 sent: a scrape through remote write, and a query through remote read.
 
 use std::sync::Arc;
 
@@ -26,8 +26,8 @@ fn samples_become_rows_of_their_metric() {
         ]
     );
     assert_eq!((report.taken, report.refused, report.left_out), (4, 1, 0));
-    let told = "point 0, `tags.time`: each point has a time of its own";
-    assert!(report.to_string().starts_with(told), "{report}");
+    let message = "point 0, `tags.time`: each point has a time of its own";
+    assert!(report.to_string().starts_with(message), "{report}");
     let (heads, registry) = (Heads::default(), Arc::default());
     for piece in [1, 50, WRITE.len()] {
         let again = read_all(&Format::Prometheus, &registry, &heads, WRITE, || piece);
@@ -36,25 +36,25 @@ fn samples_become_rows_of_their_metric() {
 }
 
 #[test]
-fn what_cannot_be_stored_is_told() {
+fn what_cannot_be_stored_is_reported() {
     // A native histogram, and a time beyond 64 bits of nanoseconds.
     let name = b"\x0a\x0d\x0a\x08__name__\x12\x01m";
     let series = |rest: &[u8]| [&[0x0a, (name.len() + rest.len()) as u8][..], name, rest].concat();
     let far = b"\x12\x0a\x10\xff\xff\xff\xff\xff\xff\xff\xff\x7f";
-    for (rest, told) in [
+    for (rest, message) in [
         (&b"\x22\x02\x08\x01"[..], "point 0: native histograms are not stored"),
         (far, "point 0: its time is beyond 64 bits of nanoseconds"),
     ] {
         let (_, report) = read(&series(rest));
         assert_eq!(report.refused, 1);
-        assert!(report.to_string().starts_with(told), "{report}");
+        assert!(report.to_string().starts_with(message), "{report}");
     }
     let (_, report) = read(b"\x0a\x07\x0a\x05\x0a\x03job");
     assert!(report.to_string().contains("expected a label with the metric's name"), "{report}");
 }
 
 #[test]
-fn questions_are_read() {
+fn queries_are_decoded() {
     let queries = read_request(READ).unwrap();
     let matcher =
         |name: &str, how, value: &str| Matcher { name: name.into(), how, value: value.into() };
@@ -73,7 +73,7 @@ fn questions_are_read() {
 }
 
 #[test]
-fn answers_are_those_of_the_specification() {
+fn responses_follow_the_specification() {
     let mut response = ReadResponse::default();
     response.add([("job", "a"), ("__name__", "up"), ("none", "")], [(1000, 1.0)]);
     response.end();
@@ -85,7 +85,7 @@ fn answers_are_those_of_the_specification() {
         b"\x12\x0c\x09\0\0\0\0\0\0\xf0\x3f\x10\xe8\x07",
         b"\x0a\x00",
     ];
-    // One question has a series, the other none.
+    // One query has a series, the other none.
     let bytes = response.into_bytes();
     assert_eq!(bytes.len(), expected.concat().len());
     assert_eq!(bytes, expected.concat());

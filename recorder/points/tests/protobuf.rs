@@ -1,4 +1,4 @@
-//! Points in Protocol Buffers: what `points.proto` says, whoever wrote the bytes.
+//! Points in Protocol Buffers, as `points.proto` defines them, from any encoder.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use tidewire_points::{Format, Heads};
 /// `points.txt` as the compiler of Google's encodes it.
 const POINTS: &[u8] = include_bytes!("data/points.bin");
 
-/// A field with a text, a message or packed numbers.
+/// A length-delimited field.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![number << 3 | 2];
     let mut len = bytes.len();
@@ -53,8 +53,8 @@ fn outcome(bytes: &[u8]) -> (Vec<String>, String) {
 
 #[test]
 fn points_and_series_become_rows() {
-    let (rows, told) = outcome(POINTS);
-    assert_eq!(told, "");
+    let (rows, message) = outcome(POINTS);
+    assert_eq!(message, "");
     assert_eq!(
         rows,
         [
@@ -101,8 +101,8 @@ fn fields_may_come_in_any_order_and_unknown_ones_are_passed_over() {
         point(&[field(1, b"x"), name, tag.clone(), entry(2, "host", b"b"), value, time(5)]),
     ]
     .concat();
-    let (rows, told) = outcome(&bytes);
-    assert_eq!(told, "");
+    let (rows, message) = outcome(&bytes);
+    assert_eq!(message, "");
     assert_eq!(
         rows,
         [
@@ -164,7 +164,7 @@ fn a_wrong_point_costs_itself() {
     let column = |parts: &[Vec<u8>]| field(4, &[&[field(1, b"v")], parts].concat().concat());
     let times = field(3, &[1i64.to_le_bytes(), 2i64.to_le_bytes()].concat());
     let doubles = field(2, &1f64.to_le_bytes());
-    for (wrong, told) in [
+    for (wrong, message) in [
         (point(std::slice::from_ref(&value)), "point 1, `measurement`: expected a name"),
         (point(&[field(1, b""), value.clone()]), "point 1, `measurement`: expected a name"),
         (point(&[field(1, b"\xff"), value.clone()]), "point 1, `measurement`: expected UTF-8"),
@@ -229,25 +229,25 @@ fn a_wrong_point_costs_itself() {
         ),
     ] {
         let (rows, words) = outcome(&[good.clone(), wrong, good.clone()].concat());
-        assert_eq!(rows.len(), 2, "{told}");
-        assert!(words.starts_with(told), "{words}\n{told}");
+        assert_eq!(rows.len(), 2, "{message}");
+        assert!(words.starts_with(message), "{words}\n{message}");
     }
 }
 
 #[test]
 fn other_bytes_are_refused_in_words() {
-    for (bytes, told) in [
+    for (bytes, message) in [
         (&br#"{"measurement": "m"}"#[..], "point 0: this looks like JSON"),
         (b"cpu,host=a v=1", "point 0: this is not a Protocol Buffers message: nothing after"),
         (&POINTS[..POINTS.len() - 1], "point 2: the message ends in the middle of a field"),
     ] {
         let words = outcome(bytes).1;
-        assert!(words.starts_with(told), "{words}");
+        assert!(words.starts_with(message), "{words}");
     }
 }
 
 #[test]
-fn few_bytes_cannot_ask_for_much_room() {
+fn few_bytes_cannot_claim_much_memory() {
     let column = |at: u32| {
         let row = field(7, &[0x8f, 0x4e]);
         let name = field(1, at.to_string().as_bytes());

@@ -1,5 +1,4 @@
-//! Points in JSON that come piece by piece: the quick way finds what `json::read` finds, and what is
-//! wrong costs itself.
+//! Points in JSON that arrive in chunks: the fast path agrees with `json::read`, and errors stay local.
 
 use std::sync::Arc;
 
@@ -150,7 +149,7 @@ fn the_quick_way_finds_what_a_whole_document_gives() {
     assert!(all > 8000 && wrong > 1500, "{all} taken, {wrong} refused");
 }
 
-/// What is taken in, and what is told of the rest.
+/// The accepted rows, and the report of the rest.
 fn outcome(text: &str) -> (u64, String) {
     let read = |piece: usize| {
         read_all(&Format::Json, &Arc::default(), &Heads::default(), text.as_bytes(), || piece)
@@ -164,11 +163,11 @@ fn outcome(text: &str) -> (u64, String) {
 }
 
 #[test]
-fn what_is_no_json_costs_itself() {
+fn malformed_json_does_not_affect_other_points() {
     let good =
         |value: u8| format!(r#"{{"measurement": "m", "timestamp": {value}, "value": {value}}}"#);
     let (a, b, c) = (good(1), good(2), good(3));
-    for (text, taken, told) in [
+    for (text, taken, message) in [
         // Lines.
         (
             format!("{a}\noops\n{b}\nno, no\n{c}"),
@@ -232,13 +231,16 @@ fn what_is_no_json_costs_itself() {
     ] {
         let (found, words) = outcome(&text);
         assert_eq!(found, taken, "{text}\n{words}");
-        assert!(words.contains(told) && words.is_empty() == told.is_empty(), "{text}\n{words}");
+        assert!(
+            words.contains(message) && words.is_empty() == message.is_empty(),
+            "{text}\n{words}"
+        );
     }
 }
 
 #[test]
-fn a_mistake_has_the_place_of_its_member() {
-    for (text, told) in [
+fn an_error_has_the_position_of_its_member() {
+    for (text, message) in [
         (
             "{\"measurement\": \"größe\", \"fields\": {\"a\": 1, \"b.c\": []}}",
             "line 1, column 52, `fields.b.c`: expected a number, a string, true or false, found an array",
@@ -257,7 +259,7 @@ fn a_mistake_has_the_place_of_its_member() {
         ),
     ] {
         let (_, words) = outcome(text);
-        assert!(words.starts_with(told), "{text}\n{words}");
+        assert!(words.starts_with(message), "{text}\n{words}");
     }
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn recorded(recordings: &Recordings, damage: &mut Damage) -> Vec<Reco
 #[derive(Default)]
 struct Names {
     recorded: Vec<RecordedSource>,
-    places: HashMap<String, usize>,
+    indices: HashMap<String, usize>,
 }
 
 impl Names {
@@ -80,7 +80,7 @@ impl Names {
         (first, last): (Option<i64>, Option<i64>),
         from: (usize, Origin),
     ) {
-        let place = *self.places.entry(name.clone()).or_insert(self.recorded.len());
+        let place = *self.indices.entry(name.clone()).or_insert(self.recorded.len());
         let Some(known) = self.recorded.get_mut(place) else {
             self.recorded.push(RecordedSource { name, first, last, from: vec![from] });
             return;

@@ -76,8 +76,7 @@ impl<'a> Controller<'a> {
         self.ended || self.stop.load(Ordering::Relaxed)
     }
 
-    /// Publishes what is due, and executes commands. Returns whether playing must be interrupted, for a stop or a
-    /// [seek](Self::place).
+    /// Publishes what is due, and executes commands. Returns true for a stop or a [seek](Self::place).
     pub(crate) fn poll(&mut self, pace: &mut Pace) -> bool {
         self.poll_io(pace);
         if let Some((paused, before)) = &mut self.paused {
@@ -176,7 +175,6 @@ impl<'a> Controller<'a> {
         }
     }
 
-    /// Publishes the final status.
     pub(crate) fn end(&mut self, pace: &Pace) {
         self.publish_status(pace);
         let status = self.status();

@@ -12,7 +12,6 @@ pub enum Command {
     Pause,
     /// Continues after a pause.
     Resume,
-    /// Pauses or resumes.
     Toggle,
     /// Pauses, and writes this many samples at once.
     Step(u32),
@@ -24,7 +23,6 @@ pub enum Command {
     Rate(f64),
     /// Multiplies the current speed.
     RateBy(f64),
-    /// Ends the replay.
     Stop,
 }
 

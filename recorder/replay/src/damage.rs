@@ -31,7 +31,6 @@ impl Damage {
         }
     }
 
-    /// The number of damaged parts.
     pub fn count(&self) -> u64 {
         self.reported.len() as u64
     }

@@ -11,18 +11,12 @@ use tidewire_store::StoreError;
 pub enum ReplayError {
     /// The recording could not be opened or read.
     #[error("recording {}: {source}", dir.display())]
-    Store {
-        /// Its directory.
-        dir: PathBuf,
-        /// The underlying error.
-        source: StoreError,
-    },
+    Store { dir: PathBuf, source: StoreError },
     /// A name given to `topics` or `remap` is not recorded.
     #[error("{option}: no topic \"{name}\" in this recording; it has {known}")]
     UnknownTopic {
         /// Which option named it.
         option: &'static str,
-        /// The name.
         name: String,
         /// The recorded topics.
         known: String,
@@ -52,18 +46,12 @@ pub enum ReplayError {
     },
     /// An option that cannot work.
     #[error("{option}: {what}")]
-    Option {
-        /// Its name.
-        option: &'static str,
-        /// The problem and its remedy.
-        what: String,
-    },
+    Option { option: &'static str, what: String },
     /// The QoS profile cannot be loaded.
     #[error("cannot use QoS `{spec}`: {source}")]
     Qos {
         /// As given.
         spec: String,
-        /// The underlying error.
         source: tidewire_qos::QosError,
     },
     /// The QoS overrides file cannot be used.
@@ -71,18 +59,12 @@ pub enum ReplayError {
     Overrides(String),
     /// A reader could not be created.
     #[error("cannot read topic \"{topic}\": {source}")]
-    Reader {
-        /// The topic.
-        topic: String,
-        /// The underlying error.
-        source: BusError,
-    },
+    Reader { topic: String, source: BusError },
     /// A writer could not be created.
     #[error("cannot write topic \"{topic}\": {source}")]
     Writer {
         /// The topic written, after remapping.
         topic: String,
-        /// The underlying error.
         source: BusError,
     },
     /// A sample could not be written.
@@ -90,7 +72,6 @@ pub enum ReplayError {
     Write {
         /// The topic written, after remapping.
         topic: String,
-        /// The underlying error.
         source: WriteError,
     },
 }

@@ -26,7 +26,7 @@ pub(crate) fn latched_at(
     tracks: &[Track],
     offers: &Offers,
     start: i64,
-    tell: &mut dyn FnMut(StoreError),
+    report: &mut dyn FnMut(StoreError),
 ) -> Result<Vec<(usize, Sample)>, ReplayError> {
     let depths: Vec<Vec<usize>> = tracks.iter().map(|track| offers.held(track)).collect();
     let durable = tracks
@@ -38,7 +38,7 @@ pub(crate) fn latched_at(
         let (track, mut sample) = match item {
             Ok(item) => item,
             Err(error) => {
-                tell(error);
+                report(error);
                 continue;
             }
         };

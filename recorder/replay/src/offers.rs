@@ -59,8 +59,7 @@ impl Offers {
         track.offers.iter().map(of).collect()
     }
 
-    /// For each of [`Track::offers`], how many samples per instance the recorded writers kept for late joiners; 0 if
-    /// none.
+    /// For each of [`Track::offers`], how many samples per instance its writers kept for late joiners; 0 if none.
     pub(crate) fn held(&self, track: &Track) -> Vec<usize> {
         track
             .offers

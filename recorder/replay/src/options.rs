@@ -10,8 +10,7 @@ use tidewire_store::Order;
 
 use crate::controls::Controls;
 
-/// Options of a replay, named as `ros2 bag play` names them. The parameters of a `replay` node in a
-/// launch file.
+/// Options of a replay, named as `ros2 bag play` names them. The parameters of a `replay` node in a launch file.
 ///
 /// ```
 /// use tidewire_replay::ReplayOptions;
@@ -28,7 +27,6 @@ use crate::controls::Controls;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReplayOptions {
-    /// The recording's directory.
     pub dir: PathBuf,
     /// Recordings that are played at the same time: the samples of all in order of their times.
     pub with: Vec<PathBuf>,
@@ -75,12 +73,9 @@ pub struct ReplayOptions {
     /// Publish the recorded time at this frequency in Hz, as `rosgraph_msgs/msg/Clock`. In lockstep a tick precedes
     /// samples, at most this often per second of recorded time.
     pub clock: Option<f64>,
-    /// The topic of `clock`.
     pub clock_topic: String,
-    /// Accept `tidewire::replay::Control` commands on this topic, and publish `tidewire::replay::Status` on
-    /// `TOPIC/status`.
+    /// Accept `tidewire::replay::Control` on this topic, and publish `tidewire::replay::Status` on `TOPIC/status`.
     pub control: Option<String>,
-    /// Start paused.
     pub start_paused: bool,
     /// While it is true, nothing is written and the clock is frozen.
     #[serde(skip)]

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn errors_name_their_position() {
         let error = overrides("/a:\n  durabilty: volatile\n  depth: many\n").unwrap_err();
         assert!(error.contains("qos.yaml:2:3") && error.contains("durability"), "{error}");
         assert!(error.contains("qos.yaml:3:") && error.contains("`many`"), "{error}");

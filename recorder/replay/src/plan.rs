@@ -216,8 +216,8 @@ impl Track {
         }
         // A recording lists only the writers that did not make its first offer.
         let own =
-            self.recorded_offers.iter().map(|(offers, places)| (offers.index_of(writer), places));
-        own.max_by_key(|(at, _)| *at).map_or(0, |(at, places)| places[at])
+            self.recorded_offers.iter().map(|(offers, indices)| (offers.index_of(writer), indices));
+        own.max_by_key(|(at, _)| *at).map_or(0, |(at, indices)| indices[at])
     }
 
     fn is_topic_of(&self, recording: usize) -> bool {
@@ -289,7 +289,7 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
         topic,
         type_name: meta.type_name.clone(),
         keyed: meta.keyed,
-        // A type of which only the minimal TypeObject was heard has no name, nor have its members.
+        // A type of which only the minimal TypeObject was discovered has no name, nor have its members.
         ty: meta.descriptor.clone().filter(|ty| ty.name == meta.type_name).map(Arc::new),
         representation: offers[0].representations()[0],
         offers,
@@ -297,8 +297,7 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
     }
 }
 
-/// What the writers of the recordings offered. The first offers of all recordings are merged into one that matches the
-/// readers of each.
+/// The recorded offers. The first offers of all recordings are merged into one that matches the readers of each.
 fn offered(from: &[(usize, Origin)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usize>)>) {
     let recorded = from.iter().filter_map(|(_, found)| match found {
         Origin::Topic(topic) => Some(topic.meta.offers()),
@@ -311,9 +310,9 @@ fn offered(from: &[(usize, Origin)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usiz
     let mut all = vec![first.reduce(Qos::or_stronger).unwrap_or_else(Qos::reliable)];
     let with_places = |offers: RecordedOffers| {
         let others = offers.all().get(1..).unwrap_or_default();
-        let places = std::iter::once(0).chain(all.len()..all.len() + others.len()).collect();
+        let indices = std::iter::once(0).chain(all.len()..all.len() + others.len()).collect();
         all.extend_from_slice(others);
-        (offers, places)
+        (offers, indices)
     };
     let recorded = recorded.into_iter().map(with_places).collect();
     (all, recorded)

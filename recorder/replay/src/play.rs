@@ -75,8 +75,7 @@ pub fn run(
     Ok(player.finish(begun))
 }
 
-/// The thread stops sleeping this long before a sample is due: in a virtual machine one sleep in fifty ends a
-/// millisecond late.
+/// Sleeping ends this long before a sample is due: in a virtual machine one sleep in fifty ends a millisecond late.
 const SPIN_MARGIN: Duration = Duration::from_micros(150);
 
 /// Minimises this thread's timer slack, 50 µs by default, until it is dropped.
@@ -97,13 +96,11 @@ impl Drop for TimerSlackGuard {
     }
 }
 
-/// What comes next.
 enum Next {
     /// The sample that was waited for.
     Sample,
     /// A seek to this recorded time.
     Seek(i64),
-    /// The end of the replay.
     End,
 }
 
@@ -168,8 +165,7 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Opens another writer of a track, for samples in another encoding. The recorded time is frozen while its readers
-    /// are waited for.
+    /// Opens another writer of a track, for another encoding. The recorded time is frozen until its readers match.
     fn open(
         &mut self,
         (track, offer): (usize, usize),
@@ -299,8 +295,7 @@ impl<'a> Player<'a> {
         let info = &sample.info;
         let is_row = self.publishers[track].track.is_table();
         if sample.payload.len() < 4 && (is_row || info.state != InstanceState::Alive) {
-            // The writer had sent only the key hash, so the instance is unknown. Or it is a row that cannot be encoded
-            // as a sample.
+            // Either the writer sent only the key hash, so the instance is unknown, or the row cannot be encoded.
             self.publishers[track].done.skipped += 1;
             return Ok(());
         }

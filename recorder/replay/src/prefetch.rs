@@ -16,8 +16,7 @@ pub(crate) const PREFETCH_CHUNKS: usize = 4;
 /// Samples with the index of their track, and the read errors between them.
 pub(crate) type Chunk = Result<Vec<Item>, ReplayError>;
 
-/// Reads from `start` on in time order, so that a slow disk does not affect the timing. The durable state at the start
-/// comes first.
+/// Reads from `start` on in time order, so that a slow disk does not affect the timing. Latched samples come first.
 pub(crate) fn read(recordings: &Recordings, plan: &Plan, start: i64, out: &SyncSender<Chunk>) {
     // A failed `send` means that the player has ended.
     let sent = chunks(recordings, plan, start, &mut |chunk| out.send(Ok(chunk)).is_ok());

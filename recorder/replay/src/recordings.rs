@@ -68,11 +68,11 @@ impl Recordings {
     ) -> Result<Merged, ReplayError> {
         let mut all = Vec::new();
         for (recording, (dir, reader)) in self.0.iter().enumerate() {
-            let (mut places, mut sources) = (Vec::new(), Vec::new());
+            let (mut indices, mut sources) = (Vec::new(), Vec::new());
             for (place, track) in tracks.clone() {
                 let here = track.sources.iter().filter(|(of, _)| *of == recording);
                 for (_, source) in here {
-                    places.push(place);
+                    indices.push(place);
                     sources.push(source.clone());
                 }
             }
@@ -82,7 +82,7 @@ impl Recordings {
             let selection = Selection { sources, points: None, start, end };
             let timeline = Timeline::new(reader, &selection)
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
-            all.push((places, timeline.peekable()));
+            all.push((indices, timeline.peekable()));
         }
         Ok(Merged(all, self.order()))
     }
@@ -107,7 +107,7 @@ impl Iterator for Merged {
                 first = Some((place, i));
             }
         }
-        let (places, timeline) = &mut self.0[first?.1];
-        timeline.next().map(|item| item.map(|(source, sample)| (places[source], sample)))
+        let (indices, timeline) = &mut self.0[first?.1];
+        timeline.next().map(|item| item.map(|(source, sample)| (indices[source], sample)))
     }
 }

@@ -8,7 +8,6 @@ use tidewire_capture::latency::Histogram;
 /// The minimum time between two calls of the progress callback.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The progress of a replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Progress {
     /// Recorded time played since the start, in ns.
@@ -19,7 +18,6 @@ pub struct Progress {
     pub time_ns: i64,
     /// The speed relative to the recording.
     pub rate: f64,
-    /// Whether it is paused.
     pub paused: bool,
     /// Samples written so far, all rounds.
     pub samples: u64,
@@ -34,20 +32,16 @@ pub struct Progress {
 pub struct Summary {
     /// Per topic, in the recording's order.
     pub topics: Vec<TopicSummary>,
-    /// Samples written.
     pub samples: u64,
-    /// Rounds begun.
     pub rounds: u64,
     /// Wall time from the first sample to the last acknowledgement, in ns.
     pub elapsed_ns: u64,
     /// The longest delay of a sample after its due time, in ns.
     pub late_ns: u64,
-    /// The median delay of a sample after its due time, in µs. `None` if no sample had a due time, as with an infinite
-    /// rate.
+    /// The median delay of a sample after its due time, in µs. `None` if none had a due time, as with an infinite rate.
     pub timing_us_p50: Option<f64>,
     /// The 99th percentile of that delay.
     pub timing_us_p99: Option<f64>,
-    /// Its maximum.
     pub timing_us_max: Option<f64>,
     /// Whether every RELIABLE reader has acknowledged everything.
     pub acknowledged: bool,
@@ -80,8 +74,7 @@ pub struct TopicSummary {
     pub samples: u64,
     /// Payload bytes written.
     pub bytes: u64,
-    /// Recorded disposes that could not be written because they came without their key, and rows that cannot be encoded
-    /// as samples.
+    /// Recorded disposes that lack their key, and rows that cannot be encoded as samples.
     pub skipped: u64,
     /// Readers at the end.
     pub readers: usize,

@@ -13,7 +13,6 @@ use crate::rows::{Window, Windows};
 /// Where samples of a recording come from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Source {
-    /// A topic, by its name.
     Topic(String),
     /// A table, whose rows come as samples of `tidewire::line::Row`.
     Table(TableName),
@@ -39,7 +38,6 @@ impl Source {
 /// Which part of a recording to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
-    /// Topics and tables.
     pub sources: Vec<Source>,
     /// Only these collection points; `None`: all.
     pub points: Option<Vec<String>>,
@@ -96,12 +94,12 @@ impl Timeline {
     /// [`StoreError::UnknownTopic`], which lists the known names.
     pub fn new(reader: &StoreReader, selection: &Selection) -> Result<Self, StoreError> {
         let Selection { sources, points, start, end } = selection;
-        let (mut topics, mut places, mut tables) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut topics, mut indices, mut tables) = (Vec::new(), Vec::new(), Vec::new());
         for (place, source) in sources.iter().enumerate() {
             match source {
                 Source::Topic(name) => {
                     topics.push(name);
-                    places.push(place);
+                    indices.push(place);
                 }
                 Source::Table(name) => tables.push((place, name.clone())),
             }
@@ -111,7 +109,7 @@ impl Timeline {
             true => Box::new(empty()),
             false => {
                 let merged = reader.merged_at(&topics, points.as_deref(), *start, *end)?;
-                Box::new(merged.map(move |item| item.map(|(topic, s)| (places[topic], s))))
+                Box::new(merged.map(move |item| item.map(|(topic, s)| (indices[topic], s))))
             }
         };
         let last = end.map_or(Some(i64::MAX), |end| end.checked_sub(1));

@@ -1,4 +1,4 @@
-//! What is damaged costs itself; the rest is played, and the damage is told.
+//! Damaged parts are skipped and reported; the rest is played.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -54,7 +54,7 @@ fn recording(dir: &Path) {
     store.close().unwrap();
 }
 
-/// Turns a byte of the only file of a kind, at a place that is told from its length.
+/// Flips a byte of the only file of a kind, at an offset computed from its length.
 fn flip(dir: &Path, kind: &str, place: impl Fn(usize) -> usize) -> PathBuf {
     let files = std::fs::read_dir(dir.join("parts")).unwrap().map(|file| file.unwrap().path());
     let mut files: Vec<PathBuf> =
@@ -124,7 +124,7 @@ fn a_block_without_its_times_is_left_out() {
 }
 
 #[test]
-fn a_file_that_cannot_be_opened_keeps_nobody_from_the_others() {
+fn a_file_that_cannot_be_opened_does_not_block_the_others() {
     let dir = tempfile::tempdir().unwrap();
     recording(dir.path());
     // In its directory.
@@ -145,7 +145,7 @@ fn a_file_that_cannot_be_opened_keeps_nobody_from_the_others() {
 }
 
 #[test]
-fn a_topic_goes_on_after_a_damaged_block() {
+fn a_topic_continues_after_a_damaged_block() {
     let dir = tempfile::tempdir().unwrap();
     recording(dir.path());
     flip(dir.path(), "tws", |len| len / 4);

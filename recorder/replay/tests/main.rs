@@ -1,8 +1,8 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod common;
+mod control;
 mod damage;
+mod merge;
 mod replay;
 mod rows;
-mod steer;
-mod together;

@@ -13,7 +13,7 @@ use tidewire_replay::{Progress, ReplayError, ReplayOptions, Summary};
 use tidewire_store::{Store, TopicMeta};
 use tidewire_types::market::Quote;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const BOTH: Transports = Transports { dds: true, shm: true };
 const DDS: Transports = Transports { dds: true, shm: false };
 
@@ -28,7 +28,7 @@ fn all() -> Qos {
 }
 
 fn take(reader: &RawReader, count: usize) -> Vec<Sample> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut samples = Vec::new();
     while samples.len() < count && Instant::now() < deadline {
         samples.extend(reader.recv_timeout(Duration::from_millis(200)).unwrap());
@@ -92,7 +92,7 @@ fn round_trip(transports: Transports, name: &str) {
     let reliability = Reliability::Reliable { max_blocking_time };
     let patient = Qos { reliability, ..Qos::reliable() };
     let writer = exchange.writer::<Quote>(name, &patient).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..300u32 {
         let data = Quote {
             point: format!("gateway/{name}"),
@@ -106,12 +106,12 @@ fn round_trip(transports: Transports, name: &str) {
             writer.dispose(&data).unwrap();
         }
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while recorder.stats().recorded() < 306 {
         assert!(Instant::now() < deadline, "{:#?}", recorder.stats());
         std::thread::sleep(Duration::from_millis(5));
     }
-    recorder.stop(PATIENCE).unwrap();
+    recorder.stop(TIMEOUT).unwrap();
     drop((writer, exchange));
 
     let reader = tidewire_store::StoreReader::open(&dir).unwrap();
@@ -120,9 +120,8 @@ fn round_trip(transports: Transports, name: &str) {
     assert_eq!(recorded.len(), 306);
     assert_eq!(*recorded[0].info.point, *format!("gateway/{name}"));
 
-    // A raw reader that knows the type tells instances apart over DDS too.
-    // A domain of their own: RustDDS ends a writer a while after it is dropped, and meanwhile
-    // still offers its samples to new readers.
+    // A raw reader that knows the type distinguishes instances over DDS too. A domain of their own: RustDDS ends a
+    // writer a while after it is dropped, and meanwhile still offers its samples to new readers.
     let elsewhere = testing::free_domain();
     let ear = participant(elsewhere, "ear", transports);
     let topic = RawTopic::new(name, Quote::TYPE_NAME, true);
@@ -180,7 +179,7 @@ fn mixed(dir: &Path) -> Vec<Sample> {
     samples
 }
 
-/// Readers elsewhere are told which representation they get, and refuse another one.
+/// A writer announces its representation, and remote readers refuse another one.
 #[test]
 fn samples_of_both_representations_reach_readers_elsewhere() {
     let dir = tempfile::tempdir().unwrap();
@@ -271,7 +270,7 @@ fn offsets_cut_the_recording() {
 
 /// Two programs announce their state once, a third again and again, a fourth takes its one back.
 #[test]
-fn nobody_waits_for_topics_that_are_not_played() {
+fn topics_that_are_not_played_cause_no_wait() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), Default::default()).unwrap();
     let year = 365 * 86_400 * 1_000_000_000;
@@ -384,23 +383,23 @@ fn a_loop_goes_round_until_stopped_and_keeps_the_pace() {
 }
 
 #[test]
-fn mistakes_are_told_with_a_remedy() {
+fn errors_name_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     recording(dir.path());
     let bus = participant(testing::free_domain(), "player", BOTH);
     let base = || ReplayOptions { wait: 0.0, ..ReplayOptions::new(dir.path()) };
-    let told = |options: ReplayOptions| run(&bus, &options).unwrap_err().to_string();
-    let error = told(ReplayOptions { topics: vec!["c".into()], ..base() });
+    let failure = |options: ReplayOptions| run(&bus, &options).unwrap_err().to_string();
+    let error = failure(ReplayOptions { topics: vec!["c".into()], ..base() });
     assert_eq!(error, "topics: no topic \"c\" in this recording; it has \"a\", \"b/x\"");
-    let error = told(ReplayOptions { remap: vec!["c:=d".parse().unwrap()], ..base() });
+    let error = failure(ReplayOptions { remap: vec!["c:=d".parse().unwrap()], ..base() });
     assert!(error.starts_with("remap: no topic \"c\""), "{error}");
-    let error = told(ReplayOptions { exclude: vec!["*".into()], ..base() });
+    let error = failure(ReplayOptions { exclude: vec!["*".into()], ..base() });
     assert!(error.starts_with("no recorded topic passes"), "{error}");
-    assert!(told(ReplayOptions { rate: 0.0, ..base() }).starts_with("rate: 0 is not above 0"));
-    assert!(told(ReplayOptions { regex: Some("(".into()), ..base() }).starts_with("regex: "));
-    let error = told(ReplayOptions { start_offset: 5.0, ..base() });
+    assert!(failure(ReplayOptions { rate: 0.0, ..base() }).starts_with("rate: 0 is not above 0"));
+    assert!(failure(ReplayOptions { regex: Some("(".into()), ..base() }).starts_with("regex: "));
+    let error = failure(ReplayOptions { start_offset: 5.0, ..base() });
     assert!(error.contains("past the recording's end; it lasts 0.099 s"), "{error}");
-    let error = told(ReplayOptions { dir: dir.path().join("nothing"), ..base() });
+    let error = failure(ReplayOptions { dir: dir.path().join("nothing"), ..base() });
     assert!(error.contains("not a recording"), "{error}");
     assert!("a=b".parse::<tidewire_replay::Remap>().is_err());
 }

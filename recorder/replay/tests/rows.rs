@@ -14,7 +14,7 @@ use tidewire_replay::ReplayOptions;
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
 use tidewire_types::line::{Cell, Row, Scalar};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const START: i64 = 1_700_000_000_000_000_000;
 const MS: i64 = 1_000_000;
 
@@ -78,7 +78,7 @@ fn all() -> Qos {
 }
 
 fn take(reader: &tidewire_bus::Reader<Row>, count: usize) -> Vec<TypedSample<Row>> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut taken = Vec::new();
     while taken.len() < count && Instant::now() < deadline {
         taken.extend(reader.recv_timeout(Duration::from_millis(100)).unwrap());
@@ -212,12 +212,12 @@ fn a_replay_that_is_recorded_is_the_same_table() {
     let types = tidewire_types::registry();
     let recorder = Recorder::start(&desk, store, CaptureOptions::default(), types).unwrap();
     run(&player, &options(dir.path()));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while recorder.stats().recorded() < 180 {
         assert!(Instant::now() < deadline, "{:#?}", recorder.stats());
         std::thread::sleep(Duration::from_millis(5));
     }
-    recorder.stop(PATIENCE).unwrap();
+    recorder.stop(TIMEOUT).unwrap();
     let (ours, theirs) = (rows(copy.path()), rows(dir.path()));
     assert_eq!(theirs["plant/cpu"].len(), 90);
     assert_eq!(ours, theirs);

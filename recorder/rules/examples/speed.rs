@@ -53,8 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ] {
         let dir = tempfile::tempdir()?;
         let store = Store::open(dir.path(), StoreOptions::default())?;
-        let keeper = rules.map(|text| Rules::parse("rules.yaml", text, dir.path())).transpose()?;
-        if let Some(rules) = &keeper {
+        let engine = rules.map(|text| Rules::parse("rules.yaml", text, dir.path())).transpose()?;
+        if let Some(rules) = &engine {
             store.guard(Arc::new(RuleEngine::new(rules)));
         }
         let (heads, mut reading, mut writing) = (Heads::default(), Duration::ZERO, Duration::ZERO);

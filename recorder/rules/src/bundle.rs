@@ -32,8 +32,7 @@ impl<'a> Folder<'a> {
     }
 }
 
-/// The contents of a rules file under the empty name, and of its scripts and lookup tables under the names that it uses
-/// for them.
+/// The contents of a rules file under the empty name, and of its scripts and lookup tables under their names in it.
 pub type Bundle = BTreeMap<String, Vec<u8>>;
 
 impl Rules {

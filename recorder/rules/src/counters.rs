@@ -15,7 +15,6 @@ const TYPE_RULE_NAME: &str = "type";
 /// The counters of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Count {
-    /// Its name.
     pub rule: String,
     /// Rows that it has changed.
     pub changed: u64,

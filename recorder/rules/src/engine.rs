@@ -23,14 +23,14 @@ pub const QUARANTINE: &str = "quarantine";
 ///
 /// ```
 /// use std::sync::Arc;
-/// use tidewire_rules::{Keeper, Rules};
+/// use tidewire_rules::{RuleEngine, Rules};
 /// use tidewire_store::{Store, TableName, Value};
 ///
 /// let rules = Rules::parse("rules.yaml", "rules: [{field: level, range: {max: 9}}]", ".".as_ref())?;
 /// let dir = tempfile::tempdir()?;
 /// let store = Store::open(dir.path(), Default::default())?;
-/// let keeper = Arc::new(Keeper::new(&rules));
-/// store.guard(keeper.clone());
+/// let engine = Arc::new(RuleEngine::new(&rules));
+/// store.guard(engine.clone());
 ///
 /// let mut batch = store.batch();
 /// let rows = batch.rows(&TableName::new("tide"));
@@ -40,7 +40,7 @@ pub const QUARANTINE: &str = "quarantine";
 ///     rows.end(pier, time);
 /// }
 /// store.write(batch)?;
-/// assert_eq!(keeper.counts()[0].failed, 1);
+/// assert_eq!(engine.counts()[0].failed, 1);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
@@ -93,22 +93,22 @@ impl RuleEngine {
     /// ```
     /// use std::sync::Arc;
     /// use tidewire_points::{Format, Heads, Reader, Target};
-    /// use tidewire_rules::{Keeper, Rules};
+    /// use tidewire_rules::{RuleEngine, Rules};
     /// use tidewire_store::Batch;
     ///
     /// let rules = "rules: [{field: t, convert: {from: °F, to: °C}}]";
-    /// let keeper = Arc::new(Keeper::new(&Rules::parse("rules.yaml", rules, ".".as_ref())?));
-    /// let (heads, registry) = (Heads::default(), keeper.registry());
+    /// let engine = Arc::new(RuleEngine::new(&Rules::parse("rules.yaml", rules, ".".as_ref())?));
+    /// let (heads, registry) = (Heads::default(), engine.registry());
     /// let mut reader = Reader::new(&Format::Lines, &heads, Batch::new(registry), Target::default());
     /// reader.read(b"room t=212 7\n", true);
-    /// keeper.try_on(&mut reader.end().0, &mut |row| {
+    /// engine.try_on(&mut reader.end().0, &mut |row| {
     ///     assert_eq!(row.after.as_deref(), Some("room t=100 7"));
     /// })?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn registry(self: &Arc<Self>) -> Arc<Registry> {
-        let (registry, keeper) = (Registry::default(), self.clone());
-        registry.watch(move |table| keeper.watches(table));
+        let (registry, engine) = (Registry::default(), self.clone());
+        registry.watch(move |table| engine.watches(table));
         Arc::new(registry)
     }
 
@@ -276,11 +276,11 @@ impl Pipeline {
             if *removed {
                 return 0;
             }
-            let place = *series as usize;
-            if self.series.len() <= place {
-                self.series.resize(place + 1, None);
+            let index = *series as usize;
+            if self.series.len() <= index {
+                self.series.resize(index + 1, None);
             }
-            *self.series[place].get_or_insert_with(|| {
+            *self.series[index].get_or_insert_with(|| {
                 let tags = tags(&rows.table, *series);
                 table.number(tags.iter().map(|(name, value)| (&**name, &**value)))
             })
@@ -299,28 +299,28 @@ fn keep_types(at: RuleRef, rows: &mut Rows, table: &Table) {
         let known = table.schema.read().kind(&column.name);
         let kind =
             known.unwrap_or_else(|| *first.entry(column.name.clone()).or_insert(column.kind));
-        let place = rows.columns.iter().position(|(known, _)| *known == column);
-        let Some(place) = place.filter(|_| kind != column.kind) else { continue };
-        let cells = rows.columns[place].1.clone();
+        let index = rows.columns.iter().position(|(known, _)| *known == column);
+        let Some(index) = index.filter(|_| kind != column.kind) else { continue };
+        let cells = rows.columns[index].1.clone();
         if !(kind.is_number() && column.kind.is_number()) {
             for row in (0..rows.len()).filter(|row| cells.has(*row)) {
                 let (is, was) = (type_name(column.kind), type_name(kind));
                 let reason = format!("{} is {is} here, and {was} in its table", column.name);
-                rows.fail(at, row, Some(place), reason);
+                rows.fail(at, row, Some(index), reason);
             }
             continue;
         }
-        let mut made = Cells::new(kind);
+        let mut output = Cells::new(kind);
         let mut fits = |row: usize| match cells.get(row).map(|value| cast(value, kind)) {
             Some(Some(Cast::Other(value))) => {
-                made.put(row, value);
+                output.put(row, value);
                 true
             }
             other => other.is_none(),
         };
         if (0..rows.len()).all(&mut fits) {
-            made.fill_to(rows.len());
-            rows.replace(place, Column { kind, ..column }, Arc::new(made));
+            output.fill_to(rows.len());
+            rows.replace(index, Column { kind, ..column }, Arc::new(output));
         }
     }
 }

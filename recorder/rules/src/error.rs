@@ -12,7 +12,6 @@ pub enum RulesError {
     Read {
         /// As given.
         path: PathBuf,
-        /// The underlying error.
         source: std::io::Error,
     },
     /// Every problem found in the file.

@@ -145,7 +145,6 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
     Some(Rule { name, of, on_failure: on_failure?, action })
 }
 
-/// Reports unknown keys.
 fn check_keys(fields: &Fields, kinds: &[&str], problems: &mut Problems) {
     let all: Vec<&str> = kinds.iter().chain(&COMMON_KEYS).copied().collect();
     for (key, _) in &fields.entries {

@@ -21,7 +21,6 @@ pub(crate) struct Rows {
     pub failures: Vec<Failure>,
 }
 
-/// A failure of one row.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub row: usize,
@@ -40,7 +39,6 @@ pub(crate) struct RuleRef {
     pub on_failure: OnFailure,
 }
 
-/// The tags of a series.
 pub(crate) type Tags = Vec<(String, String)>;
 
 /// Caches a rule's result for each series, by ID.
@@ -97,17 +95,17 @@ impl Rows {
     }
 
     /// Replaces a column, or merges into the one that already has the new name and type.
-    pub fn replace(&mut self, place: usize, column: Column, cells: Arc<Cells>) {
+    pub fn replace(&mut self, index: usize, column: Column, cells: Arc<Cells>) {
         match self.columns.iter().position(|(known, _)| *known == column) {
-            Some(known) if known != place => {
+            Some(known) if known != index => {
                 self.columns[known].1 = Arc::new(either(&cells, &self.columns[known].1));
-                self.columns.remove(place);
+                self.columns.remove(index);
             }
-            _ => self.columns[place] = (column, cells),
+            _ => self.columns[index] = (column, cells),
         }
     }
 
-    /// Overwrites a field wherever there are new values, whatever types it had. The rows `cleared` lose their values in
+    /// Overwrites a field wherever there are new values, whatever types it had. Rows in `cleared` lose their values in
     /// any case.
     pub fn overwrite(&mut self, name: &str, new: Vec<Cells>, cleared: &[usize]) {
         for (_, old) in self.columns.iter_mut().filter(|(column, _)| *column.name == *name) {
@@ -139,16 +137,16 @@ impl Rows {
         let (table, mut changed) = (self.table.clone(), 0);
         let mut series = Vec::with_capacity(self.len());
         for (row, before) in self.series.clone().iter().enumerate() {
-            let place = *before as usize;
-            if known.len() <= place {
-                known.resize(place + 1, None);
+            let index = *before as usize;
+            if known.len() <= index {
+                known.resize(index + 1, None);
             }
-            let made = known[place].get_or_insert_with(|| {
+            let output = known[index].get_or_insert_with(|| {
                 let mut tags = tags(&table, *before);
                 change(&mut tags)?;
                 Ok(table.number(tags.iter().map(|(name, value)| (&**name, &**value))))
             });
-            match made {
+            match output {
                 Ok(after) => {
                     changed += usize::from(after != before);
                     series.push(*after);

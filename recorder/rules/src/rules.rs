@@ -51,7 +51,6 @@ impl Rules {
         Source::read(path.as_ref()).is_ok_and(|source| parse::has_rules(&source))
     }
 
-    /// The number of rules.
     pub fn count(&self) -> usize {
         self.0.len()
     }

@@ -77,10 +77,11 @@ impl TopicChecker {
         let columns = Columns::new(descriptor);
         let members: Vec<&str> = columns.columns().iter().map(|it| it.name.as_str()).collect();
         for (at, look) in &rules {
-            for wrong in look.unknown(&|name| members.iter().any(|member| is_part(name, member))) {
-                let (rule, remedy) = (counters.name(at.rule), suggest::remedy(&wrong, &members));
+            for invalid in look.unknown(&|name| members.iter().any(|member| is_part(name, member)))
+            {
+                let (rule, remedy) = (counters.name(at.rule), suggest::remedy(&invalid, &members));
                 tracing::warn!(
-                    "the rule `{rule}` looks at `{wrong}`, which topic \"{name}\" does not have: {remedy}"
+                    "the rule `{rule}` looks at `{invalid}`, which topic \"{name}\" does not have: {remedy}"
                 );
             }
         }
@@ -142,13 +143,13 @@ impl TopicChecker {
         let Verdict { value, stays, failures } = self.evaluate(sample)?;
         let before = format!("{} {}", self.name.name, value.to_json());
         let after = stays.then(|| before.clone());
-        let told = |(rule, why)| (self.counters.name(rule).to_owned(), why);
-        Some(Trial { before, after, failures: failures.into_iter().map(told).collect() })
+        let named = |(rule, why)| (self.counters.name(rule).to_owned(), why);
+        Some(Trial { before, after, failures: failures.into_iter().map(named).collect() })
     }
 }
 
 impl Inspect for TopicChecker {
-    fn passes(&mut self, sample: &Sample, told: &mut Batch) -> bool {
+    fn passes(&mut self, sample: &Sample, batch: &mut Batch) -> bool {
         let Some(Verdict { value, stays, failures }) = self.evaluate(sample) else { return true };
         for (rule, reason) in failures {
             if self.rules.iter().any(|(at, _)| at.rule == rule && at.on_failure == OnFailure::Drop)
@@ -167,7 +168,7 @@ impl Inspect for TopicChecker {
             ];
             // A sample that is recorded anyway needs no copy of its bytes.
             let about = &about[..about.len() - usize::from(stays)];
-            self.counters.quarantine(told, &self.name, rule, about);
+            self.counters.quarantine(batch, &self.name, rule, about);
         }
         stays
     }

@@ -78,7 +78,7 @@ fn names() {
 }
 
 #[test]
-fn a_table_from_excel_tells_more_of_a_tag() {
+fn a_lookup_table_from_excel_enriches_a_tag() {
     let dir = tempfile::tempdir().unwrap();
     let text = "\u{feff}pump;site;capacity;note\r\n7;Malmö;12,5;old\r\n8;Oslo;;\r\n";
     std::fs::write(dir.path().join("pumps.csv"), text).unwrap();

@@ -1,7 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod effects;
-mod mistakes;
+mod errors;
 mod scripts;
 mod store;
 mod support;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::support::{check, keeper, read};
+use crate::support::{check, engine, read};
 use tidewire_points::Heads;
 use tidewire_rules::Trial;
 use tidewire_store::Batch;
@@ -88,19 +88,19 @@ fn they_remember_something_of_each_series() {
 /// Rows with only a time, through a script: how many are stored, and why the others are not.
 fn stored(script: &str, rows: u64) -> (u64, Vec<String>) {
     let script = script.replace('\n', "\n    ");
-    let keeper = keeper(&format!("rules:\n- script: |\n    {script}\n"), ".".as_ref());
+    let engine = engine(&format!("rules:\n- script: |\n    {script}\n"), ".".as_ref());
     let mut lines = String::new();
     for time in 0..rows {
         let _ = writeln!(lines, "m x=1i {time}");
     }
-    let mut batch = read(Batch::new(keeper.registry()), &Heads::default(), &lines);
+    let mut batch = read(Batch::new(engine.registry()), &Heads::default(), &lines);
     let (mut stored, mut reasons) = (0, Vec::new());
-    let mut tell = |row: Trial| {
+    let mut on_trial = |row: Trial| {
         stored += u64::from(row.after.is_some());
         reasons.extend(row.failures.into_iter().map(|(_, reason)| reason));
     };
-    keeper.try_on(&mut batch, &mut tell).unwrap();
-    assert_eq!(keeper.counts()[0].failed, reasons.len() as u64);
+    engine.try_on(&mut batch, &mut on_trial).unwrap();
+    assert_eq!(engine.counts()[0].failed, reasons.len() as u64);
     (stored, reasons)
 }
 

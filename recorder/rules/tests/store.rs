@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::support::{keeper, read, values};
+use crate::support::{engine, read, values};
 use tidewire_points::Heads;
 use tidewire_rules::{QUARANTINE, RuleEngine};
 use tidewire_store::{Store, TableName};
 
 fn open(dir: &Path, rules: &str) -> (Store, Arc<RuleEngine>) {
-    let (store, keeper) = (Store::open(dir, Default::default()).unwrap(), keeper(rules, dir));
-    store.guard(keeper.clone());
-    (store, keeper)
+    let (store, engine) = (Store::open(dir, Default::default()).unwrap(), engine(rules, dir));
+    store.guard(engine.clone());
+    (store, engine)
 }
 
 fn write(store: &Store, heads: &Heads, lines: &str) {
@@ -19,7 +19,7 @@ fn write(store: &Store, heads: &Heads, lines: &str) {
 }
 
 #[test]
-fn rates_go_on_after_a_crash_and_quarantined_rows_can_be_put_back() {
+fn rates_survive_a_crash_and_quarantined_rows_can_be_put_back() {
     let dir = tempfile::tempdir().unwrap();
     let rules = "rules: [{table: m, field: t, convert: {factor: 2}}, {field: t, rate: {max: 10}}]";
     let heads = Heads::default();
@@ -44,7 +44,7 @@ fn rates_go_on_after_a_crash_and_quarantined_rows_can_be_put_back() {
     let (store, _) = open(dir.path(), rules);
     write(&store, &heads, "m,p=a t=90 3000000000\nm,p=b t=51 3000000000\n");
     assert_eq!(values(&store, "m", "t"), ["2", "4", "100", "102"]);
-    // The table is dropped and begins anew, with other types.
+    // The table is dropped and recreated, with other types.
     store.drop_table(&TableName::new("m")).unwrap();
     write(&store, &heads, "m,p=a t=90 4000000000\n");
     assert_eq!(values(&store, "m", "t"), ["180"]);
@@ -56,7 +56,7 @@ fn rates_go_on_after_a_crash_and_quarantined_rows_can_be_put_back() {
     assert_eq!(values(&store, "m", "t"), ["70", "90", "180"]);
 }
 
-/// Series are numbered anew in a table that was dropped, here in another order.
+/// A recreated table has new series IDs, here in another order.
 #[test]
 fn nothing_is_remembered_of_a_dropped_table() {
     let (dir, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -71,7 +71,7 @@ rules:
     said = `${pump} of ${site}: ${memo.rows}`;
 ";
     let (store, heads) = (Store::open(dir.path(), Default::default()).unwrap(), Heads::default());
-    store.guard(keeper(rules, files.path()));
+    store.guard(engine(rules, files.path()));
     let lines = "old,pump=a v=1 1\nold,pump=b v=1 1\nold,pump=b v=1 2\nnew,pump=b v=1 3\n";
     write(&store, &heads, lines);
     let said = |store: &Store| {

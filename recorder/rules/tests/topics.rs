@@ -3,7 +3,7 @@
 use crate::support;
 use std::sync::Arc;
 
-use crate::support::keeper;
+use crate::support::engine;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tidewire_idl::{Codec, Encoding, KeyHash, Sample, SampleInfo, TypeHandle, TypeRegistry};
@@ -19,7 +19,7 @@ struct Pump { @key string name; double level; Point accel; sequence<long> codes;
 struct Site {
     dir: tempfile::TempDir,
     store: Store,
-    keeper: Arc<RuleEngine>,
+    engine: Arc<RuleEngine>,
     ty: TypeHandle,
     codec: Codec,
     time: i64,
@@ -27,14 +27,14 @@ struct Site {
 
 impl Site {
     fn new(rules: &str) -> Self {
-        let (dir, keeper) = (tempfile::tempdir().unwrap(), keeper(rules, ".".as_ref()));
+        let (dir, engine) = (tempfile::tempdir().unwrap(), engine(rules, ".".as_ref()));
         let store = Store::open(dir.path(), Default::default()).unwrap();
-        store.guard(keeper.clone());
+        store.guard(engine.clone());
         let mut types = TypeRegistry::new();
         types.add_str("pump.idl", TYPE).unwrap();
         let ty = types.get("Pump").unwrap();
         let codec = Codec::new(&ty).unwrap();
-        Self { dir, store, keeper, ty, codec, time: 0 }
+        Self { dir, store, engine, ty, codec, time: 0 }
     }
 
     /// Sends a sample, a second after the last one.
@@ -112,6 +112,6 @@ rules:
     // Nothing is lost of the two that are not recorded.
     let payloads = quarantine("payload");
     assert!(payloads.len() == 2 && payloads.contains(&STANDARD.encode(&bad)), "{payloads:?}");
-    let counts: Vec<_> = site.keeper.counts().iter().map(|it| (it.changed, it.failed)).collect();
+    let counts: Vec<_> = site.engine.counts().iter().map(|it| (it.changed, it.failed)).collect();
     assert_eq!(counts, [(0, 1), (0, 1), (1, 1), (0, 0)]);
 }

@@ -1,4 +1,4 @@
-//! Serves a recording until it is killed or told to stop:
+//! Serves a recording until it is killed or stopped:
 //! `cargo run --release -p tidewire-server --example serve -- DIR 127.0.0.1:8080`
 
 use std::sync::Arc;

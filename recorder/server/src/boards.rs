@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_places() {
+    fn errors_name_their_positions() {
         for (text, describe) in [
             ("titel: x\ncharts: []", "pumps.yaml:1:1: a board has no key `titel`"),
             ("title: x", "the board has no charts"),

@@ -39,35 +39,35 @@ pub async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
     slot: Slot,
-    door: Arc<App>,
+    app: Arc<App>,
     tls: Option<Arc<Tls>>,
 ) {
     let _ = stream.set_nodelay(true);
     // A client that does not read keeps its response in memory.
     let _ = set_tcp_user_timeout(&stream, 2 * STALL_TIMEOUT.as_millis() as u32);
     tokio::select! {
-        () = negotiate(stream, (peer, &slot), door, tls) => {}
+        () = negotiate(stream, (peer, &slot), app, tls) => {}
         () = slot.evicted() => {}
     }
 }
 
 type Client<'a> = (SocketAddr, &'a Slot);
 
-async fn negotiate(stream: TcpStream, peer: Client<'_>, door: Arc<App>, tls: Option<Arc<Tls>>) {
-    let shutdown = door.shutdown().clone();
+async fn negotiate(stream: TcpStream, peer: Client<'_>, app: Arc<App>, tls: Option<Arc<Tls>>) {
+    let shutdown = app.shutdown().clone();
     let first = tokio::select! {
         first = peek_preface(&stream) => first,
         () = shutdown.begun() => return,
     };
     let ended = match (first, tls) {
         (Ok(Some(first)), None) => {
-            serve_http(stream, first == HTTP2_PREFACE, peer, door, shutdown).await
+            serve_http(stream, first == HTTP2_PREFACE, peer, app, shutdown).await
         }
         (Ok(Some(first)), Some(tls)) if first[0] == TLS_HANDSHAKE => {
             match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
                 Ok(Ok(stream)) => {
                     let second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-                    serve_http(stream, second, peer, door, shutdown).await
+                    serve_http(stream, second, peer, app, shutdown).await
                 }
                 Ok(Err(error)) => Err(error.into()),
                 Err(late) => Err(late.into()),
@@ -104,7 +104,7 @@ async fn serve_http<S>(
     stream: S,
     second: bool,
     (peer, slot): Client<'_>,
-    door: Arc<App>,
+    app: Arc<App>,
     shutdown: Shutdown,
 ) -> ConnectionResult
 where
@@ -112,9 +112,9 @@ where
 {
     let stream = TokioIo::new(stream);
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
-        let (door, busy) = (door.clone(), slot.begin_request());
+        let (app, busy) = (app.clone(), slot.begin_request());
         let request = request.map(|body| Body::new(slot.upload(body)));
-        async move { Ok::<_, Infallible>(door.handle(peer, request, busy).await) }
+        async move { Ok::<_, Infallible>(app.handle(peer, request, busy).await) }
     });
     // hyper's HTTP/1 and HTTP/2 connections have the same methods, but no common trait.
     macro_rules! run_connection {

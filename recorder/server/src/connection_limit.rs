@@ -61,7 +61,6 @@ impl Slots {
         })
     }
 
-    /// Waits for a slot.
     pub async fn take(self: &Arc<Self>) -> Slot {
         let permit = loop {
             if self.free.available_permits() == 0 {

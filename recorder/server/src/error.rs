@@ -38,12 +38,7 @@ pub enum ServerError {
     Questions(#[source] QueryError),
     /// Any other I/O error.
     #[error("cannot serve {address}: {source}")]
-    Io {
-        /// The listen address.
-        address: SocketAddr,
-        /// The underlying error.
-        source: io::Error,
-    },
+    Io { address: SocketAddr, source: io::Error },
 }
 
 fn other(address: &SocketAddr) -> u16 {

@@ -1,7 +1,6 @@
 //! Idempotency keys: a retried write request is stored only once.
 //!
-//! A key is a row of an internal table, in the same batch as the request's rows: after a crash both exist, or neither
-//! does.
+//! A key is a row of an internal table, in the same batch as the request's rows: a crash keeps both or neither.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -20,7 +19,6 @@ use crate::response::ApiError;
 pub const INTERNAL_DATABASE: &str = "_internal";
 
 const TABLE: &str = "requests";
-
 const KEY_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
 /// Beyond this number, the oldest keys are evicted.
@@ -71,8 +69,7 @@ impl BodyChecksum {
         if database == DATABASE { 0 } else { crc32fast::hash(database.as_bytes()).into() }
     }
 
-    /// Hashes the new bytes, so that chunk boundaries do not matter. All after the first `used` bytes will be passed
-    /// again.
+    /// Hashes the new bytes, so that chunk boundaries do not matter. All after the first `used` bytes come again.
     pub fn add(&mut self, bytes: &[u8], used: usize) {
         let new = bytes.get(self.repeated..).unwrap_or_default();
         self.crc.update(new);
@@ -150,11 +147,11 @@ impl IdempotencyKeys {
         );
         let failed = |error: &dyn std::fmt::Display| ApiError::new(500, error.to_string());
         let statement = parse(&text).map_err(|error| failed(&error))?.remove(0);
-        let answer = Influx::new(self.store.clone())
+        let result = Influx::new(self.store.clone())
             .run(&statement, Some(INTERNAL_DATABASE), &Options::default())
             .map_err(|error| failed(&error))?;
         let mut keys = Keys::default();
-        let rows: Vec<_> = answer.series.iter().flat_map(|series| series.rows()).collect();
+        let rows: Vec<_> = result.series.iter().flat_map(|series| series.rows()).collect();
         for row in rows.into_iter().rev() {
             if let [_, Cell::Text(key), body] = row {
                 let checksum =

@@ -1,5 +1,4 @@
-//! The recorder's HTTP server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and
-//! Prometheus APIs.
+//! The server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and Prometheus APIs.
 //!
 //! [`Server`] serves an open [`Store`](tidewire_store::Store) until it is stopped. A request passes `auth`
 //! (authentication and authorization) and `admission` (concurrency and memory limits) on its way to a handler in

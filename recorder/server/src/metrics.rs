@@ -17,21 +17,19 @@ use prometheus_client::metrics::histogram::Histogram;
 pub struct Metric {
     /// Such as `topic_lost_total`. Names that end in `_total` are counters.
     pub name: &'static str,
-    /// A short description.
     pub help: &'static str,
     /// Labels, such as the topic.
     pub labels: Vec<(String, String)>,
-    /// The current value.
     pub value: f64,
 }
 
 /// Supplies further metrics. It is called on each scrape.
 ///
 /// ```
-/// use tidewire_server::{Figure, Figures, ServerOptions};
+/// use tidewire_server::{Metric, MetricSource, ServerOptions};
 ///
-/// let lost = || vec![Figure { name: "lost_total", help: "Lost samples", labels: vec![], value: 0.0 }];
-/// let options = ServerOptions { figures: Figures::new(lost), ..ServerOptions::default() };
+/// let lost = || vec![Metric { name: "lost_total", help: "Lost samples", labels: vec![], value: 0.0 }];
+/// let options = ServerOptions { figures: MetricSource::new(lost), ..ServerOptions::default() };
 /// ```
 #[derive(Clone)]
 pub struct MetricSource(Arc<dyn Fn() -> Vec<Metric> + Send + Sync>);
@@ -48,7 +46,6 @@ impl MetricSource {
 }
 
 impl Default for MetricSource {
-    /// No metrics.
     fn default() -> Self {
         Self::new(Vec::new)
     }

@@ -35,7 +35,6 @@ pub struct ServerOptions {
     pub max_streams: usize,
     /// Maximum rows per second and table sent to subscribers. Beyond it, the oldest are dropped and counted.
     pub max_live_rows: usize,
-    /// The query timeout.
     pub max_query_time: Duration,
     /// Maximum requests per second for each token or host; 0 is unlimited. Further ones get status 429 or 503.
     pub max_rate: u32,

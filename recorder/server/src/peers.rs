@@ -20,17 +20,17 @@ const MAX_LOG_LAG: u64 = 1000;
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
     store: Weak<Store>,
-    others: Arc<dyn Agree>,
+    peers: Arc<dyn Agree>,
     places: Mutex<Option<(Instant, Vec<String>)>>,
 }
 
 /// Enables distributed queries if the store is replicated.
 pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryError> {
-    let Some(others) = store.others() else { return Ok(engine) };
+    let Some(peers) = store.others() else { return Ok(engine) };
     let places = Mutex::default();
-    let neighbours = ClusterPeers { store: Arc::downgrade(store), others: others.clone(), places };
-    let (engine, guests) = engine.borrow_from(others.clone()).among(Arc::new(neighbours))?;
-    others.welcome(Box::new(move |visit| guests.receive(visit)));
+    let neighbours = ClusterPeers { store: Arc::downgrade(store), peers: peers.clone(), places };
+    let (engine, guests) = engine.borrow_from(peers.clone()).among(Arc::new(neighbours))?;
+    peers.welcome(Box::new(move |visit| guests.receive(visit)));
     Ok(engine)
 }
 
@@ -43,33 +43,33 @@ impl Others for ClusterPeers {
         // A recorder without an HTTP server has no query engine.
         let is_eligible =
             |it: &Member| it.answers && it.behind < MAX_LOG_LAG && !it.http.is_empty();
-        let members = self.others.members().into_iter().filter(is_eligible);
+        let members = self.peers.members().into_iter().filter(is_eligible);
         let known: Vec<String> = members.map(|member| member.address).collect();
         *self.places.lock() = Some((Instant::now(), known.clone()));
         known
     }
 
-    fn visit(&self, place: &str) -> io::Result<TcpStream> {
-        self.others.visit(place)
+    fn visit(&self, address: &str) -> io::Result<TcpStream> {
+        self.peers.visit(address)
     }
 
     fn homes(&self) -> Vec<Home> {
-        let volumes = self.others.shares().volumes.into_iter();
+        let volumes = self.peers.shares().volumes.into_iter();
         let full = volumes.filter(|volume| volume.bytes > 0);
         full.map(|volume| Home { last: volume.last, places: volume.keepers }).collect()
     }
 
     fn reached(&self) -> u64 {
-        self.others.reached()
+        self.peers.reached()
     }
 
     fn show(&self, reached: u64) -> bool {
         let Some(store) = self.store.upgrade() else { return false };
-        self.others.wait_for(reached) && store.show().is_ok()
+        self.peers.wait_for(reached) && store.show().is_ok()
     }
 
     fn catch_up(&self) {
-        self.others.catch_up();
+        self.peers.catch_up();
     }
 
     fn forget(&self) {

@@ -17,20 +17,24 @@ use tokio::sync::mpsc::Receiver;
 use crate::grpc;
 use crate::running_queries::CancelOnDrop;
 
+/// Smaller results are buffered, so that an error during the query still gets its own status.
+pub const MAX_BUFFERED_BYTES: usize = 1 << 20;
+/// Smaller results fit into one packet anyway.
+pub const MIN_COMPRESSED_BYTES: usize = 1400;
+
 /// The version header that InfluxDB clients check: the API version, and our name.
 pub const VERSION: (HeaderName, HeaderValue) = (
     HeaderName::from_static("x-influxdb-version"),
     HeaderValue::from_static(concat!("1.8.0-tidewire.", env!("CARGO_PKG_VERSION"))),
 );
 
-/// The body of a response.
 #[derive(Debug)]
 pub enum Body {
     /// A complete body.
     Whole(Option<Bytes>),
     /// A body that is still being produced.
     Chunks {
-        pieces: Receiver<io::Result<Bytes>>,
+        chunks: Receiver<io::Result<Bytes>>,
         /// Cancels the producing query when the body is dropped.
         _query: Option<CancelOnDrop>,
     },
@@ -46,7 +50,7 @@ impl hyper::body::Body for Body {
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let next = match self.get_mut() {
             Self::Whole(bytes) => Poll::Ready(bytes.take().map(Ok)),
-            Self::Chunks { pieces, .. } => pieces.poll_recv(context),
+            Self::Chunks { chunks, .. } => chunks.poll_recv(context),
         };
         next.map(|bytes| bytes.map(|bytes| bytes.map(Frame::data)))
     }
@@ -96,8 +100,7 @@ pub fn typed(body: Body, kind: &'static str) -> Response {
     reply
 }
 
-/// Prometheus and Telegraf's `outputs.influxdb` drop a batch after any status 4xx. On their routes, retryable errors
-/// get 503.
+/// Prometheus and Telegraf's `outputs.influxdb` drop a batch after any 4xx, so their retryable errors get 503.
 pub fn keep_retryable(path: &str, reply: &mut Response) {
     let is_transient =
         matches!(reply.status(), StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
@@ -153,14 +156,12 @@ impl ApiError {
         Self { retry_after: Some(1), ..Self::new(429, text) }
     }
 
-    /// Adds a remedy.
     pub fn hint(mut self, hint: &str) -> Self {
         self.text += "; ";
         self.text += hint;
         self
     }
 
-    /// Adds a JSON member.
     pub fn with(mut self, name: &'static str, value: impl Into<serde_json::Value>) -> Self {
         self.extra.push((name, value.into()));
         self

@@ -62,11 +62,11 @@ pub struct Rows {
 
 impl Shared {
     /// Starts a SQL query once it is admitted.
-    pub async fn start(&self, sql: &str, sight: &Sight) -> Result<Rows, ApiError> {
+    pub async fn start(&self, sql: &str, scope: &Sight) -> Result<Rows, ApiError> {
         let permit = self.queries.acquire().await?;
         let deadline = Instant::now() + self.options.max_query_time;
         self.publish_writes().await?;
-        let running = with_deadline(deadline, self.engine.start(sql, sight)).await?;
+        let running = with_deadline(deadline, self.engine.start(sql, scope)).await?;
         Ok(Rows { running, deadline, _permit: permit })
     }
 

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep_until};
 /// How long the rest of a request may take once shutdown has begun.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Starts the shutdown.
 #[derive(Debug)]
 pub struct ShutdownTrigger(watch::Sender<Option<Instant>>);
 

@@ -31,7 +31,6 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub struct TlsFiles {
     /// The server's certificate, followed by its intermediate certificates.
     pub certificate: PathBuf,
-    /// The certificate's private key.
     pub key: PathBuf,
 }
 
@@ -39,9 +38,7 @@ pub struct TlsFiles {
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {what}", file.display())]
 pub struct TlsError {
-    /// The file.
     pub file: PathBuf,
-    /// The reason.
     pub what: String,
 }
 
@@ -68,7 +65,6 @@ impl TlsFiles {
     }
 }
 
-/// Accepts TLS connections.
 pub struct Tls(TlsAcceptor);
 
 impl Tls {

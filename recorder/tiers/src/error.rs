@@ -15,17 +15,13 @@ pub enum TierError {
     Address {
         /// What was given, without a password.
         address: String,
-        /// What is wrong with it.
         what: String,
     },
     /// The environment has no credentials for the bucket.
     #[error(
         "{address} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SKIP_SIGNATURE=true for a bucket that is open to all"
     )]
-    Credentials {
-        /// The bucket.
-        address: String,
-    },
+    Credentials { address: String },
     /// An object cannot be written, read or removed.
     #[error("cannot {doing} {object}: {what}")]
     Object {
@@ -33,7 +29,6 @@ pub enum TierError {
         doing: &'static str,
         /// Its address.
         object: String,
-        /// The reason.
         what: String,
     },
     /// An object differs from what was written.
@@ -41,7 +36,6 @@ pub enum TierError {
     Damaged {
         /// Its address.
         object: String,
-        /// What is wrong.
         what: String,
     },
     /// An object does not read back as the same rows or samples. They stay in the recording.
@@ -64,27 +58,18 @@ pub enum TierError {
     /// Rows or samples cannot be written as Parquet.
     #[error("Parquet error: {0}")]
     Parquet(String),
-    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// An I/O error on one of the tier's own files in the recording.
     #[error("cannot {doing} {path}: {source}")]
-    Io {
-        /// What was tried.
-        doing: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    Io { doing: &'static str, path: PathBuf, source: io::Error },
     /// The move was cancelled. It resumes when it is started again.
     #[error("it was cancelled; it resumes when it is started again")]
     Ended,
 }
 
 impl TierError {
-    /// Whether an object is certain to be missing or damaged. After other errors it may be intact: archived, or
-    /// unreachable.
+    /// Whether an object is surely missing or damaged. After other errors it may be intact: archived, or unreachable.
     pub fn is_loss(&self) -> bool {
         match self {
             Self::Object { what, .. } => what == crate::storage::NOT_FOUND,

@@ -30,14 +30,12 @@ pub struct Manifest {
     pub name: String,
     /// The recording's file with the heads of the objects.
     pub heads: String,
-    /// The objects.
     pub objects: Vec<Object>,
 }
 
 /// An object in Parquet: rows of one table, or samples of one topic, of one day.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Object {
-    /// Its name.
     pub name: String,
     /// CRC-32 of its bytes.
     pub crc: u32,
@@ -109,7 +107,6 @@ impl Manifest {
         }
     }
 
-    /// The serialised manifest.
     pub fn bytes(&self) -> Vec<u8> {
         json::encode(self)
     }

@@ -19,7 +19,6 @@ use crate::upload::DAY;
 use crate::{ObjectStorage, TierError, remove};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
-
 const FIRST_SCAN_DELAY: Duration = Duration::from_millis(100);
 
 /// Where old rows and samples are moved, and when.
@@ -124,8 +123,7 @@ fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
     object.item.series.iter().any(|series| has_later(&series.point, series.last).is_none())
 }
 
-/// Removes the objects whose data is all past its retention, and rolled up. Those with the last sample of a latched
-/// topic stay.
+/// Removes objects that are wholly expired and rolled up. Those with the last sample of a latched topic stay.
 ///
 /// # Errors
 /// The object store is unreachable, or writing to the disk fails.

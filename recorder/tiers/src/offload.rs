@@ -30,7 +30,6 @@ pub struct Moved {
     pub rows: u64,
     /// Samples of topics.
     pub samples: u64,
-    /// Objects.
     pub objects: u64,
     /// Their bytes.
     pub bytes: u64,

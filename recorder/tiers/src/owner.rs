@@ -1,7 +1,6 @@
 //! Which objects a recording may delete: those that this very folder has written.
 //!
-//! A copy of the folder references the same objects. It is detected by the folder's inode and birth time, which no copy
-//! keeps.
+//! A copy of the folder references the same objects. It is detected by its inode and birth time, which no copy keeps.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -9,8 +9,7 @@ use crate::offload::{Moved, discard, sweep};
 use crate::reader::Tiers;
 use crate::upload::date;
 
-/// Brings back everything that a recording has moved, newest first, and then removes the objects. `progress` is called
-/// after each volume.
+/// Brings back all moved data, newest first, and then removes the objects. `progress` is called after each volume.
 ///
 /// # Errors
 /// The object store is unreachable, or writing to the disk fails. What is not back by then stays where it is.

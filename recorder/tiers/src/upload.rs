@@ -75,7 +75,6 @@ impl<'a> Upload<'a> {
         })
     }
 
-    /// Writes samples of a topic.
     pub fn samples(
         &mut self,
         topic: &TopicMeta,

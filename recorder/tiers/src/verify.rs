@@ -29,10 +29,10 @@ pub fn verify(
     let (tiers, all) = (Tiers::of(dir), Manifest::all(dir)?);
     let bytes = |object: &Object| object.item.bytes;
     let total = all.iter().flat_map(|manifest| &manifest.objects).map(bytes).sum();
-    let (mut done, mut wrong) = (0, Vec::new());
+    let (mut done, mut invalid) = (0, Vec::new());
     for manifest in &all {
         if let Err(error) = Heads::check(dir, &manifest.heads) {
-            wrong.push(FailedObject {
+            invalid.push(FailedObject {
                 object: dir.join(FOLDER).join(&manifest.heads).display().to_string(),
                 error,
             });
@@ -40,7 +40,7 @@ pub fn verify(
         for object in &manifest.objects {
             let read = tiers.place(&manifest.place).and_then(|place| object.fetch(&place));
             if let Err(error) = read {
-                wrong.push(FailedObject {
+                invalid.push(FailedObject {
                     object: format!("{}/{}", manifest.place, object.name),
                     error,
                 });
@@ -49,7 +49,7 @@ pub fn verify(
             progress(done, total);
         }
     }
-    Ok(wrong)
+    Ok(invalid)
 }
 
 /// Removes missing and damaged objects from the manifests, and returns them. It deletes none of them. `progress` receives

@@ -162,7 +162,7 @@ fn whatever_is_moved_is_read_as_before() {
 }
 
 /// Every value of a table, as text: NaN is itself there.
-fn told(reader: &StoreReader, table: &TableName) -> Vec<String> {
+fn summary(reader: &StoreReader, table: &TableName) -> Vec<String> {
     let view = reader.tables().view(table, &ALL).unwrap().unwrap();
     let (series, mut all) = (view.series_in(&ALL), Vec::new());
     let fields: Vec<usize> = (0..view.fields().len()).collect();
@@ -219,12 +219,12 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
     }
     store.flush().unwrap();
     let reader = || StoreReader::open(&run).unwrap();
-    let before = told(&reader(), &table);
+    let before = summary(&reader(), &table);
     let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
     let moved = offload(&store, &place, i64::MAX, &|| false, &mut |_| {}).unwrap();
     // No volume goes to the end of time.
     assert_eq!(moved.rows, 6);
-    assert_eq!(told(&reader(), &table), before);
+    assert_eq!(summary(&reader(), &table), before);
 
     // Without its objects the recording says what it lacks, and where that was.
     std::fs::rename(&archive, dir.path().join("elsewhere")).unwrap();

@@ -96,8 +96,7 @@ impl DurableCache {
         }
     }
 
-    /// Evicts expired samples, and instances that have been disposed and without a writer for `service_cleanup_delay`
-    /// (DDS 1.4, 2.2.3.5).
+    /// Evicts expired samples, and instances disposed and writerless for `service_cleanup_delay` (DDS 1.4, 2.2.3.5).
     pub fn sweep(&mut self, now: i64, is_present: impl Fn(&Guid) -> bool) {
         let over = |entry: &Entry| entry.expires != 0 && entry.expires < now;
         let expired: Vec<(u64, KeyHash)> = self

@@ -60,11 +60,11 @@ impl Durable {
         let service = DurabilityService::new(participant).map_err(CaptureError::Durable)?;
         let (feed, fed) = channel();
         let stats = Arc::new(Mutex::default());
-        let keeper =
+        let worker =
             serve::DurabilityWorker::new(participant.clone(), service, options, profile, &stats);
         let thread = std::thread::Builder::new()
             .name("tidewire-durable".into())
-            .spawn(move || keeper.run(&past, &fed))
+            .spawn(move || worker.run(&past, &fed))
             .map_err(CaptureError::Thread)?;
         Ok(Self { feed: Some(feed), thread: Some(thread), stats })
     }

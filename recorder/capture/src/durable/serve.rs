@@ -40,7 +40,6 @@ pub(super) struct DurabilityWorker {
     options: DurableOptions,
     profile: Option<Profile>,
     topics: HashMap<String, Topic>,
-    /// What writers offer.
     offers: HashMap<Guid, Arc<Qos>>,
     last_discovery: Option<Instant>,
     stats: Arc<Mutex<DurableStats>>,
@@ -64,15 +63,15 @@ impl DurabilityWorker {
         self.restore(past);
         let mut sweep = Instant::now();
         loop {
-            let mut turn = 0;
+            let mut round = 0;
             loop {
-                match fed.recv_timeout(if turn == 0 { POLL_INTERVAL } else { Duration::ZERO }) {
+                match fed.recv_timeout(if round == 0 { POLL_INTERVAL } else { Duration::ZERO }) {
                     Ok(fed) => self.take(fed),
                     Err(RecvTimeoutError::Timeout) => break,
                     Err(RecvTimeoutError::Disconnected) => return,
                 }
-                turn += 1;
-                if turn == MAX_SAMPLES_PER_POLL {
+                round += 1;
+                if round == MAX_SAMPLES_PER_POLL {
                     break;
                 }
             }
@@ -81,7 +80,7 @@ impl DurabilityWorker {
                 sweep = Instant::now();
             }
             // A reader receives everything that was recorded before it was discovered.
-            if turn < MAX_SAMPLES_PER_POLL {
+            if round < MAX_SAMPLES_PER_POLL {
                 self.service.requests().iter().for_each(|request| self.serve_readers(request));
             }
             self.stats.lock().kept = self.topics.values().map(|t| t.kept.len() as u64).sum();
@@ -187,8 +186,7 @@ impl DurabilityWorker {
     }
 }
 
-/// The DURABILITY_SERVICE of a topic. RustDDS announces none: a profile's applies instead, and then the configured
-/// depth.
+/// The DURABILITY_SERVICE of a topic. RustDDS announces none: a profile's applies, and then the configured depth.
 fn service_qos(
     options: &DurableOptions,
     profile: &Option<Profile>,

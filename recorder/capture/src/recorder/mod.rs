@@ -31,9 +31,9 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A recording in progress.
 ///
-/// Records every topic its options take: those there are and those that appear, with a known type
-/// or without, whoever writes them. Nothing is dropped here: when the store is slow or the disk is
-/// full the recorder waits, its readers' queues fill and RELIABLE writers wait with it.
+/// Records every topic that its options select, including those that appear later, with or without a known type, from
+/// any writer. Nothing is dropped here: when the store is slow or the disk is full the recorder waits, its readers'
+/// queues fill and RELIABLE writers block.
 ///
 /// Dropping it ends the recording like [`Recorder::stop`] with a drain time of one second.
 pub struct Recorder {
@@ -57,8 +57,7 @@ impl Shared {
     }
 }
 
-/// Flags that the recorder's thread has ended, also on a panic. Otherwise a dead recorder would look alive and silently
-/// record nothing.
+/// Flags that the recorder's thread has ended, also on a panic. Otherwise a dead recorder would look alive.
 struct ExitGuard(Arc<Shared>);
 
 impl Drop for ExitGuard {
@@ -255,10 +254,10 @@ mod tests {
     #[test]
     fn a_panic_ends_the_recording_with_an_error() {
         let recorder =
-            Recorder::on_thread(Arc::default(), || panic!("as any mistake may end it")).unwrap();
+            Recorder::on_thread(Arc::default(), || panic!("as any bug may end it")).unwrap();
         let deadline = Instant::now() + Duration::from_secs(20);
         while !recorder.has_ended() {
-            assert!(Instant::now() < deadline, "nobody noticed");
+            assert!(Instant::now() < deadline, "the panic went unnoticed");
             std::thread::sleep(Duration::from_millis(1));
         }
         let error = recorder.stop(Duration::ZERO).unwrap_err();

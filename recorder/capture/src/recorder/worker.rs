@@ -11,7 +11,7 @@ use tidewire_qos::names::{matches, ros_topic};
 use tidewire_store::{Store, StoreError};
 
 use super::Shared;
-use crate::cluster_feed::{ClusterFeed, Turn};
+use crate::cluster_feed::{ClusterFeed, PollOutcome};
 use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::CaptureOptions;
@@ -91,7 +91,7 @@ impl Worker {
 
     fn record(&mut self) -> Result<(), CaptureError> {
         let start = Instant::now();
-        let (mut discovery, mut books, mut busy) = (start, start, start);
+        let (mut discovery, mut counters, mut busy) = (start, start, start);
         let mut changes = None;
         loop {
             let epoch = self.participant.epoch();
@@ -109,9 +109,9 @@ impl Worker {
             let (acknowledged, at) = (self.store.acknowledged(), now_ns());
             self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
             let now = Instant::now();
-            if now >= books {
+            if now >= counters {
                 self.update_stats(self.store.acknowledged());
-                books = now + STATS_INTERVAL;
+                counters = now + STATS_INTERVAL;
             }
             if moved {
                 busy = now;
@@ -125,7 +125,7 @@ impl Worker {
             }
             if !moved {
                 let timeout =
-                    discovery.min(books).saturating_duration_since(now).min(QUIET_PERIOD / 4);
+                    discovery.min(counters).saturating_duration_since(now).min(QUIET_PERIOD / 4);
                 let timeout = self.rows.time_left().map_or(timeout, |left| left.min(timeout));
                 let is_calm = is_done && !self.topics.iter().any(TopicRecorder::is_timed);
                 let timeout = if is_calm { timeout } else { timeout.min(ACK_POLL_INTERVAL) };
@@ -338,7 +338,7 @@ impl Worker {
         if self.shared.stop_request().is_some() {
             cluster_feed.begin_shutdown();
         }
-        let Turn { moved, refusing, wrong } = cluster_feed.poll(&mut self.topics);
+        let PollOutcome { moved, refusing, invalid } = cluster_feed.poll(&mut self.topics);
         if let Some(refusing) = refusing {
             let mut stats = self.shared.stats.lock();
             if refusing != stats.refusing {
@@ -349,7 +349,7 @@ impl Worker {
                 stats.refusing = refusing;
             }
         }
-        for (topic, error) in wrong {
+        for (topic, error) in invalid {
             let stats = &self.topics[topic].stats;
             let problem = format!("topic \"{}\": a sample is not recorded: {error}", stats.topic);
             if stats.rejected == 0 || matches!(error, RowError::Name(_)) {
@@ -365,19 +365,19 @@ impl Worker {
         let Self { topics, store, shared, snapshot_buffer, .. } = self;
         let mut rest = &samples[..];
         while !rest.is_empty() {
-            let (mut taken, mut wrong) = (0, Vec::new());
+            let (mut taken, mut invalid) = (0, Vec::new());
             let written = persist(shared, &mut || {
                 let mut batch = store.batch();
-                wrong.clear();
-                let mut note = |at, error| wrong.push((at, error));
+                invalid.clear();
+                let mut note = |at, error| invalid.push((at, error));
                 taken = rows::fill(&mut batch, rest, |topic| &topics[topic].table, &mut note);
                 store.write(batch)
             })?;
             let (done, left) = rest.split_at(taken);
-            let mut wrong = wrong.into_iter().peekable();
+            let mut invalid = invalid.into_iter().peekable();
             for (at, (topic, sample)) in done.iter().enumerate() {
                 let topic = &mut topics[*topic];
-                let Some((_, error)) = wrong.next_if(|(wrong, _)| *wrong == at) else {
+                let Some((_, error)) = invalid.next_if(|(invalid, _)| *invalid == at) else {
                     topic.count(sample, written);
                     continue;
                 };

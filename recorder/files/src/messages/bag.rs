@@ -9,7 +9,6 @@ use crate::{FilesError, LeftOut};
 
 const EXTENSIONS: [&str; 4] = [".mcap", ".mcap.zstd", ".db3", ".db3.zstd"];
 
-/// The files to read.
 pub struct Bag {
     pub files: Vec<PathBuf>,
     /// Files that the bag's metadata lists, but that are missing.

@@ -1,7 +1,6 @@
 //! The fast path for MCAP: decompresses chunks in parallel.
 //!
-//! It handles only well-formed files. At the first irregularity it leaves the rest to the `mcap` crate, which can
-//! explain errors.
+//! It handles only well-formed files. From the first irregularity on the `mcap` crate reads, and explains errors.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -27,7 +26,6 @@ const MAX_CHUNK_BYTES: u64 = 64 << 20;
 /// More threads do not help.
 const MAX_THREADS: usize = 8;
 
-/// A message of a chunk.
 pub struct Message {
     pub channel: Arc<Channel<'static>>,
     /// ns since the Unix epoch.
@@ -39,7 +37,7 @@ pub struct Message {
 
 pub struct Chunk {
     /// The compressed bytes, if they are zstd.
-    pub packed: Option<Bytes>,
+    pub compressed: Option<Bytes>,
     pub plain: Bytes,
     pub messages: Vec<Message>,
     /// Whether its checksum matches, if it has one.
@@ -47,7 +45,7 @@ pub struct Chunk {
 }
 
 /// Where the fallback reader has to continue.
-pub struct Rest {
+pub struct Remainder {
     /// Offset of the first record that was not read.
     pub offset: u64,
     /// A synthetic file beginning with all schemas and channels so far.
@@ -69,7 +67,7 @@ enum Item {
 
 /// A chunk before its records are parsed.
 struct RawChunk {
-    packed: Option<Bytes>,
+    compressed: Option<Bytes>,
     plain: Bytes,
     is_sound: bool,
 }
@@ -80,7 +78,7 @@ struct Task {
 }
 
 /// Passes the chunks to `take`, in order.
-pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Result<Rest, E> {
+pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Result<Remainder, E> {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get()).min(MAX_THREADS);
     let (tasks, waiting) = bounded::<Task>(cores);
     let (items, order) = bounded(cores + 1);
@@ -107,13 +105,15 @@ pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Res
                     continue;
                 }
                 Item::Record(op, body) if known.add(op, &body).is_some() => continue,
-                Item::Chunk(packed) => packed.recv().ok().flatten(),
+                Item::Chunk(compressed) => compressed.recv().ok().flatten(),
                 _ => None,
             };
-            let Some(chunk) = chunk.and_then(|packed| known.messages(packed)) else { break };
+            let Some(chunk) = chunk.and_then(|compressed| known.messages(compressed)) else {
+                break;
+            };
             take(chunk)?;
         }
-        Ok(Rest { offset: last, before: known.before, beside })
+        Ok(Remainder { offset: last, before: known.before, beside })
     })
 }
 
@@ -160,10 +160,10 @@ fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u
             _ => Item::Record(op, Vec::new()),
         },
         op::CHUNK => {
-            let (done, packed) = bounded(1);
+            let (done, compressed) = bounded(1);
             // If the workers are gone, reading has stopped.
             let _ = tasks.send(Task { body: body()?, done });
-            Item::Chunk(packed)
+            Item::Chunk(compressed)
         }
         _ => Item::Record(op, Vec::new()),
     };
@@ -184,23 +184,28 @@ fn decompress(body: Vec<u8>) -> Option<RawChunk> {
     let Record::Chunk { header, data } = parse_record(op::CHUNK, &body).ok()? else { return None };
     let start = data.as_ptr() as usize - body.as_ptr() as usize;
     let range = start..start + data.len();
-    let packed = Bytes::from(body).slice(range);
+    let compressed = Bytes::from(body).slice(range);
     let size = usize::try_from(header.uncompressed_size).ok()?;
     let is_sound = |plain: &[u8]| {
         header.uncompressed_crc == 0 || header.uncompressed_crc == crc32fast::hash(plain)
     };
     match &*header.compression {
-        "" if size == packed.len() => {
-            Some(RawChunk { is_sound: is_sound(&packed), packed: None, plain: packed })
+        "" if size == compressed.len() => {
+            Some(RawChunk { is_sound: is_sound(&compressed), compressed: None, plain: compressed })
         }
-        "zstd" if header.uncompressed_size <= MAX_CHUNK_BYTES && packed.starts_with(&ZSTD) => {
-            let plain = zstd::bulk::decompress(&packed, size).ok().filter(|it| it.len() == size)?;
-            Some(RawChunk { is_sound: is_sound(&plain), packed: Some(packed), plain: plain.into() })
+        "zstd" if header.uncompressed_size <= MAX_CHUNK_BYTES && compressed.starts_with(&ZSTD) => {
+            let plain =
+                zstd::bulk::decompress(&compressed, size).ok().filter(|it| it.len() == size)?;
+            Some(RawChunk {
+                is_sound: is_sound(&plain),
+                compressed: Some(compressed),
+                plain: plain.into(),
+            })
         }
         "lz4" if header.uncompressed_size <= MAX_CHUNK_BYTES => {
             let mut plain = vec![0; size];
-            lz4_flex::frame::FrameDecoder::new(&packed[..]).read_exact(&mut plain).ok()?;
-            Some(RawChunk { is_sound: is_sound(&plain), packed: None, plain: plain.into() })
+            lz4_flex::frame::FrameDecoder::new(&compressed[..]).read_exact(&mut plain).ok()?;
+            Some(RawChunk { is_sound: is_sound(&plain), compressed: None, plain: plain.into() })
         }
         _ => None,
     }
@@ -234,14 +239,14 @@ impl Definitions {
     }
 
     /// All messages of a chunk, or `None` if one of its records is malformed.
-    fn messages(&mut self, RawChunk { packed, plain, is_sound }: RawChunk) -> Option<Chunk> {
+    fn messages(&mut self, RawChunk { compressed, plain, is_sound }: RawChunk) -> Option<Chunk> {
         let known = self.before.len();
         let messages = self.records(&plain);
         if messages.is_none() {
             // The fallback reader reads this chunk from its beginning.
             self.before.truncate(known);
         }
-        Some(Chunk { packed, messages: messages?, plain, is_sound })
+        Some(Chunk { compressed, messages: messages?, plain, is_sound })
     }
 
     fn records(&mut self, plain: &Bytes) -> Option<Vec<Message>> {

@@ -121,8 +121,7 @@ impl Conversion {
     }
 }
 
-/// Decompresses a message if necessary. ROS 2 can compress single messages, which no payload looks like: those begin
-/// with 0.
+/// Decompresses a message if necessary. ROS 2 can compress single messages; a plain payload begins with 0.
 fn plain(data: Bytes) -> Result<Bytes, String> {
     if !data.starts_with(&ZSTD) {
         return Ok(data);
@@ -141,8 +140,7 @@ fn known(types: &TypeRegistry, type_name: &str, first: &Bytes) -> Option<TypeHan
     check_coverage(ty, first).ok()
 }
 
-/// Rejects a definition that leaves most of a message unread, since it is of another type. A mutable type may skip
-/// members.
+/// Rejects a definition that leaves most of a message unread: it is of another type. A mutable type may skip members.
 fn check_coverage(ty: TypeHandle, first: &Bytes) -> Result<TypeHandle, String> {
     let is_positional = |it: &Definition| {
         !matches!(it, Definition::Struct { extensibility: Extensibility::Mutable, .. })

@@ -8,8 +8,7 @@ use tidewire_store::{Scan, Store, StoreError, StoreReader};
 
 use crate::FilesError;
 
-/// The part of a writer's GUID that identifies the channel of a file: the last byte only says whether its type has a
-/// key.
+/// The part of a writer's GUID that identifies the channel of a file: the last byte only marks a keyed type.
 type Writer = [u8; 15];
 
 /// The samples of each writer, by topic.

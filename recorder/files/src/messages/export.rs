@@ -16,7 +16,7 @@ use tidewire_store::{Offers, StoreReader, TopicMeta};
 use tidewire_types::ros::type_hash;
 
 use super::metadata::Metadata;
-use crate::{Draft, FilesError, LeftOut};
+use crate::{Draft, FilesError, LeftOut, PROGRESS_INTERVAL};
 
 /// Keys of channel metadata: the recording's topic, type and collection point.
 pub const TOPIC: &str = "dds_topic";
@@ -28,9 +28,6 @@ pub const QOS: &str = "offered_qos_profiles";
 
 /// The hash of a ROS 2 type.
 pub const HASH: &str = "topic_type_hash";
-
-/// In messages.
-const PROGRESS_INTERVAL: u64 = 10_000;
 
 /// What to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -223,10 +220,10 @@ fn add(
     let schema = meta.schema();
     // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
     let id = writer.add_schema(&schema.name, schema.encoding, schema.text.as_bytes())?;
-    let said = [(TOPIC, &*meta.name), (TYPE, &*meta.type_name), (POINT, point)];
-    let mut said: BTreeMap<String, String> =
-        said.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    said.extend(qos.map(|qos| (QOS.to_owned(), ros::profiles(qos))));
-    said.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
-    writer.add_channel(id, &schema.topic, "cdr", &said)
+    let declared = [(TOPIC, &*meta.name), (TYPE, &*meta.type_name), (POINT, point)];
+    let mut declared: BTreeMap<String, String> =
+        declared.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    declared.extend(qos.map(|qos| (QOS.to_owned(), ros::profiles(qos))));
+    declared.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
+    writer.add_channel(id, &schema.topic, "cdr", &declared)
 }

@@ -15,12 +15,9 @@ use super::conversion::Conversion;
 use super::existing::{ExistingSamples, SequenceRuns};
 use super::export::{HASH, POINT, TOPIC, TYPE};
 use super::schema::Schema;
-use crate::{FilesError, Import, Imported, LeftOut, TopicCount};
+use crate::{FilesError, Import, Imported, LeftOut, PROGRESS_INTERVAL, TopicCount};
 
 const TRANSFORMS: &str = "tf2_msgs::msg::dds_::TFMessage_";
-
-/// In messages.
-const PROGRESS_INTERVAL: u64 = 10_000;
 
 /// An import in progress.
 pub struct Importer<'a> {
@@ -48,7 +45,6 @@ pub struct ChannelInfo<'a> {
     pub qos: Option<&'a str>,
 }
 
-/// The messages of one file.
 pub struct Messages<'i, 'a> {
     importer: &'i mut Importer<'a>,
     file: String,
@@ -95,7 +91,6 @@ impl<'a> Importer<'a> {
         Ok(Self { store, load, known, types, point, progress, read: 0, topics, all })
     }
 
-    /// The folder of the recording.
     pub fn recording(&self) -> &Path {
         self.store.dir()
     }
@@ -224,8 +219,8 @@ impl Importer<'_> {
         about: &ChannelInfo<'_>,
         first: &Bytes,
     ) -> Result<Channel, FilesError> {
-        let said = |name: &str| about.metadata.and_then(|metadata| metadata.get(name));
-        let (topic, type_name) = match said(TOPIC).zip(said(TYPE)) {
+        let declared = |name: &str| about.metadata.and_then(|metadata| metadata.get(name));
+        let (topic, type_name) = match declared(TOPIC).zip(declared(TYPE)) {
             Some((topic, type_name)) => (topic.clone(), type_name.clone()),
             None => match names::dds_type(about.type_name) {
                 Some(ty) => (format!("rt/{}", about.topic.trim_start_matches('/')), ty),
@@ -260,7 +255,7 @@ impl Importer<'_> {
             ..TopicMeta::raw(&*topic, &*type_name)
         });
         if let Some(mut qos) = about.qos.and_then(ros::offered) {
-            said(HASH)
+            declared(HASH)
                 .filter(|hash| hash.starts_with("RIHS01_"))
                 .inspect(|hash| qos.set_ros_type_hash(hash));
             // A channel stands for all publishers of a topic, and each static transform is needed.
@@ -277,7 +272,7 @@ impl Importer<'_> {
             known,
             read: 0,
             refused: BTreeMap::new(),
-            point: said(POINT).map_or_else(|| self.point.clone(), |own| (**own).into()),
+            point: declared(POINT).map_or_else(|| self.point.clone(), |own| (**own).into()),
             count: TopicCount { name: topic, type_name, messages: 0, opaque: found.opaque },
         })
     }

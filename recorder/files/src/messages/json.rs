@@ -52,7 +52,6 @@ impl Reader {
         Ok(Self { ty: Arc::new(ty), codec, shape })
     }
 
-    /// A message as a payload.
     pub fn payload(&self, data: &[u8]) -> Result<Bytes, String> {
         let json: Json = serde_json::from_slice(data).map_err(|_| "it is not JSON".to_owned())?;
         let value = value(&self.shape, &json).ok_or("it does not fit its schema")?;

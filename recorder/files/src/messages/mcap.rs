@@ -17,7 +17,7 @@ use super::importer::{ChannelInfo, Importer, Messages};
 use super::schema::Schema;
 use crate::FilesError;
 
-/// A record may be longer than its file once it is decompressed. One that exceeds both this and the file has a damaged
+/// A record may be longer than its file when decompressed. One that exceeds both this and the file has a damaged
 /// length.
 const MAX_RECORD_BYTES: u64 = 512 << 20;
 
@@ -76,8 +76,8 @@ fn take(chunk: Chunk, messages: &mut Messages<'_, '_>) -> Result<(), FilesError>
             time(last.log_time),
         ));
     }
-    if let Some(packed) = chunk.packed {
-        messages.load().enter(packed, chunk.plain)?;
+    if let Some(compressed) = chunk.compressed {
+        messages.load().enter(compressed, chunk.plain)?;
     }
     for message in chunk.messages {
         let times = times(message.publish_time, message.log_time);

@@ -56,7 +56,6 @@ impl Translator {
         Ok((Self { ty: Arc::new(ty), message, codec, encoding, left: builder.left }, lacks))
     }
 
-    /// A message as a payload.
     pub fn payload(&self, data: Bytes) -> Result<Bytes, String> {
         let message = DynamicMessage::decode(self.message.clone(), data)
             .map_err(|_| format!("it is not a `{}`", self.message.full_name()))?;

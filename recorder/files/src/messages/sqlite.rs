@@ -1,7 +1,6 @@
 //! The messages of a ROS 2 bag in an SQLite file.
 //!
-//! Nothing is written beside the file, not even by SQLite: it is opened as immutable. A file that needs recovery is
-//! copied first.
+//! Nothing is written beside the file, not even by SQLite: it is opened as immutable. For recovery it is copied first.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -24,7 +23,6 @@ const SIDECAR_SUFFIXES: [&str; 2] = ["-wal", "-journal"];
 
 const COPY_NAME: &str = "bag.db3";
 
-/// A topic of the file.
 struct Topic {
     number: u16,
     name: String,

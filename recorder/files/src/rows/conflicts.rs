@@ -15,8 +15,7 @@ pub struct Conflicts {
 }
 
 impl Conflicts {
-    /// Looks up rows in the table's earlier contents. Returns how many existed, and how many of these with all their
-    /// values.
+    /// Looks up rows in the table's earlier contents. Returns how many existed, and how many with all their values.
     pub fn look(
         &mut self,
         rows: &Rows,
@@ -32,7 +31,7 @@ impl Conflicts {
             return (0, 0);
         }
         // Of rows with equal series and time, the last one wins.
-        let places: HashMap<(u32, i64), usize> =
+        let indices: HashMap<(u32, i64), usize> =
             rows.places().enumerate().map(|(row, place)| (place, row)).collect();
         let fields = before.fields();
         let mut columns = Vec::new();
@@ -47,7 +46,7 @@ impl Conflicts {
         let (mut known, mut whole, width) = (0, 0, rows.columns().len());
         let mut take = |series: u32, piece: &Piece<'_>| {
             for (time, at) in piece.times.iter().zip(piece.rows.clone()) {
-                let Some(row) = places.get(&(series, *time)) else { continue };
+                let Some(row) = indices.get(&(series, *time)) else { continue };
                 known += 1;
                 let pairs =
                     columns.iter().zip(piece.cells).filter_map(|((column, field), cells)| {

@@ -10,26 +10,13 @@ use tidewire_store::StoreError;
 pub enum RowsError {
     /// An I/O error.
     #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        /// The operation that failed.
-        doing: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: std::io::Error,
-    },
+    Io { doing: &'static str, path: PathBuf, source: std::io::Error },
     /// It is not a table, or needs an option to be read.
     #[error("{}: {what}", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// The problem and a remedy.
-        what: String,
-    },
+    File { path: PathBuf, what: String },
     /// Its text is not a table, or is ambiguous.
     #[error(transparent)]
     Text(#[from] CsvError),
-    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
 }

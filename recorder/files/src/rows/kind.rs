@@ -26,7 +26,6 @@ pub enum Kind {
     Points,
     /// InfluxDB's line protocol.
     Lines,
-    /// Parquet.
     Parquet,
     /// Arrow IPC, as a file.
     Arrow,
@@ -39,7 +38,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its display name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Csv => "CSV",

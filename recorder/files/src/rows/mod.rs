@@ -49,7 +49,6 @@ use error::Abort;
 use rejects::RejectLog;
 use sink::Sink;
 
-/// Options of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// The table that its rows go to. Without it, the table has the file's name.
@@ -62,7 +61,6 @@ pub struct Options {
     pub reading: tidewire_csv::Options,
 }
 
-/// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// Rows that are new in the recording.
@@ -71,7 +69,6 @@ pub struct Imported {
     pub known: u64,
     /// The tables, as the recording calls them.
     pub tables: Vec<TableCount>,
-    /// Invalid rows.
     pub rejected: u64,
     /// The first 10 of them.
     pub rejections: Vec<Rejected>,
@@ -84,7 +81,6 @@ pub struct Imported {
 /// A table with the rows that a file has of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableCount {
-    /// Its name.
     pub name: String,
     /// How many.
     pub rows: u64,

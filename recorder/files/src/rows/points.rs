@@ -74,13 +74,13 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
             let rest = &bytes[at..];
             let end = feeds(rest, some).unwrap_or(rest.len());
             let used = reader.read(&rest[..end], is_last && end == rest.len());
-            for mut mistake in reader.take_errors() {
-                let number = mistake.line.take().unwrap_or(line);
+            for mut rejected in reader.take_errors() {
+                let number = rejected.line.take().unwrap_or(line);
                 let own =
                     rest.split(|byte| *byte == b'\n').nth(number.saturating_sub(line) as usize);
-                let reason = match &*mistake.reason {
+                let reason = match &*rejected.reason {
                     TOO_OLD => "it has no time, so the next import would add it again".to_owned(),
-                    _ => mistake.to_string(),
+                    _ => rejected.to_string(),
                 };
                 sink.refuse.put(
                     number,
@@ -107,9 +107,9 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
         }
     }
     let (batch, report) = reader.end();
-    for mut mistake in report.mistakes {
-        let number = mistake.line.take().unwrap_or(line);
-        sink.refuse.put(number, mistake.to_string(), "")?;
+    for mut rejected in report.mistakes {
+        let number = rejected.line.take().unwrap_or(line);
+        sink.refuse.put(number, rejected.to_string(), "")?;
     }
     sink.write(batch)?;
     Ok(())

@@ -12,7 +12,6 @@ const MAX_LISTED_REJECTS: usize = 10;
 pub struct Rejected {
     /// Its line or row number, from 1.
     pub line: u64,
-    /// The reason.
     pub reason: String,
 }
 
@@ -70,7 +69,6 @@ impl<'a> RejectLog<'a> {
         self.first.clear();
     }
 
-    /// Rejects a row.
     pub fn put(&mut self, line: u64, reason: String, text: &str) -> Result<(), RowsError> {
         self.count += 1;
         let rejected = Rejected { line, reason };

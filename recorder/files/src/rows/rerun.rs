@@ -89,8 +89,7 @@ fn chunks(
     }
 }
 
-/// The messages of a file. Rerun's own reader allocates as much as a damaged length says, which would abort the
-/// process.
+/// The messages of a file. Rerun's reader allocates as much as a damaged length says, which would abort the process.
 struct Frames {
     file: File,
     at: u64,
@@ -145,8 +144,7 @@ fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, FormatError> {
     Ok(chunk.to_application(())?.batch.clone())
 }
 
-/// The requested timeline; else the program's own with most rows, dates before durations; else Rerun's; else a
-/// sequence.
+/// The requested timeline; else the program's with most rows, dates before durations; else Rerun's; else a sequence.
 fn timeline(path: &Path, asked: &[String]) -> Result<String, Abort> {
     let mut all: Vec<(String, u8, usize)> = Vec::new();
     let cut = chunks(path, &mut |chunk| {
@@ -209,29 +207,29 @@ struct Values {
     /// Whether the numbers are parts of vectors.
     is_vector: bool,
     /// The columns of a row's first value, its second, and so on.
-    places: Vec<usize>,
+    indices: Vec<usize>,
 }
 
 impl Reader {
     fn take(&mut self, path: &Path, chunk: &RecordBatch, sink: &mut Sink<'_>) -> Result<(), Abort> {
-        let wrong =
+        let invalid =
             |error: ArrowError| RowsError::file(path, format!("it cannot be read: {error}"));
         let (mut times, mut all) = (None, Vec::new());
         for (field, array) in columns(chunk, "index") {
-            let counts = cast(array, &DataType::Int64).map_err(wrong)?;
+            let counts = cast(array, &DataType::Int64).map_err(invalid)?;
             if *field.name() == self.timeline {
                 // Each step of a sequence timeline is a second.
                 let unit = if field.data_type().is_integer() { 1_000_000_000 } else { 1 };
                 times = Some((counts, unit));
             } else if !matches!(&**field.name(), LOG_TIMELINE | "log_tick") {
                 let (name, plain) =
-                    (common::name(field.name(), 0), Plain::new(&counts).map_err(wrong)?);
+                    (common::name(field.name(), 0), Plain::new(&counts).map_err(invalid)?);
                 all.push(Values {
                     name,
                     plain,
                     bounds: None,
                     is_vector: false,
-                    places: Vec::new(),
+                    indices: Vec::new(),
                 });
             }
         }
@@ -258,8 +256,8 @@ impl Reader {
             }
             if small.null_count() < small.len() {
                 all.push(
-                    values(name, take(lists, &small, None).map_err(wrong)?.as_list())
-                        .map_err(wrong)?,
+                    values(name, take(lists, &small, None).map_err(invalid)?.as_list())
+                        .map_err(invalid)?,
                 );
             }
         }
@@ -273,16 +271,17 @@ impl Reader {
                 0 if !values.is_vector => values.name.clone(),
                 at => format!("{}[{at}]", values.name),
             };
-            values.places = (0..widths.max().unwrap_or(1)).map(|at| self.place(name(at))).collect();
+            values.indices =
+                (0..widths.max().unwrap_or(1)).map(|at| self.place(name(at))).collect();
         }
         let mut cells = vec![None; self.columns.len()];
         for (row, time) in times.as_primitive::<Int64Type>().values().iter().enumerate() {
             cells.fill(None);
             cells[0] = Some(Value::Text(entity(chunk)));
-            for Values { plain, bounds, places, .. } in &all {
+            for Values { plain, bounds, indices, .. } in &all {
                 let own =
                     bounds.as_ref().map_or(row..row + 1, |bounds| bounds[row]..bounds[row + 1]);
-                own.zip(places).for_each(|(at, place)| cells[*place] = plain.get(at));
+                own.zip(indices).for_each(|(at, place)| cells[*place] = plain.get(at));
             }
             self.rows += 1;
             sink.row(time.saturating_mul(unit), &self.columns, &cells)?;
@@ -321,19 +320,18 @@ fn size(array: &ArrayRef) -> usize {
     }
 }
 
-/// Each row has a list. A few numbers, alone or in vectors, get a column each; another single value is kept; all else
-/// becomes a string.
+/// Each row has a list. A few numbers, alone or in vectors, get a column each; one other value stays; all else is text.
 fn values(mut name: String, lists: &ListArray) -> Result<Values, ArrowError> {
     let (inner, width) = match lists.values().as_fixed_size_list_opt() {
         Some(vectors) => (vectors.values(), vectors.value_length() as usize),
         None => (lists.values(), 1),
     };
     let bounds: Vec<usize> = lists.value_offsets().iter().map(|at| *at as usize * width).collect();
-    let most = bounds.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
+    let max = bounds.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
     let is_number = inner.data_type().is_numeric();
-    let (plain, bounds) = if is_number && most <= MAX_COMPONENT_COLUMNS && (most > 1 || width > 1) {
+    let (plain, bounds) = if is_number && max <= MAX_COMPONENT_COLUMNS && (max > 1 || width > 1) {
         (Plain::new(inner)?, Some(bounds))
-    } else if most <= 1 && width == 1 {
+    } else if max <= 1 && width == 1 {
         let first = |pair: &[usize]| (pair[1] > pair[0]).then_some(pair[0] as u64);
         let firsts: UInt64Array = bounds.windows(2).map(first).collect();
         (Plain::new(&take(inner, &firsts, None)?)?, None)
@@ -343,5 +341,5 @@ fn values(mut name: String, lists: &ListArray) -> Result<Values, ArrowError> {
         (Plain::Text(shown(&lists)?), None)
     };
     let is_vector = bounds.is_some() && width > 1;
-    Ok(Values { name, plain, bounds, is_vector, places: Vec::new() })
+    Ok(Values { name, plain, bounds, is_vector, indices: Vec::new() })
 }

@@ -13,14 +13,11 @@ use super::import_log::ImportLog;
 use super::rejects::RejectLog;
 use super::times::{TimeError, Times};
 use super::{Imported, RowsError, TableCount};
+use crate::PROGRESS_INTERVAL;
 
 const BATCH_CELLS: usize = 1 << 20;
 const BATCH_STRING_BYTES: usize = 16 << 20;
 
-/// In rows.
-const PROGRESS_INTERVAL: u64 = 10_000;
-
-/// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
@@ -36,7 +33,7 @@ pub struct Sink<'a> {
     first: TableName,
     batch: Batch,
     /// The indices of the columns in the batch, by type.
-    places: Vec<[Option<usize>; 5]>,
+    indices: Vec<[Option<usize>; 5]>,
     cells: usize,
     bytes: usize,
     times: Times,
@@ -100,7 +97,7 @@ impl<'a> Sink<'a> {
             first: table.clone(),
             table,
             batch: store.batch(),
-            places: Vec::new(),
+            indices: Vec::new(),
             cells: 0,
             bytes: 0,
             times: Times::new(true),
@@ -120,7 +117,7 @@ impl<'a> Sink<'a> {
     pub fn restart(&mut self) {
         (self.batch, self.times) = (self.store.batch(), Times::new(false));
         (self.cells, self.bytes, self.rows) = (0, 0, 0);
-        self.places.clear();
+        self.indices.clear();
         for part in self.tables.values_mut() {
             (part.rows, part.known, part.conflicts) = (0, 0, Conflicts::default());
         }
@@ -158,8 +155,7 @@ impl<'a> Sink<'a> {
         self.batch.rows(&self.table).column(&column.name, kind);
     }
 
-    /// Rejects a column that is a tag in the file and a field in the recording, or the other way round: there would be
-    /// two of them.
+    /// Rejects a column that is a tag in the file and a field in the recording, or vice versa: there would be two.
     fn check_roles(&self, columns: &[Column]) -> Result<(), RowsError> {
         let all = i64::MIN..=i64::MAX;
         let tables = self.store.tables();
@@ -167,11 +163,11 @@ impl<'a> Sink<'a> {
         let Some(view) = view.filter(|view| !view.is_empty()) else { return Ok(()) };
         let is_tag = |name: &str| view.all_series().tag(name).is_some();
         let is_field = |name: &str| view.fields().iter().any(|field| *field.name == *name);
-        let wrong = columns.iter().find(|column| match column.is_tag {
+        let invalid = columns.iter().find(|column| match column.is_tag {
             true => is_field(&column.name) && !is_tag(&column.name),
             false => is_tag(&column.name) && !is_field(&column.name),
         });
-        let Some(Column { name, is_tag }) = wrong else { return Ok(()) };
+        let Some(Column { name, is_tag }) = invalid else { return Ok(()) };
         let (is, was) = if *is_tag { ("a tag", "none") } else { ("no tag", "one") };
         let title = tables.catalog().title(&self.table);
         let same = if *is_tag { "leave out that `--tag`" } else { &format!("add `--tag {name}`") };
@@ -197,13 +193,13 @@ impl<'a> Sink<'a> {
         columns: &[Column],
         cells: &[Option<Value<'_>>],
     ) -> Result<(), Abort> {
-        if self.places.len() < columns.len() {
+        if self.indices.len() < columns.len() {
             self.check_roles(columns)?;
-            self.places.resize(columns.len(), [None; 5]);
+            self.indices.resize(columns.len(), [None; 5]);
         }
         let rows = self.batch.rows(&self.table);
         let mut tags: Vec<(&str, Cow<'_, str>)> = Vec::new();
-        for ((column, cell), places) in columns.iter().zip(cells).zip(&mut self.places) {
+        for ((column, cell), indices) in columns.iter().zip(cells).zip(&mut self.indices) {
             let Some(value) = cell else { continue };
             if let Value::Text(text) = value {
                 self.bytes += text.len();
@@ -212,7 +208,7 @@ impl<'a> Sink<'a> {
                 tags.push((&column.name, text(value)));
                 continue;
             }
-            let place = &mut places[value.kind() as usize];
+            let place = &mut indices[value.kind() as usize];
             let place = *place.get_or_insert_with(|| rows.column(&column.name, value.kind()));
             rows.set(place, *value);
         }
@@ -238,7 +234,7 @@ impl<'a> Sink<'a> {
 
     fn flush(&mut self) -> Result<(), RowsError> {
         let batch = std::mem::replace(&mut self.batch, self.store.batch());
-        self.places.clear();
+        self.indices.clear();
         (self.cells, self.bytes) = (0, 0);
         self.write(batch)
     }

@@ -43,9 +43,9 @@ impl Times {
     pub fn place(&mut self, series: u32, time: i64) -> Result<i64, TimeError> {
         let own = match &mut self.taken {
             None => match self.last.get_mut(&series) {
-                Some((said, _)) if time < *said => return Err(TimeError::Back),
-                Some((said, own)) => {
-                    (*said, *own) = (time, time.max(own.saturating_add(1)));
+                Some((declared, _)) if time < *declared => return Err(TimeError::Back),
+                Some((declared, own)) => {
+                    (*declared, *own) = (time, time.max(own.saturating_add(1)));
                     *own
                 }
                 None => {
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn every_row_has_a_time_of_its_own_whether_they_are_remembered_or_not() {
         let ascending = [(1, 5), (1, 5), (2, 5), (1, 5), (1, 6), (1, 9), (1, 9)];
-        let places = |ascend| {
+        let indices = |ascend| {
             let mut times = Times::new(ascend);
             ascending.map(|(series, time)| times.place(series, time).unwrap())
         };
-        assert_eq!(places(true), [5, 6, 5, 7, 8, 9, 10]);
-        assert_eq!(places(false), places(true), "an import begins again without harm");
+        assert_eq!(indices(true), [5, 6, 5, 7, 8, 9, 10]);
+        assert_eq!(indices(false), indices(true), "an import begins again without harm");
 
         let mut times = Times::new(true);
         assert_eq!([times.place(1, 5), times.place(1, 4)], [Ok(5), Err(TimeError::Back)]);

@@ -9,7 +9,6 @@ use crate::error::{Failure, Offset, Result};
 use crate::time::Duration;
 
 pub(super) struct Arguments {
-    /// The function.
     pub name: &'static str,
     pub at: Offset,
     /// The input from `|>`.
@@ -20,8 +19,8 @@ pub(super) struct Arguments {
 impl Arguments {
     /// An optional argument.
     pub fn take(&mut self, name: &str) -> Option<(Offset, Term)> {
-        let place = self.named.iter().position(|(known, ..)| **known == *name)?;
-        let (_, at, term) = self.named.swap_remove(place);
+        let index = self.named.iter().position(|(known, ..)| **known == *name)?;
+        let (_, at, term) = self.named.swap_remove(index);
         Some((at, term))
     }
 
@@ -38,10 +37,10 @@ impl Arguments {
         read: impl FnOnce(Term) -> std::result::Result<T, Term>,
     ) -> Result<Option<T>> {
         let Some((at, term)) = self.take(name) else { return Ok(None) };
-        let wrong = |term: Term| {
+        let invalid = |term: Term| {
             Failure::new(at, format!("`{name}` must be {what}, not {}", term.describe()))
         };
-        read(term).map(Some).map_err(wrong)
+        read(term).map(Some).map_err(invalid)
     }
 
     pub fn text(&mut self, name: &str) -> Result<Option<Arc<str>>> {
@@ -51,7 +50,6 @@ impl Arguments {
         })
     }
 
-    /// The argument `column`.
     pub fn column(&mut self) -> Result<Arc<str>> {
         Ok(self.text("column")?.unwrap_or_else(|| "_value".into()))
     }
@@ -106,7 +104,6 @@ impl Arguments {
         })
     }
 
-    /// The input stream.
     pub fn tables(&mut self) -> Result<Stream> {
         let piped = self.piped.take().map(|term| (self.at, term));
         match piped.or_else(|| self.take("tables")) {

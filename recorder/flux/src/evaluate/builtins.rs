@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidewire_influxql::Value;
 
 use super::arguments::Arguments;
-use super::{Bucket, Evaluator, Source, Stream, Term, schema, wrong};
+use super::{Bucket, Evaluator, Source, Stream, Term, invalid, schema};
 use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, convert};
 use crate::table::Kind;
@@ -35,7 +35,6 @@ pub(super) fn find(package: &str, name: &str) -> Option<&'static str> {
     }
 }
 
-/// Calls a built-in function.
 pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term> {
     let at = of.at;
     let term = match of.name {
@@ -111,8 +110,8 @@ fn range(evaluator: &Evaluator, of: &mut Arguments) -> Result<Term> {
     let start = of.time("start", evaluator.now)?;
     let stop = of.time("stop", evaluator.now)?.unwrap_or(evaluator.now);
     let Some(start) = start else {
-        let wrong = Failure::new(at, "`range` needs the argument `start`");
-        return Err(wrong.help("write range(start: -1h)"));
+        let invalid = Failure::new(at, "`range` needs the argument `start`");
+        return Err(invalid.help("write range(start: -1h)"));
     };
     if start >= stop {
         return Err(Failure::new(at, "cannot query an empty range")
@@ -133,7 +132,7 @@ fn range(evaluator: &Evaluator, of: &mut Arguments) -> Result<Term> {
 fn converted(of: &mut Arguments, kind: Kind) -> Result<Term> {
     let (at, value) = of.require("v")?;
     Ok(match value.formula(at)? {
-        Formula::Value(value) => Term::Value(convert(value, kind).map_err(wrong(at))?),
+        Formula::Value(value) => Term::Value(convert(value, kind).map_err(invalid(at))?),
         formula => Term::Formula(Formula::Convert(kind, Box::new(formula))),
     })
 }
@@ -150,7 +149,7 @@ fn contains(of: &mut Arguments) -> Result<Term> {
     };
     let set: Vec<Value> = items.iter().map(value_of).collect::<Result<_>>()?;
     let formula = Formula::In(Box::new(value.formula(value_at)?), set.into());
-    formula.specialize(&|_| None, false).map(Term::from).map_err(wrong(at))
+    formula.specialize(&|_| None, false).map(Term::from).map_err(invalid(at))
 }
 
 /// The steps that a function applies to its input stream.
@@ -378,8 +377,8 @@ impl Evaluator {
     fn renamed(&mut self, of: &mut Arguments) -> Result<Renames> {
         if let Some((at, columns)) = of.take("columns") {
             let Term::Record(members) = &columns else {
-                let wrong = format!("`columns` must be an object, not {}", columns.describe());
-                return Err(Failure::new(at, wrong).help("write columns: {_value: \"flow\"}"));
+                let invalid = format!("`columns` must be an object, not {}", columns.describe());
+                return Err(Failure::new(at, invalid).help("write columns: {_value: \"flow\"}"));
             };
             let member = |(name, term): &(Arc<str>, Term)| match term {
                 Term::Value(Value::Text(to)) => Ok((name.clone(), to.clone())),

@@ -69,8 +69,8 @@ pub(crate) fn evaluate(
         }
     }
     if evaluator.yields.is_empty() {
-        let wrong = Failure::new(Offset::new(0), "this query returns no tables");
-        return Err(wrong.help("end it with a query: from(bucket: \"…\") |> range(start: -1h)"));
+        let invalid = Failure::new(Offset::new(0), "this query returns no tables");
+        return Err(invalid.help("end it with a query: from(bucket: \"…\") |> range(start: -1h)"));
     }
     Ok(evaluator.yields)
 }
@@ -82,7 +82,7 @@ struct Evaluator {
     yields: Vec<Yield>,
 }
 
-fn wrong(at: Offset) -> impl Fn(EvalError) -> Failure {
+fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
     move |(message, help)| {
         let failure = Failure::new(at, message);
         if let Some(help) = help { failure.help(help) } else { failure }
@@ -146,8 +146,8 @@ impl Evaluator {
             Kind::Binary(op @ (Op::Matches | Op::NotMatches), left, right) => {
                 let text = Box::new(self.formula(left, scope)?);
                 let Term::Pattern(pattern) = self.term(right, scope)? else {
-                    let wrong = Failure::new(right.at, "a regular expression is expected here");
-                    return Err(wrong.help("write it between slashes: /^a.*/"));
+                    let invalid = Failure::new(right.at, "a regular expression is expected here");
+                    return Err(invalid.help("write it between slashes: /^a.*/"));
                 };
                 fold_constants(Formula::Matches(text, pattern, *op == Op::Matches), at)?
             }
@@ -288,7 +288,7 @@ impl Evaluator {
         let mut scope = defined.clone();
         for parameter in &function.parameters {
             let given = named.iter().position(|(name, ..)| *name == parameter.name);
-            let given = given.map(|place| named.swap_remove(place).2);
+            let given = given.map(|index| named.swap_remove(index).2);
             let given = given.or_else(|| if parameter.piped { piped.take() } else { None });
             let term = match (given, &parameter.default) {
                 (Some(term), _) => term,
@@ -304,8 +304,8 @@ impl Evaluator {
             return Err(Failure::new(*at, format!("this function has no parameter `{name}`")));
         }
         if piped.is_some() {
-            let wrong = Failure::new(at, "this function takes nothing from `|>`");
-            return Err(wrong.help("give it a parameter for that: (tables=<-) => …"));
+            let invalid = Failure::new(at, "this function takes nothing from `|>`");
+            return Err(invalid.help("give it a parameter for that: (tables=<-) => …"));
         }
         for statement in &function.body {
             match statement {
@@ -329,7 +329,7 @@ fn unknown(name: &str, at: Offset) -> Failure {
 
 /// Folds what does not depend on the row.
 fn fold_constants(formula: Formula, at: Offset) -> Result<Term> {
-    formula.specialize(&|_| None, false).map(Term::from).map_err(wrong(at))
+    formula.specialize(&|_| None, false).map(Term::from).map_err(invalid(at))
 }
 
 fn member(of: Term, name: &Arc<str>, at: Offset) -> Result<Term> {

@@ -29,14 +29,14 @@ impl Reader<'_, '_> {
     /// Lists the fields, and applies the filters to them.
     pub(super) fn choose(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         filters: &[(Offset, &Formula)],
     ) -> Result<Vec<FieldSet>> {
         let mut chosen: Vec<FieldSet> = Vec::new();
-        for (measurement, fields) in self.fields(place, filters)? {
+        for (measurement, fields) in self.fields(spec, filters)? {
             let first = chosen.len();
             for (field, kind) in fields {
-                let parts = parts(filters, &known(place, &measurement, Some(&field)))?;
+                let parts = parts(filters, &known(spec, &measurement, Some(&field)))?;
                 let Some(parts) = parts else { continue };
                 let (mut conditions, mut rest) = (Vec::new(), Vec::new());
                 for (at, part) in parts {
@@ -66,7 +66,7 @@ impl Reader<'_, '_> {
     /// The fields of all measurements that the filters may match.
     pub(super) fn fields(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         filters: &[(Offset, &Formula)],
     ) -> Result<Vec<(Arc<str>, Vec<Field>)>> {
         let names = filters.iter().filter_map(|(_, filter)| measurements(filter));
@@ -74,18 +74,18 @@ impl Reader<'_, '_> {
         if names.as_ref().is_some_and(BTreeSet::is_empty) {
             return Ok(Vec::new());
         }
-        let from = match (&names, place.policy) {
-            (Some(names), _) => names.iter().map(|name| place.measurement(name)).collect(),
+        let from = match (&names, spec.policy) {
+            (Some(names), _) => names.iter().map(|name| spec.measurement(name)).collect(),
             (None, None) => Vec::new(),
             (None, Some(_)) => {
                 let all =
                     "".parse().map_err(|error: String| Failure::new(Offset::new(0), error))?;
-                vec![Measurement { which: Which::Pattern(all), ..place.measurement("") }]
+                vec![Measurement { which: Which::Pattern(all), ..spec.measurement("") }]
             }
         };
-        let answer = self.ask(place, &show(Listing::FieldKeys, from))?;
-        if answer.series.is_empty() {
-            self.check_policy(place)?;
+        let result = self.ask(spec, &show(Listing::FieldKeys, from))?;
+        if result.series.is_empty() {
+            self.check_policy(spec)?;
         }
         let measurement = |series: tidewire_influxql::result::Series| {
             let field = |row: &[Value]| {
@@ -109,7 +109,7 @@ impl Reader<'_, '_> {
             });
             (asked.cloned().unwrap_or_else(|| name.into()), fields)
         };
-        Ok(answer.series.into_iter().map(measurement).collect())
+        Ok(result.series.into_iter().map(measurement).collect())
     }
 }
 
@@ -129,7 +129,7 @@ pub(super) fn show(what: Listing, from: Vec<Measurement>) -> Statement {
 
 /// The columns of a row that are known before it is read.
 pub(super) fn known<'a>(
-    place: &'a ReadSpec<'_>,
+    spec: &'a ReadSpec<'_>,
     measurement: &'a Arc<str>,
     field: Option<&'a Arc<str>>,
 ) -> impl Fn(&str) -> Option<Formula> + 'a {
@@ -137,8 +137,8 @@ pub(super) fn known<'a>(
         Some(Formula::Value(match name {
             "_measurement" => Value::Text(measurement.clone()),
             "_field" => Value::Text(field?.clone()),
-            "_start" => Value::Time(place.range.0),
-            "_stop" => Value::Time(place.range.1),
+            "_start" => Value::Time(spec.range.0),
+            "_stop" => Value::Time(spec.range.1),
             _ => return None,
         }))
     }
@@ -151,11 +151,11 @@ pub(super) fn parts(
 ) -> Result<Option<Vec<(Offset, Formula)>>> {
     let mut parts = Vec::new();
     for (at, filter) in filters {
-        let wrong = |(message, help): crate::formula::EvalError| {
+        let invalid = |(message, help): crate::formula::EvalError| {
             let failure = Failure::new(*at, message);
             if let Some(help) = help { failure.help(help) } else { failure }
         };
-        match filter.specialize(known, true).map_err(wrong)? {
+        match filter.specialize(known, true).map_err(invalid)? {
             Formula::Value(value) if is_true(&value) => {}
             Formula::Value(_) => return Ok(None),
             Formula::All(more) => parts.extend(more.into_iter().map(|part| (*at, part))),

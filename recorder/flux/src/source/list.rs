@@ -22,7 +22,7 @@ pub(super) enum ListKind<'a> {
     /// The values of a column that all rows of a series share.
     Values(&'a Arc<str>),
     /// The names of such columns.
-    ColumnSelection,
+    Names,
 }
 
 /// Recognises three steps that form a listing.
@@ -45,8 +45,9 @@ pub(super) fn list_kind<'a>(
             Transform::Keys(keys),
             Transform::Keep(ColumnSelection::Listed(kept)),
             Transform::Distinct(of),
-        ) => (keys == of && kept[..] == [of.clone()] && **of == *"_value")
-            .then_some(ListKind::ColumnSelection),
+        ) => {
+            (keys == of && kept[..] == [of.clone()] && **of == *"_value").then_some(ListKind::Names)
+        }
         _ => None,
     }
 }
@@ -55,16 +56,16 @@ impl Reader<'_, '_> {
     /// The listing as one table.
     pub(super) fn list(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         filters: &[(Offset, &Formula)],
         wanted: ListKind<'_>,
     ) -> Result<Vec<Table>> {
-        let mut found = match self.from_index(place, filters, &wanted)? {
+        let mut found = match self.via_index(spec, filters, &wanted)? {
             Some(found) => found,
-            None => self.by_series(place, filters, &wanted)?,
+            None => self.by_series(spec, filters, &wanted)?,
         };
         let mut values: Vec<Value> = Vec::new();
-        if matches!(wanted, ListKind::ColumnSelection) && !found.is_empty() {
+        if matches!(wanted, ListKind::Names) && !found.is_empty() {
             // In the order of InfluxDB.
             let context = ["_start", "_stop", "_measurement", "_field"];
             found.retain(|name| !context.contains(&&**name));
@@ -80,9 +81,9 @@ impl Reader<'_, '_> {
     }
 
     /// Lists with `SHOW` statements. `None` if the filters need more than those support.
-    fn from_index(
+    fn via_index(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         filters: &[(Offset, &Formula)],
         wanted: &ListKind<'_>,
     ) -> Result<Option<BTreeSet<Arc<str>>>> {
@@ -90,8 +91,8 @@ impl Reader<'_, '_> {
         let of: &str = if let ListKind::Values(of) = wanted { of } else { "" };
         // Measurements with equal conditions share a statement.
         let mut groups: Vec<(Vec<Expr>, Vec<Measurement>)> = Vec::new();
-        for (measurement, fields) in self.fields(place, filters)? {
-            let Some(parts) = parts(filters, &known(place, &measurement, None))? else { continue };
+        for (measurement, fields) in self.fields(spec, filters)? {
+            let Some(parts) = parts(filters, &known(spec, &measurement, None))? else { continue };
             if parts.iter().any(|(_, part)| part.reads("_field") || part.reads("_value")) {
                 return Ok(None);
             }
@@ -106,14 +107,14 @@ impl Reader<'_, '_> {
                 found.extend(fields.into_iter().map(|(name, _)| name));
                 continue;
             }
-            let from = place.measurement(&measurement);
+            let from = spec.measurement(&measurement);
             match groups.iter_mut().find(|(known, _)| *known == conditions) {
                 Some((_, group)) => group.push(from),
                 None => groups.push((conditions, vec![from])),
             }
         }
         for (conditions, mut from) in groups {
-            if filters.is_empty() && place.policy.is_none() {
+            if filters.is_empty() && spec.policy.is_none() {
                 from.clear();
             }
             let what = match of {
@@ -121,18 +122,18 @@ impl Reader<'_, '_> {
                 "" => Listing::TagKeys,
                 tag => Listing::TagValues(Keys::In(vec![tag.to_owned()])),
             };
-            let conditions = place.times().into_iter().chain(conditions).collect();
+            let conditions = spec.times().into_iter().chain(conditions).collect();
             let condition = Some(join(Op::And, conditions));
             let show = Show { what, database: None, from, condition, limit: 0, offset: 0 };
-            let answer = self.ask(place, &Statement::Show(show))?;
-            for row in answer.series.iter().flat_map(|series| series.rows()) {
+            let result = self.ask(spec, &Statement::Show(show))?;
+            for row in result.series.iter().flat_map(|series| series.rows()) {
                 if let Some(Value::Text(text)) = row.last() {
                     found.insert(text.clone());
                 }
             }
         }
         // A measurement without tags still has the other columns.
-        if of.is_empty() && found.is_empty() && !self.fields(place, filters)?.is_empty() {
+        if of.is_empty() && found.is_empty() && !self.fields(spec, filters)?.is_empty() {
             found.insert("_field".into());
         }
         Ok(Some(found))
@@ -141,21 +142,21 @@ impl Reader<'_, '_> {
     /// Lists from the series that have matching rows.
     fn by_series(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         filters: &[(Offset, &Formula)],
         wanted: &ListKind<'_>,
     ) -> Result<BTreeSet<Arc<str>>> {
         let at = filters.first().map_or(Offset::new(0), |(at, _)| *at);
-        let chosen = self.choose(place, filters)?;
+        let chosen = self.choose(spec, filters)?;
         let mut found = BTreeSet::new();
         for chosen in &chosen {
             let count = Transform::Aggregator(Aggregator::Count, "_value".into());
             let mode =
                 ReadMode::step(&count).filter(|_| chosen.rest.is_empty()).unwrap_or(ReadMode::Rows);
-            let tables = self.select(place, std::slice::from_ref(chosen), mode, at)?;
+            let tables = self.select(spec, std::slice::from_ref(chosen), mode, at)?;
             for key in tables.iter().flat_map(Table::keys) {
                 match (wanted, key.cells.get(0)) {
-                    (ListKind::ColumnSelection, _) => drop(found.insert(key.name.clone())),
+                    (ListKind::Names, _) => drop(found.insert(key.name.clone())),
                     (ListKind::Values(of), Value::Text(text)) if **of == key.name => {
                         found.insert(text.clone());
                     }

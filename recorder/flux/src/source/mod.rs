@@ -55,8 +55,8 @@ impl Reader<'_, '_> {
         Ok(tables)
     }
 
-    fn ask(&mut self, place: &ReadSpec<'_>, statement: &Statement) -> Result<QueryResult> {
-        Ok((self.ask)(statement, place.database)?)
+    fn ask(&mut self, spec: &ReadSpec<'_>, statement: &Statement) -> Result<QueryResult> {
+        Ok((self.ask)(statement, spec.database)?)
     }
 
     /// Reads a bucket with its first steps pushed down. Also returns how many these were.
@@ -70,7 +70,7 @@ impl Reader<'_, '_> {
             Some((database, policy)) => (database, Some(policy)),
             None => (&*bucket.name, None),
         };
-        let place = ReadSpec { database, policy, range, by: None };
+        let spec = ReadSpec { database, policy, range, by: None };
         let filters: Vec<(Offset, &Formula)> = steps
             .iter()
             .map_while(|step| match &step.what {
@@ -83,24 +83,24 @@ impl Reader<'_, '_> {
         if let [first, second, third, ..] = steps
             && let Some(of) = list::list_kind(&first.what, &second.what, &third.what)
         {
-            return Ok((self.list(&place, &filters, of)?, done + 3));
+            return Ok((self.list(&spec, &filters, of)?, done + 3));
         }
-        let chosen = self.choose(&place, &filters)?;
+        let chosen = self.choose(&spec, &filters)?;
         // Residual filters must run before any other step.
         let is_simple = chosen.iter().all(|chosen| chosen.rest.is_empty());
         let step = steps.first().filter(|_| is_simple);
         if let Some((step, mode)) = step.and_then(|step| Some((step, ReadMode::step(&step.what)?)))
         {
-            return Ok((self.select(&place, &chosen, mode, step.at)?, done + 1));
+            return Ok((self.select(&spec, &chosen, mode, step.at)?, done + 1));
         }
         if let Some(step) = step
             && let Transform::Group { columns, except: false } = &step.what
             && !columns.iter().any(|name| matches!(&**name, "_time" | "_value"))
         {
-            let tables = self.grouped(&place, &chosen, columns, steps)?;
+            let tables = self.grouped(&spec, &chosen, columns, steps)?;
             return Ok((tables, done + steps.len().min(2)));
         }
-        Ok((self.select(&place, &chosen, ReadMode::Rows, bucket.at)?, done))
+        Ok((self.select(&spec, &chosen, ReadMode::Rows, bucket.at)?, done))
     }
 
     /// Pushes down a leading `group()`, and the step after it.
@@ -108,7 +108,7 @@ impl Reader<'_, '_> {
     /// InfluxDB's storage does this, and keeps the range in the group key.
     fn grouped(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         chosen: &[FieldSet],
         columns: &[Arc<str>],
         steps: &[Arc<Step>],
@@ -117,7 +117,7 @@ impl Reader<'_, '_> {
         let range = ["_start".into(), "_stop".into()];
         let keys = range.into_iter().chain(columns.iter().cloned()).collect();
         let group = Step { at, what: Transform::Group { columns: keys, except: false } };
-        let context = Context { limits: self.limits, range: Some(place.range) };
+        let context = Context { limits: self.limits, range: Some(spec.range) };
         let next = steps.get(1);
         let is_one = matches!(chosen, [chosen] if chosen.fields.len() == 1);
         let mode = next
@@ -126,14 +126,14 @@ impl Reader<'_, '_> {
         let mut tables = match (next, mode) {
             // The values of one field can be aggregated while they are read.
             (Some(next), Some(mode)) => {
-                let place = ReadSpec { by: Some(columns), ..*place };
-                group.run(self.select(&place, chosen, mode, next.at)?, context)?
+                let spec = ReadSpec { by: Some(columns), ..*spec };
+                group.run(self.select(&spec, chosen, mode, next.at)?, context)?
             }
             (Some(next), None) => next.run(
-                group.run(self.select(place, chosen, ReadMode::Rows, at)?, context)?,
+                group.run(self.select(spec, chosen, ReadMode::Rows, at)?, context)?,
                 context,
             )?,
-            (None, _) => group.run(self.select(place, chosen, ReadMode::Rows, at)?, context)?,
+            (None, _) => group.run(self.select(spec, chosen, ReadMode::Rows, at)?, context)?,
         };
         if let Some(Transform::Aggregator(Aggregator::Count | Aggregator::Sum, column)) =
             next.map(|next| &next.what)
@@ -146,25 +146,25 @@ impl Reader<'_, '_> {
     }
 
     /// Rejects an unknown retention policy. The caller's InfluxQL rejects unknown databases.
-    fn check_policy(&mut self, place: &ReadSpec<'_>) -> Result<()> {
-        let Some(policy) = place.policy else { return Ok(()) };
-        let policies = self.ask(place, &fields::show(Listing::Policies, Vec::new()))?;
+    fn check_policy(&mut self, spec: &ReadSpec<'_>) -> Result<()> {
+        let Some(policy) = spec.policy else { return Ok(()) };
+        let policies = self.ask(spec, &fields::show(Listing::Policies, Vec::new()))?;
         let mut rows = policies.series.iter().flat_map(|series| series.rows());
         match rows.any(|row| matches!(row, [Value::Text(name), ..] if **name == *policy)) {
             true => Ok(()),
-            false => Err(QueryError::NoDatabase(format!("{}/{policy}", place.database)).into()),
+            false => Err(QueryError::NoDatabase(format!("{}/{policy}", spec.database)).into()),
         }
     }
 
     /// All buckets: databases, and retention policies other than the default.
     fn buckets(&mut self) -> Result<Vec<Table>> {
-        let place = ReadSpec { database: "", policy: None, range: (0, 0), by: None };
-        let databases = self.ask(&place, &fields::show(Listing::Databases, Vec::new()))?;
+        let spec = ReadSpec { database: "", policy: None, range: (0, 0), by: None };
+        let databases = self.ask(&spec, &fields::show(Listing::Databases, Vec::new()))?;
         let mut names: Vec<(Value, Value, Value)> = Vec::new();
         for row in databases.series.iter().flat_map(|series| series.rows()) {
             let [Value::Text(database)] = row else { continue };
-            let place = ReadSpec { database, ..place };
-            let policies = self.ask(&place, &fields::show(Listing::Policies, Vec::new()))?;
+            let spec = ReadSpec { database, ..spec };
+            let policies = self.ask(&spec, &fields::show(Listing::Policies, Vec::new()))?;
             for row in policies.series.iter().flat_map(|series| series.rows()) {
                 let [Value::Text(policy), Value::Text(duration), _, _, default] = row else {
                     continue;

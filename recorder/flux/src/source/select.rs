@@ -106,7 +106,7 @@ impl ReadMode {
         (*aggregate.to == *"_time").then_some(Self::Windows { of, every, offset, times, empty })
     }
 
-    /// Whether it is no selector, whose other columns would be missing.
+    /// Whether it is not a selector, whose other columns would be missing.
     pub fn is_fold(self) -> bool {
         matches!(self.of(), Some(Reducer::Aggregator(_)))
     }
@@ -134,7 +134,7 @@ impl Reader<'_, '_> {
     /// A table for each field of each series, in InfluxDB's order.
     pub(super) fn select(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         chosen: &[FieldSet],
         mode: ReadMode,
         at: Offset,
@@ -143,7 +143,7 @@ impl Reader<'_, '_> {
         for chosen in chosen.chunk_by(|a, b| a.measurement == b.measurement) {
             let mut found = Vec::new();
             for chosen in chosen {
-                let mut rows = self.fields_of(place, chosen, mode, at)?;
+                let mut rows = self.fields_of(spec, chosen, mode, at)?;
                 for (at, formula) in &chosen.rest {
                     rows = filter(rows, formula, *at)?;
                 }
@@ -159,13 +159,13 @@ impl Reader<'_, '_> {
     /// The tables for some fields of one measurement.
     fn fields_of(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         chosen: &FieldSet,
         mode: ReadMode,
         at: Offset,
     ) -> Result<Vec<Table>> {
         let Some(of) = mode.of() else {
-            return self.statement(place, chosen, &chosen.fields, mode);
+            return self.statement(spec, chosen, &chosen.fields, mode);
         };
         let takes = |field: &&Field| of.kind(field.1).is_some();
         let (fields, others): (Vec<_>, Vec<_>) = chosen.fields.iter().partition(takes);
@@ -173,7 +173,7 @@ impl Reader<'_, '_> {
         if let Some((_, kind)) = others.first() {
             // Unsupported fields are an error only if they have rows.
             let count = ReadMode::One(Reducer::Aggregator(Aggregator::Count));
-            if !self.statement(place, chosen, &others, count)?.is_empty() {
+            if !self.statement(spec, chosen, &others, count)?.is_empty() {
                 return Err(of.refuse(*kind, at));
             }
         }
@@ -185,14 +185,14 @@ impl Reader<'_, '_> {
             _ => fields.len().max(1),
         };
         for fields in fields.chunks(at_once) {
-            tables.extend(self.statement(place, chosen, fields, mode)?);
+            tables.extend(self.statement(spec, chosen, fields, mode)?);
         }
         Ok(tables)
     }
 
     fn statement(
         &mut self,
-        place: &ReadSpec<'_>,
+        spec: &ReadSpec<'_>,
         chosen: &FieldSet,
         fields: &[Field],
         mode: ReadMode,
@@ -200,13 +200,13 @@ impl Reader<'_, '_> {
         if fields.is_empty() {
             return Ok(Vec::new());
         }
-        let select = select(place, chosen, fields, mode);
-        let answer = self.ask(place, &Statement::Select(Box::new(select)))?;
-        Ok(tables(place, &chosen.measurement, answer, fields, mode))
+        let select = select(spec, chosen, fields, mode);
+        let result = self.ask(spec, &Statement::Select(Box::new(select)))?;
+        Ok(tables(spec, &chosen.measurement, result, fields, mode))
     }
 }
 
-fn select(place: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadMode) -> Select {
+fn select(spec: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadMode) -> Select {
     let selected = fields.iter().map(|(name, _)| {
         let field = Expr::Name(Name { name: name.to_string(), kind: Some(Type::Field) });
         let function = mode.of().and_then(Reducer::function);
@@ -217,7 +217,7 @@ fn select(place: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadM
         Selected { expr, alias: None }
     });
     let tag = |name: &Arc<str>| Expr::Name(Name { name: name.to_string(), kind: Some(Type::Tag) });
-    let mut group = match place.by {
+    let mut group = match spec.by {
         None => vec![Expr::Star(Some(Type::Tag))],
         Some(names) => names.iter().filter(|name| is_tag(name)).map(tag).collect(),
     };
@@ -227,10 +227,10 @@ fn select(place: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadM
         group.push(Expr::Call("time".to_owned(), vec![duration(every), duration(offset)]));
         fill = if empty { Fill::Null } else { Fill::None };
     }
-    let conditions = place.times().into_iter().chain(chosen.condition.clone());
+    let conditions = spec.times().into_iter().chain(chosen.condition.clone());
     Select {
         selected: selected.collect(),
-        from: vec![Origin::Measurement(place.measurement(&chosen.measurement))],
+        from: vec![Origin::Measurement(spec.measurement(&chosen.measurement))],
         condition: Some(join(Op::And, conditions.collect())),
         group,
         fill,
@@ -244,14 +244,14 @@ fn select(place: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadM
 }
 
 fn tables(
-    place: &ReadSpec<'_>,
+    spec: &ReadSpec<'_>,
     measurement: &Arc<str>,
-    answer: QueryResult,
+    result: QueryResult,
     fields: &[Field],
     mode: ReadMode,
 ) -> Vec<Table> {
-    let mut tables = Vec::with_capacity(answer.series.len() * fields.len());
-    for series in answer.series {
+    let mut tables = Vec::with_capacity(result.series.len() * fields.len());
+    for series in result.series {
         let tags: Vec<Column> = series
             .tags
             .iter()
@@ -259,7 +259,7 @@ fn tables(
             .map(|(name, value)| Column::key(name, Kind::Text, Value::from(&**value)))
             .collect();
         for (place_of, (field, kind)) in fields.iter().enumerate() {
-            let (times, values) = rows(place, &series, place_of + 1, mode);
+            let (times, values) = rows(spec, &series, place_of + 1, mode);
             if values.is_empty() {
                 continue;
             }
@@ -267,12 +267,12 @@ fn tables(
             tags.retain(|tag| !matches!(&*tag.name, "_field" | "_measurement"));
             tags.push(Column::key("_field", Kind::Text, Value::Text(field.clone())));
             tags.push(Column::key("_measurement", Kind::Text, Value::Text(measurement.clone())));
-            if let Some(names) = place.by {
+            if let Some(names) = spec.by {
                 tags.retain(|tag| names.contains(&tag.name));
             }
             tags.sort_by(|a, b| a.name.cmp(&b.name));
             let kind = mode.of().and_then(|of| of.kind(*kind)).unwrap_or(*kind);
-            tables.push(table(place, tags, times, alike(values, kind), mode));
+            tables.push(table(spec, tags, times, alike(values, kind), mode));
         }
     }
     tables
@@ -280,7 +280,7 @@ fn tables(
 
 /// Times and values of a field; empty if it has no values.
 fn rows(
-    place: &ReadSpec<'_>,
+    spec: &ReadSpec<'_>,
     series: &Series,
     column: usize,
     mode: ReadMode,
@@ -303,8 +303,8 @@ fn rows(
         }
         times.push(Value::Time(match mode {
             ReadMode::Windows { every, times, .. } => match times {
-                Times::Start => (*time).max(place.range.0),
-                Times::Stop => time.saturating_add(every).min(place.range.1),
+                Times::Start => (*time).max(spec.range.0),
+                Times::Stop => time.saturating_add(every).min(spec.range.1),
             },
             _ => *time,
         }));
@@ -328,7 +328,7 @@ fn alike(mut values: Vec<Value>, expected: Kind) -> (Kind, Vec<Value>) {
 
 /// With the columns in InfluxDB's order.
 fn table(
-    place: &ReadSpec<'_>,
+    spec: &ReadSpec<'_>,
     tags: Vec<Column>,
     times: Vec<Value>,
     (kind, values): (Kind, Vec<Value>),
@@ -338,13 +338,13 @@ fn table(
     let time = Column::new("_time", Kind::Time, Cells::Each(times));
     let value = Column::new("_value", kind, Cells::Each(values));
     let mut columns = vec![
-        Column::key("_start", Kind::Time, Value::Time(place.range.0)),
-        Column::key("_stop", Kind::Time, Value::Time(place.range.1)),
+        Column::key("_start", Kind::Time, Value::Time(spec.range.0)),
+        Column::key("_stop", Kind::Time, Value::Time(spec.range.1)),
     ];
     let has_time = !matches!(mode, ReadMode::One(Reducer::Aggregator(_)));
     let time = has_time.then_some(time);
     let is_stored = mode.of().is_none_or(Reducer::is_stored);
-    match (is_stored, place.by) {
+    match (is_stored, spec.by) {
         (true, None) => {
             columns.extend(time);
             columns.push(value);

@@ -34,7 +34,7 @@ fn kind(node: &Json) -> &str {
     node["type"].as_str().unwrap_or_default()
 }
 
-fn wrong(node: &Json) -> Failure {
+fn invalid(node: &Json) -> Failure {
     let what = match kind(node) {
         "" => {
             format!(
@@ -49,7 +49,7 @@ fn wrong(node: &Json) -> Failure {
 }
 
 fn text(json: &Json) -> Result<Arc<str>> {
-    json.as_str().map(Into::into).ok_or_else(|| wrong(json))
+    json.as_str().map(Into::into).ok_or_else(|| invalid(json))
 }
 
 /// An identifier, or a string literal that stands for one.
@@ -67,15 +67,15 @@ fn expression(node: &Json) -> Result<Expr> {
     let kind = match kind(node) {
         "StringLiteral" => value(Value::Text(text(&node["value"])?)),
         "BooleanLiteral" => value(Value::Boolean(node["value"] == Json::Bool(true))),
-        "IntegerLiteral" => value(Value::Integer(number().parse().map_err(|_| wrong(node))?)),
+        "IntegerLiteral" => value(Value::Integer(number().parse().map_err(|_| invalid(node))?)),
         "UnsignedIntegerLiteral" => {
-            value(Value::Unsigned(number().parse().map_err(|_| wrong(node))?))
+            value(Value::Unsigned(number().parse().map_err(|_| invalid(node))?))
         }
-        "FloatLiteral" => value(Value::Float(number().parse().map_err(|_| wrong(node))?)),
+        "FloatLiteral" => value(Value::Float(number().parse().map_err(|_| invalid(node))?)),
         "DateTimeLiteral" => {
             let time = number().parse::<jiff::Timestamp>().ok();
             let time = time.and_then(|time| i64::try_from(time.as_nanosecond()).ok());
-            value(Value::Time(time.ok_or_else(|| wrong(node))?))
+            value(Value::Time(time.ok_or_else(|| invalid(node))?))
         }
         "DurationLiteral" => {
             let mut sum = Duration::default();
@@ -83,7 +83,7 @@ fn expression(node: &Json) -> Result<Expr> {
                 let unit = part["unit"].as_str().unwrap_or_default();
                 let count = part["magnitude"].as_i64();
                 let more = count.and_then(|count| sum.plus(count, unit));
-                sum = more.ok_or_else(|| wrong(node))?;
+                sum = more.ok_or_else(|| invalid(node))?;
             }
             Ok(Kind::Literal(Literal::Duration(sum)))
         }
@@ -106,7 +106,7 @@ fn expression(node: &Json) -> Result<Expr> {
             items(&node["elements"]).iter().map(expression).collect::<Result<_>>().map(Kind::Array)
         }
         "ObjectExpression" => Ok(Kind::Record { with: None, members: members(node)? }),
-        _ => Err(wrong(node)),
+        _ => Err(invalid(node)),
     };
     Expr::new(Offset::EXTERN, kind?)
 }

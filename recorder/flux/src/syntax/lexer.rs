@@ -128,13 +128,13 @@ impl Lexer<'_> {
                     let Some(mark) =
                         PUNCTUATION.into_iter().find(|mark| self.rest().starts_with(mark))
                     else {
-                        let wrong = Failure::new(Offset::new(at), format!("unexpected `{c}`"));
+                        let invalid = Failure::new(Offset::new(at), format!("unexpected `{c}`"));
                         return Err(match c {
                             '\'' | '“' | '”' | '`' => {
-                                wrong.help("strings are written in \"…\"")
+                                invalid.help("strings are written in \"…\"")
                             }
-                            '|' => wrong.help("functions follow each other by |>"),
-                            _ => wrong,
+                            '|' => invalid.help("functions follow each other by |>"),
+                            _ => invalid,
                         });
                     };
                     self.at += mark.len();
@@ -171,8 +171,8 @@ impl Lexer<'_> {
         loop {
             let at = self.at;
             let Some(c) = self.rest().chars().next() else {
-                let wrong = Failure::new(Offset::new(start), "this string does not end");
-                return Err(wrong.help("put \" after it"));
+                let invalid = Failure::new(Offset::new(start), "this string does not end");
+                return Err(invalid.help("put \" after it"));
             };
             self.at += c.len_utf8();
             match c {
@@ -225,15 +225,15 @@ impl Lexer<'_> {
             Some('x') => match rest.get(1..3).and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
                 Some(byte @ 0..0x80) => (char::from(byte), 3),
                 _ => {
-                    let wrong = Failure::new(Offset::new(at), "`\\x` is not a character");
+                    let invalid = Failure::new(Offset::new(at), "`\\x` is not a character");
                     return Err(
-                        wrong.help("write two hexadecimal digits up to 7f, or the character")
+                        invalid.help("write two hexadecimal digits up to 7f, or the character")
                     );
                 }
             },
             _ => {
-                let wrong = Failure::new(Offset::new(at), "this backslash means nothing");
-                return Err(wrong.help("write \\\\ for a backslash"));
+                let invalid = Failure::new(Offset::new(at), "this backslash means nothing");
+                return Err(invalid.help("write \\\\ for a backslash"));
             }
         };
         body.push(c);
@@ -278,8 +278,8 @@ impl Lexer<'_> {
             let time = whole.parse::<Timestamp>().ok();
             let time = time.and_then(|time| i64::try_from(time.as_nanosecond()).ok());
             let Some(time) = time else {
-                let wrong = Failure::new(start, format!("`{text}` is not a time"));
-                return Err(wrong.help("write 2026-05-01T12:00:00Z"));
+                let invalid = Failure::new(start, format!("`{text}` is not a time"));
+                return Err(invalid.help("write 2026-05-01T12:00:00Z"));
             };
             self.at += length;
             return Ok(Token::Literal(Literal::Value(Value::Time(time))));
@@ -295,9 +295,9 @@ impl Lexer<'_> {
         if rest[whole..].starts_with(|c: char| c.is_alphabetic()) {
             let length = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
             let Some(duration) = Duration::parse(&rest[..length]) else {
-                let wrong = format!("`{}` is not a duration", &rest[..length]);
+                let invalid = format!("`{}` is not a duration", &rest[..length]);
                 let help = "the units are ns, us, ms, s, m, h, d, w, mo and y, such as 1h30m";
-                return Err(Failure::new(start, wrong).help(help));
+                return Err(Failure::new(start, invalid).help(help));
             };
             self.at += length;
             return Ok(Token::Literal(Literal::Duration(duration)));
@@ -311,8 +311,7 @@ impl Lexer<'_> {
     }
 }
 
-/// The length of the time literal at the start of a text: `2026-05-01`, perhaps with `T12:00:00.5Z`. 0 if there is
-/// none.
+/// The length of a leading time literal: `2026-05-01`, perhaps with `T12:00:00.5Z`. 0 if there is none.
 fn date(text: &str) -> usize {
     let like = |text: &[u8], shape: &[u8]| {
         text.len() >= shape.len()

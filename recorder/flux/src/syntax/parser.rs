@@ -249,8 +249,8 @@ impl Parser {
             let at = self.at();
             let call = self.unary()?;
             if !matches!(call.kind, Kind::Call(..)) {
-                let wrong = Failure::new(at, "`|>` must be followed by a function call");
-                return Err(wrong.help("write |> mean()"));
+                let invalid = Failure::new(at, "`|>` must be followed by a function call");
+                return Err(invalid.help("write |> mean()"));
             }
             calls.push(call);
         }
@@ -412,8 +412,8 @@ impl Parser {
             false => vec![Statement::Return(self.expression()?)],
         };
         if !matches!(body.last(), Some(Statement::Return(_))) {
-            let wrong = Failure::new(at, "this function returns nothing");
-            return Err(wrong.help("end it with return …"));
+            let invalid = Failure::new(at, "this function returns nothing");
+            return Err(invalid.help("end it with return …"));
         }
         Expr::new(at, Kind::Function(Arc::new(Function { parameters, body })))
     }

@@ -79,8 +79,8 @@ impl Aggregator {
             },
             Self::Spread => {
                 let least = values.clone().min_by(|a, b| total(a, b));
-                let most = values.max_by(|a, b| total(a, b));
-                match (least, most) {
+                let max = values.max_by(|a, b| total(a, b));
+                match (least, max) {
                     (Some(Value::Float(a)), Some(Value::Float(b))) => Value::Float(b - a),
                     (Some(Value::Integer(a)), Some(Value::Integer(b))) => {
                         Value::Integer(b.wrapping_sub(*a))
@@ -129,12 +129,12 @@ pub(super) fn total(a: &Value, b: &Value) -> std::cmp::Ordering {
 fn quantile(mut values: Vec<f64>, q: f64, exact: bool) -> Value {
     let Some(last) = values.len().checked_sub(1) else { return Value::Null };
     values.sort_unstable_by(f64::total_cmp);
-    let place = match exact {
+    let index = match exact {
         true => q * last as f64,
         // Each value stands in the middle of its share.
         false => (q * values.len() as f64 - 0.5).clamp(0.0, last as f64),
     };
-    let (low, part) = (place.floor() as usize, place.fract());
+    let (low, part) = (index.floor() as usize, index.fract());
     let (low, high) = (values[low], values[(low + 1).min(last)]);
     Value::Float(if part == 0.0 { low } else { low * (1.0 - part) + high * part })
 }

@@ -42,10 +42,10 @@ pub(super) fn keep(table: Table, names: &ColumnSelection, keep: bool, at: Offset
 pub(super) fn rename(mut table: Table, names: &Renames, at: Offset) -> Result<Table> {
     match names {
         Renames::Listed(names) => {
-            let places: Result<Vec<usize>> =
+            let indices: Result<Vec<usize>> =
                 names.iter().map(|(from, _)| table.require(from, at)).collect();
-            for (place, (_, to)) in places?.into_iter().zip(names) {
-                table.columns[place].name = to.clone();
+            for (index, (_, to)) in indices?.into_iter().zip(names) {
+                table.columns[index].name = to.clone();
             }
         }
         Renames::By(formula) => {
@@ -75,9 +75,9 @@ pub(super) fn duplicate(mut table: Table, from: &str, to: &Arc<str>, at: Offset)
     let mut column = table.columns[table.require(from, at)?].clone();
     column.name = to.clone();
     match table.place(to) {
-        Some(place) => {
-            column.key &= table.columns[place].key;
-            table.columns[place] = column;
+        Some(index) => {
+            column.key &= table.columns[index].key;
+            table.columns[index] = column;
         }
         None => {
             column.key = false;
@@ -90,8 +90,8 @@ pub(super) fn duplicate(mut table: Table, from: &str, to: &Arc<str>, at: Offset)
 pub(super) fn set(mut table: Table, name: &Arc<str>, value: &Arc<str>) -> Table {
     let cells = Cells::Same(Value::Text(value.clone()));
     match table.place(name) {
-        Some(place) => {
-            let column = &mut table.columns[place];
+        Some(index) => {
+            let column = &mut table.columns[index];
             (column.cells, column.kind) = (cells, Kind::Text);
         }
         None => table.columns.push(Column::new(name, Kind::Text, cells)),

@@ -49,30 +49,30 @@ pub(super) fn split(mut table: Table) -> Vec<Table> {
         }
     }
     let differ: Vec<usize> = (0..table.columns.len())
-        .filter(|place| {
-            let column = &table.columns[*place];
+        .filter(|index| {
+            let column = &table.columns[*index];
             column.key && column.cells.same().is_none()
         })
         .collect();
     if differ.is_empty() {
         return vec![table];
     }
-    let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
+    let mut indices: HashMap<Vec<u8>, usize> = HashMap::new();
     let mut groups: Vec<Vec<usize>> = Vec::new();
     for row in 0..table.rows {
         let mut key = Vec::new();
-        differ.iter().for_each(|place| append_key(table.columns[*place].cells.get(row), &mut key));
-        let place = *places.entry(key).or_insert(groups.len());
-        if place == groups.len() {
+        differ.iter().for_each(|index| append_key(table.columns[*index].cells.get(row), &mut key));
+        let index = *indices.entry(key).or_insert(groups.len());
+        if index == groups.len() {
             groups.push(Vec::new());
         }
-        groups[place].push(row);
+        groups[index].push(row);
     }
     let part = |rows: Vec<usize>| {
         let mut part = table.take(&rows);
-        for place in &differ {
-            let value = table.columns[*place].cells.get(rows[0]).clone();
-            part.columns[*place].cells = Cells::Same(value);
+        for index in &differ {
+            let value = table.columns[*index].cells.get(rows[0]).clone();
+            part.columns[*index].cells = Cells::Same(value);
         }
         part
     };

@@ -23,16 +23,16 @@ pub(super) fn pivot(
             "write pivot(rowKey: [\"_time\"], columnKey: [\"_field\"], valueColumn: \"_value\")",
         ));
     }
-    let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
+    let mut indices: HashMap<Vec<u8>, usize> = HashMap::new();
     let mut output: Vec<Output> = Vec::new();
     let mut cells = 0;
     for table in tables {
         let from = Input::new(table, rows, columns, value, at)?;
-        let place = *places.entry(from.key()).or_insert(output.len());
-        if place == output.len() {
+        let index = *indices.entry(from.key()).or_insert(output.len());
+        if index == output.len() {
             output.push(Output::new(&from));
         }
-        let output = &mut output[place];
+        let output = &mut output[index];
         cells -= output.cells();
         output.add(&from, limits, at)?;
         cells += output.cells();
@@ -59,13 +59,13 @@ impl<'a> Input<'a> {
         value: &str,
         at: Offset,
     ) -> Result<Self> {
-        let places = |names: &[Arc<str>]| -> Result<Vec<usize>> {
+        let indices = |names: &[Arc<str>]| -> Result<Vec<usize>> {
             names.iter().map(|name| table.require(name, at)).collect()
         };
-        let (rows, columns, value) = (places(rows)?, places(columns)?, table.require(value, at)?);
-        let stays = |place: &usize| {
-            let is_used = *place == value || columns.contains(place);
-            !is_used && (table.columns[*place].key || rows.contains(place))
+        let (rows, columns, value) = (indices(rows)?, indices(columns)?, table.require(value, at)?);
+        let stays = |index: &usize| {
+            let is_used = *index == value || columns.contains(index);
+            !is_used && (table.columns[*index].key || rows.contains(index))
         };
         let stay = (0..table.columns.len()).filter(stays).collect();
         Ok(Self { table, rows, columns, value, stay })
@@ -74,7 +74,7 @@ impl<'a> Input<'a> {
     /// The encoded group key of the output table.
     fn key(&self) -> Vec<u8> {
         let mut key = Vec::new();
-        for column in self.stay.iter().map(|place| &self.table.columns[*place]) {
+        for column in self.stay.iter().map(|index| &self.table.columns[*index]) {
             if column.key {
                 append_key(&Value::Text(column.name.clone()), &mut key);
                 append_key(column.cells.get(0), &mut key);
@@ -85,12 +85,12 @@ impl<'a> Input<'a> {
 
     /// The name of the column that a row's value goes to.
     fn name(&self, row: usize) -> Arc<str> {
-        let names = self.columns.iter().map(|place| crate::csv::text(self.cell(*place, row)));
+        let names = self.columns.iter().map(|index| crate::csv::text(self.cell(*index, row)));
         names.collect::<Vec<String>>().join("_").into()
     }
 
-    fn cell(&self, place: usize, row: usize) -> &Value {
-        self.table.columns[place].cells.get(row)
+    fn cell(&self, index: usize, row: usize) -> &Value {
+        self.table.columns[index].cells.get(row)
     }
 }
 
@@ -106,13 +106,13 @@ struct Output {
     /// Whether the keys ascend so far, so that a greater one must be new.
     sorted: bool,
     /// Rows by their keys, as far as they had to be looked up.
-    places: HashMap<Vec<u8>, usize>,
+    indices: HashMap<Vec<u8>, usize>,
 }
 
 impl Output {
     fn new(from: &Input<'_>) -> Self {
-        let column = |place: &usize| {
-            let column = &from.table.columns[*place];
+        let column = |index: &usize| {
+            let column = &from.table.columns[*index];
             let cells = match column.key {
                 true => column.cells.clone(),
                 false => Cells::Each(Vec::new()),
@@ -121,8 +121,8 @@ impl Output {
         };
         let columns: Vec<Column> = from.stay.iter().map(column).collect();
         let (stay, width) = (columns.len(), from.rows.len());
-        let (keys, places) = (Vec::new(), HashMap::new());
-        Self { columns, stay, keys, width, rows: 0, sorted: width == 1, places }
+        let (keys, indices) = (Vec::new(), HashMap::new());
+        Self { columns, stay, keys, width, rows: 0, sorted: width == 1, indices }
     }
 
     fn cells(&self) -> usize {
@@ -132,18 +132,18 @@ impl Output {
     fn add(&mut self, from: &Input<'_>, limits: Limits, at: Offset) -> Result<()> {
         let mut next = 0;
         let mut last: Option<(Arc<str>, usize)> = None;
-        let same = |place: &usize| from.table.columns[*place].cells.same().is_some();
+        let same = |index: &usize| from.table.columns[*index].cells.same().is_some();
         let one_name = from.columns.iter().all(same);
         for row in 0..from.table.rows {
-            let key: Vec<&Value> = from.rows.iter().map(|place| from.cell(*place, row)).collect();
+            let key: Vec<&Value> = from.rows.iter().map(|index| from.cell(*index, row)).collect();
             let to = self.row(&key, next);
             next = to + 1;
             if to == self.rows {
                 self.rows += 1;
                 self.keys.extend(key.into_iter().cloned());
-                for (column, place) in self.columns.iter_mut().zip(&from.stay) {
+                for (column, index) in self.columns.iter_mut().zip(&from.stay) {
                     if let Cells::Each(values) = &mut column.cells {
-                        values.push(from.cell(*place, row).clone());
+                        values.push(from.cell(*index, row).clone());
                     }
                 }
             }
@@ -152,12 +152,12 @@ impl Output {
                 _ => from.name(row),
             };
             let column = match &last {
-                Some((known, place)) if *known == name => *place,
+                Some((known, index)) if *known == name => *index,
                 _ => {
-                    let place = self.column(&name, from, at)?;
+                    let index = self.column(&name, from, at)?;
                     limits.check_size(0, self.cells().saturating_mul(size_of::<Value>()))?;
-                    last = Some((name, place));
-                    place
+                    last = Some((name, index));
+                    index
                 }
             };
             if let Cells::Each(values) = &mut self.columns[column].cells {
@@ -185,10 +185,10 @@ impl Output {
             key.for_each(|value| append_key(value, &mut marked));
             marked
         };
-        for row in self.places.len()..self.rows {
-            self.places.insert(marked(&mut known(row).iter()), row);
+        for row in self.indices.len()..self.rows {
+            self.indices.insert(marked(&mut known(row).iter()), row);
         }
-        match self.places.get(&marked(&mut key.iter().copied())) {
+        match self.indices.get(&marked(&mut key.iter().copied())) {
             Some(row) => *row,
             None => {
                 self.sorted = false;
@@ -201,15 +201,15 @@ impl Output {
     fn column(&mut self, name: &str, from: &Input<'_>, at: Offset) -> Result<usize> {
         let kind = from.table.columns[from.value].kind;
         match self.columns.iter().position(|column| *column.name == *name) {
-            Some(place) if place < self.stay => {
+            Some(index) if index < self.stay => {
                 let message = format!("a column `{name}` is there already");
                 Err(Failure::new(at, message).help("rename it before: |> rename(columns: {…})"))
             }
-            Some(place) if self.columns[place].kind != kind => {
+            Some(index) if self.columns[index].kind != kind => {
                 let message = format!("the column `{name}` would hold values of different types");
                 Err(Failure::new(at, message).help("make them alike before: |> toFloat()"))
             }
-            Some(place) => Ok(place),
+            Some(index) => Ok(index),
             None => {
                 self.columns.push(Column::new(name, kind, Cells::Each(Vec::new())));
                 Ok(self.columns.len() - 1)

@@ -8,7 +8,7 @@ use crate::error::{Failure, Offset, Result};
 use crate::formula::{EvalError, Formula, describe};
 use crate::table::{Cells, Column, Kind, Limits, Table, merge};
 
-fn wrong(at: Offset) -> impl Fn(EvalError) -> Failure {
+fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
     move |(message, help)| {
         let failure = Failure::new(at, message);
         if let Some(help) = help { failure.help(help) } else { failure }
@@ -19,10 +19,10 @@ fn wrong(at: Offset) -> impl Fn(EvalError) -> Failure {
 pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: Offset) -> Result<Vec<Table>> {
     let mut kept = Vec::with_capacity(tables.len());
     for table in tables {
-        let formula = formula.of(&table, true).map_err(wrong(at))?;
+        let formula = formula.of(&table, true).map_err(invalid(at))?;
         let mut rows = Vec::new();
         for row in 0..table.rows {
-            match formula.value(&table, row).map_err(wrong(at))? {
+            match formula.value(&table, row).map_err(invalid(at))? {
                 Value::Boolean(true) => rows.push(row),
                 Value::Boolean(false) | Value::Null => {}
                 other => {
@@ -55,12 +55,12 @@ pub(super) fn map(
         let others = others.filter(|_| changed.with).cloned();
         let mut columns: Vec<Column> = others.collect();
         for (name, formula) in &changed.members {
-            let formula = formula.of(table, false).map_err(wrong(at))?;
+            let formula = formula.of(table, false).map_err(invalid(at))?;
             // A column without any value has no type, and is left out.
             let Some(kind) = formula.kind() else { continue };
             let cells = match &formula {
                 Formula::Value(value) => Cells::Same(value.clone()),
-                Formula::Index(place, _) => table.columns[*place].cells.clone(),
+                Formula::Index(index, _) => table.columns[*index].cells.clone(),
                 formula => Cells::Each(values(table, formula, kind, limits, at)?),
             };
             let key = table.column(name).is_some_and(|column| column.key);
@@ -82,7 +82,7 @@ fn values(
     let mut values = Vec::with_capacity(table.rows);
     let mut bytes = 0;
     for row in 0..table.rows {
-        let value = formula.value(table, row).map_err(wrong(at))?;
+        let value = formula.value(table, row).map_err(invalid(at))?;
         if Kind::of(&value).is_some_and(|of| of != kind) {
             let message = "a column would hold values of different types";
             return Err(Failure::new(at, message).help("make them alike with float(v: …)"));

@@ -43,7 +43,6 @@ impl Selector {
             .help("filter for such fields: |> filter(fn: (r) => r._field == \"…\")")
     }
 
-    /// The selected row.
     pub(super) fn table(self, table: &Table, column: &str, at: Offset) -> Result<Table> {
         let of = &table.columns[table.require(column, at)?];
         if !self.takes(of.kind) {
@@ -60,8 +59,8 @@ impl Selector {
             Self::Quantile(q) => {
                 let mut rows: Vec<usize> = rows.collect();
                 rows.sort_by(|a, b| total(value(a), value(b)));
-                let place = (q * rows.len() as f64).ceil() as usize;
-                rows.get(place.saturating_sub(1)).copied()
+                let index = (q * rows.len() as f64).ceil() as usize;
+                rows.get(index.saturating_sub(1)).copied()
             }
         };
         Ok(table.take(row.as_slice()))

@@ -14,13 +14,13 @@ pub(super) fn fill(
     with: Option<&Value>,
     at: Offset,
 ) -> Result<Table> {
-    let (rows, Some(place)) = (table.rows, table.place(name)) else {
+    let (rows, Some(index)) = (table.rows, table.place(name)) else {
         if let Some((value, kind)) = with.and_then(|value| Some((value, Kind::of(value)?))) {
             table.columns.push(Column::new(name, kind, Cells::Same(value.clone())));
         }
         return Ok(table);
     };
-    let column = &mut table.columns[place];
+    let column = &mut table.columns[index];
     if let Some(kind) = with.and_then(Kind::of).filter(|kind| *kind != column.kind) {
         let (of, with) = (column.kind.name(), kind.name());
         let message =
@@ -51,8 +51,8 @@ fn each(
     mut work: impl FnMut(&Cells, Kind) -> (Kind, Vec<Value>),
 ) -> Result<Table> {
     for name in names {
-        let Some(place) = table.place(name) else { continue };
-        let column = &mut table.columns[place];
+        let Some(index) = table.place(name) else { continue };
+        let column = &mut table.columns[index];
         if !column.kind.is_number() {
             let message = format!("`{name}` holds values of type {}", column.kind.name());
             return Err(Failure::new(at, message)
@@ -76,8 +76,8 @@ pub(super) fn derivative(
     columns: &[Arc<str>],
     at: Offset,
 ) -> Result<Table> {
-    let place = table.require("_time", at)?;
-    let time = |row: usize| match table.columns[place].cells.get(row) {
+    let index = table.require("_time", at)?;
+    let time = |row: usize| match table.columns[index].cells.get(row) {
         Value::Time(time) => *time,
         _ => i64::MIN,
     };

@@ -84,7 +84,7 @@ fn bounded(mut table: Table, (start, stop): (i64, i64)) -> Table {
     for (name, time) in [("_start", start), ("_stop", stop)] {
         let column = Column::key(name, Kind::Time, Value::Time(time));
         match table.place(name) {
-            Some(place) => table.columns[place] = column,
+            Some(index) => table.columns[index] = column,
             None => table.columns.push(column),
         }
     }

@@ -1,4 +1,4 @@
-//! A plant with some machines, in memory, and questions about it.
+//! A plant with some machines, in memory, and queries on it.
 
 #![allow(dead_code)]
 
@@ -15,7 +15,7 @@ use tidewire_influxql::{QueryError, run};
 /// What `now()` is: 2024-01-01T00:10:00Z
 pub const NOW: i64 = 1_704_067_800_000_000_000;
 
-/// Seconds since 2024-01-01T00:00:00Z stand behind the lines.
+/// The timestamps are seconds since 2024-01-01T00:00:00Z.
 const POINTS: &str = "\
 pump,site=oslo flow=1.5,turns=10i,state=\"warm\",on=true 0
 pump,site=oslo flow=2.5,turns=20i,state=\"warm\",on=true 30
@@ -62,7 +62,7 @@ impl Plant {
         Ok(String::from_utf8(out).unwrap())
     }
 
-    /// The answer as the Python client asks for it.
+    /// The result as the Python client requests it.
     pub fn annotated(&self, text: &str) -> String {
         let json = serde_json::json!({
             "query": text,
@@ -72,8 +72,8 @@ impl Plant {
         self.answer(&request, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
-    /// The answer to a question about the plant, without the first columns and with short times. The
-    /// text goes on behind `from(bucket: "plant") |> range(…)`.
+    /// The result of a query on the plant, without the first columns and with short times. The text continues after
+    /// `from(bucket: "plant") |> range(…)`.
     pub fn ask(&self, text: &str) -> String {
         let from =
             "from(bucket: \"plant\") |> range(start: 2024-01-01, stop: 2024-01-01T00:04:00Z)";

@@ -50,7 +50,6 @@ impl Math {
         Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, math)| *math)
     }
 
-    /// How many arguments it takes.
     pub fn arity(self) -> usize {
         if matches!(self, Self::Atan2 | Self::Log | Self::Pow) { 2 } else { 1 }
     }

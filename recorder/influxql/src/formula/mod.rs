@@ -22,17 +22,17 @@ pub(crate) enum Formula {
 }
 
 impl Formula {
-    /// Compiles an expression without aggregates. `place` resolves a name to its index.
-    pub fn of(expr: &Expr, place: &mut dyn FnMut(&Name) -> usize) -> Self {
+    /// Compiles an expression without aggregates. `index` resolves a name to its index.
+    pub fn of(expr: &Expr, index: &mut dyn FnMut(&Name) -> usize) -> Self {
         match expr {
-            Expr::Name(name) => Self::Slot(place(name)),
+            Expr::Name(name) => Self::Slot(index(name)),
             Expr::Binary(op, left, right) => {
-                let left = Box::new(Self::of(left, place));
-                Self::Binary(*op, left, Box::new(Self::of(right, place)))
+                let left = Box::new(Self::of(left, index));
+                Self::Binary(*op, left, Box::new(Self::of(right, index)))
             }
             Expr::Call(name, args) => match Math::named(name) {
                 Some(math) => {
-                    Self::Math(math, args.iter().map(|arg| Self::of(arg, place)).collect())
+                    Self::Math(math, args.iter().map(|arg| Self::of(arg, index)).collect())
                 }
                 None => Self::Value(Value::Null),
             },

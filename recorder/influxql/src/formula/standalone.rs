@@ -29,9 +29,9 @@ impl Calculation {
     /// The syntax error, with its position and a remedy.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let expr = expression(text)?;
-        let mut wrong = None;
-        expr.walk(&mut |part| wrong = wrong.take().or_else(|| unsupported(part)));
-        if let Some((word, message)) = wrong {
+        let mut invalid = None;
+        expr.walk(&mut |part| invalid = invalid.take().or_else(|| unsupported(part)));
+        if let Some((word, message)) = invalid {
             let column = text.to_ascii_lowercase().find(&word).unwrap_or(0);
             let column = text.get(..column).map_or(0, |before| before.chars().count()) + 1;
             let known: Vec<&str> = Math::ALL.iter().map(|(name, _)| *name).collect();

@@ -38,8 +38,8 @@ mod tests {
         assert_eq!(parse("1h30m"), Some(5_400_000_000_000));
         assert_eq!(parse("2w1ns"), Some(1_209_600_000_000_001));
         assert_eq!(parse("7µ"), Some(7_000));
-        for wrong in ["", "h", "1", "1x", "1h3", "99999999999w", "-1h"] {
-            assert_eq!(parse(wrong), None, "{wrong}");
+        for invalid in ["", "h", "1", "1x", "1h3", "99999999999w", "-1h"] {
+            assert_eq!(parse(invalid), None, "{invalid}");
         }
     }
 }

@@ -154,11 +154,11 @@ fn number(text: &str, start: usize) -> Result<(Token, usize), SyntaxError> {
     }
     let units = run(&rest[length..], |c| in_name(c) || matches!(c, 'µ' | 'μ'));
     let body = &rest[..length + units];
-    let wrong = |message: String| SyntaxError::new(start..start + body.len(), message);
+    let invalid = |message: String| SyntaxError::new(start..start + body.len(), message);
     if units > 0 {
         return match duration::parse(body) {
             Some(ns) => Ok((Token::Duration(ns), body.len())),
-            None => Err(wrong(format!("`{body}` is neither a number nor a duration")).help(
+            None => Err(invalid(format!("`{body}` is neither a number nor a duration")).help(
                 "durations are integers with a unit: 500ms, 10s, 1h30m; names that begin \
                        with a digit need double quotes",
             )),
@@ -167,13 +167,13 @@ fn number(text: &str, start: usize) -> Result<(Token, usize), SyntaxError> {
     if length == whole {
         return match body.parse() {
             Ok(value) => Ok((Token::Integer(value), length)),
-            Err(_) => Err(wrong(format!("`{body}` is not a 64-bit integer"))
+            Err(_) => Err(invalid(format!("`{body}` is not a 64-bit integer"))
                 .help("write it with a decimal point")),
         };
     }
     match body.parse::<f64>() {
         Ok(value) if value.is_finite() => Ok((Token::Float(value), length)),
-        _ => Err(wrong(format!("`{body}` is out of range"))),
+        _ => Err(invalid(format!("`{body}` is out of range"))),
     }
 }
 
@@ -203,8 +203,7 @@ fn quoted(text: &str, start: usize) -> Result<(String, usize), SyntaxError> {
     )))
 }
 
-/// The body of a regular expression that begins with a slash at `start`, and its length with both
-/// slashes.
+/// The body of a regular expression that begins with a slash at `start`, and its length with both slashes.
 pub(crate) fn pattern(text: &str, start: usize) -> Result<(String, usize), SyntaxError> {
     let mut body = String::new();
     let mut chars = text[start + 1..].char_indices().peekable();

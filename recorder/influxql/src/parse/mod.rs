@@ -50,15 +50,7 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxErr
         let message = format!("{} bytes are too long, {MAX_QUERY_BYTES} are allowed", text.len());
         return Err(SyntaxError::new(MAX_QUERY_BYTES..MAX_QUERY_BYTES, message));
     }
-    let mut parser = Parser {
-        text,
-        parameters,
-        token: Token::End,
-        span: 0..0,
-        depth: 0,
-        expanded: 0,
-        patterns: pattern::Budget::default(),
-    };
+    let mut parser = Parser::new(text, parameters);
     parser.read_from(0)?;
     let mut statements = Vec::new();
     loop {
@@ -78,18 +70,9 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxErr
     Ok(statements)
 }
 
-/// Parses a standalone expression.
 pub(crate) fn expression(text: &str) -> Result<Expr, ParseError> {
     let parameters = Parameters::default();
-    let mut parser = Parser {
-        text,
-        parameters: &parameters,
-        token: Token::End,
-        span: 0..0,
-        depth: 0,
-        expanded: 0,
-        patterns: pattern::Budget::default(),
-    };
+    let mut parser = Parser::new(text, &parameters);
     let mut read = || {
         parser.read_from(0)?;
         let expr = parser.expr()?;
@@ -112,7 +95,12 @@ struct Parser<'a> {
     patterns: pattern::Budget,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(text: &'a str, parameters: &'a Parameters) -> Self {
+        let patterns = pattern::Budget::default();
+        Self { text, parameters, token: Token::End, span: 0..0, depth: 0, expanded: 0, patterns }
+    }
+
     fn statement(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("SELECT")? {
             return Ok(Statement::Select(Box::new(self.select()?)));

@@ -34,18 +34,18 @@ impl std::str::FromStr for Parameters {
     /// Parses a JSON object, as clients send it in `params`. Besides strings, numbers and booleans there are `{"regex":
     /// "…"}`, `{"duration": "5m"}` and `{"identifier": "…"}`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let wrong = |message| SyntaxError::new(0..0, message).help(HELP).locate(text);
+        let invalid = |message| SyntaxError::new(0..0, message).help(HELP).locate(text);
         if text.len() > super::MAX_QUERY_BYTES {
             let message = format!("the parameters have more than {} bytes", super::MAX_QUERY_BYTES);
             return Err(SyntaxError::new(0..0, message).locate(""));
         }
         let object: Map<String, Value> = serde_json::from_str(text)
-            .map_err(|error| wrong(format!("the parameters are not JSON object: {error}")))?;
+            .map_err(|error| invalid(format!("the parameters are not JSON object: {error}")))?;
         let mut parameters = HashMap::with_capacity(object.len());
         let mut patterns = pattern::Budget::default();
         for (name, value) in object {
             let token = bind(&value, &mut patterns).map_err(|reason| {
-                wrong(format!("the parameter `{name}` has no value: {reason}"))
+                invalid(format!("the parameter `{name}` has no value: {reason}"))
             })?;
             parameters.insert(name, token);
         }

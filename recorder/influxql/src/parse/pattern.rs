@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_texts_is_known() {
+    fn a_list_of_strings_is_recognised() {
         for (pattern, texts) in [
             ("^a$", Some(vec!["a"])),
             (r"^(a b|c\.d\/e|)$", Some(vec!["a b", "c.d/e", ""])),

@@ -29,7 +29,7 @@ struct ColumnUsage {
 
 type Checked = Result<(), QueryError>;
 
-fn wrong(message: impl Into<String>, help: impl Into<String>) -> Checked {
+fn invalid(message: impl Into<String>, help: impl Into<String>) -> Checked {
     Err(QueryError::new(message, help))
 }
 
@@ -40,36 +40,39 @@ pub(crate) fn columns(selected: &[Selected], context: Context) -> Checked {
         found.column(&column.expr, context, true)?;
     }
     if selected.is_empty() {
-        return wrong(
+        return invalid(
             "only the time is selected",
             "select at least one field: time comes by itself",
         );
     }
     if let (Some(best), true) = (&found.best, found.calls > 1) {
-        return wrong(
+        return invalid(
             format!("{best}() cannot be combined with other functions"),
             "send two queries, or put one of them into a subquery",
         );
     }
     if found.calls == 0 {
         if matches!(context.fill, Fill::None | Fill::Linear) {
-            return wrong("this fill() needs a function", "leave it out, or write mean(field)");
+            return invalid("this fill() needs a function", "leave it out, or write mean(field)");
         }
         if context.windows && !context.inherited {
-            return wrong("GROUP BY time(…) needs a function", "write mean(field) or another one");
+            return invalid(
+                "GROUP BY time(…) needs a function",
+                "write mean(field) or another one",
+            );
         }
     }
     if found.distinct && (found.calls != 1 || found.names) {
-        return wrong("distinct() cannot be combined with other columns", "select it alone");
+        return invalid("distinct() cannot be combined with other columns", "select it alone");
     }
     if found.names && found.aggregate {
-        return wrong(
+        return invalid(
             "fields and tags cannot be combined with aggregate functions",
             "give each field a function, or group by the tag",
         );
     }
     if found.names && found.calls > 1 {
-        return wrong(
+        return invalid(
             "fields and tags can be combined with one function only: they come from the row it selects",
             "select each function in a query of its own",
         );
@@ -84,7 +87,7 @@ impl ColumnUsage {
             Expr::Star(_) | Expr::Pattern(_) if several => self.names = true,
             Expr::Star(_) | Expr::Pattern(_) => return no_pattern(expr),
             Expr::Literal(_) => {
-                return wrong(
+                return invalid(
                     format!("the column `{expr}` has no field"),
                     "select a field or a function of one",
                 );
@@ -138,7 +141,7 @@ impl ColumnUsage {
             "percentile" => {
                 arity(name, args, 2, 2)?;
                 if !matches!(args[1], Expr::Literal(Literal::Integer(_) | Literal::Float(_))) {
-                    return wrong("percentile() expects a number", "write percentile(field, 95)");
+                    return invalid("percentile() expects a number", "write percentile(field, 95)");
                 }
                 self.field(name, &args[0], several)
             }
@@ -159,7 +162,7 @@ impl ColumnUsage {
                 match args[1] {
                     Expr::Literal(Literal::Integer(2..)) => {}
                     _ => {
-                        return wrong(
+                        return invalid(
                             "moving_average() expects the number of rows, at least 2",
                             "write moving_average(field, 5)",
                         );
@@ -186,7 +189,7 @@ impl ColumnUsage {
         match &args[0] {
             Expr::Call(inner, args) if Math::named(inner).is_none() => {
                 if !context.windows {
-                    return wrong(
+                    return invalid(
                         format!("{name}({inner}()) needs windows"),
                         "add GROUP BY time(…), or leave out the inner function",
                     );
@@ -195,7 +198,7 @@ impl ColumnUsage {
             }
             field => {
                 if context.windows && !context.inherited {
-                    return wrong(
+                    return invalid(
                         format!("with GROUP BY time(…) {name}() expects a function inside"),
                         format!("write {name}(mean(field))"),
                     );
@@ -213,17 +216,17 @@ impl ColumnUsage {
         let help = format!("write {name}(field, 3) or {name}(field, tag, 3)");
         let count = match args.last() {
             Some(Expr::Literal(Literal::Integer(count @ 1..))) if args.len() > 1 => *count,
-            _ => return wrong(format!("{name}() expects the number of rows at its end"), help),
+            _ => return invalid(format!("{name}() expects the number of rows at its end"), help),
         };
         if context.limit > 0 && count as usize > context.limit {
-            return wrong(
+            return invalid(
                 format!("{name}() gives {count} rows, LIMIT only lets {} through", context.limit),
                 "make both the same",
             );
         }
         self.names |= args.len() > 2;
         match args[..args.len() - 1].iter().find(|arg| arg.as_name().is_none()) {
-            Some(arg) => wrong(format!("{name}() expects fields and tags, not `{arg}`"), help),
+            Some(arg) => invalid(format!("{name}() expects fields and tags, not `{arg}`"), help),
             None => Ok(()),
         }
     }
@@ -237,7 +240,7 @@ impl ColumnUsage {
                 Ok(())
             }
             Expr::Star(_) | Expr::Pattern(_) => no_pattern(arg),
-            _ => wrong(
+            _ => invalid(
                 format!("{function}() expects a field, not `{arg}`"),
                 "calculate in a subquery: SELECT mean(x) FROM (SELECT a + b AS x FROM …)",
             ),
@@ -246,24 +249,24 @@ impl ColumnUsage {
 }
 
 fn no_pattern(expr: &Expr) -> Checked {
-    wrong(format!("`{expr}` cannot be calculated with"), "name the fields one by one")
+    invalid(format!("`{expr}` cannot be calculated with"), "name the fields one by one")
 }
 
 fn distinct(args: &[Expr]) -> Checked {
     arity("distinct", args, 1, 1)?;
     match &args[0] {
         Expr::Name(_) => Ok(()),
-        arg => wrong(format!("distinct() expects a field, not `{arg}`"), "write distinct(field)"),
+        arg => invalid(format!("distinct() expects a field, not `{arg}`"), "write distinct(field)"),
     }
 }
 
-fn arity(name: &str, args: &[Expr], least: usize, most: usize) -> Checked {
-    if (least..=most).contains(&args.len()) {
+fn arity(name: &str, args: &[Expr], min: usize, max: usize) -> Checked {
+    if (min..=max).contains(&args.len()) {
         return Ok(());
     }
-    let wanted = if least == most { least.to_string() } else { format!("{least} or {most}") };
-    let plural = if most == 1 { "" } else { "s" };
-    wrong(
+    let wanted = if min == max { min.to_string() } else { format!("{min} or {max}") };
+    let plural = if max == 1 { "" } else { "s" };
+    invalid(
         format!("{name}() has {} arguments, not {wanted}", args.len()),
         format!("give it {wanted} argument{plural}"),
     )
@@ -273,7 +276,7 @@ fn arity(name: &str, args: &[Expr], least: usize, most: usize) -> Checked {
 fn unit(name: &str, args: &[Expr]) -> Checked {
     match args.get(1) {
         None | Some(Expr::Literal(Literal::Duration(1..))) => Ok(()),
-        Some(other) => wrong(
+        Some(other) => invalid(
             format!("`{other}` is not a unit of time for {name}()"),
             format!("write {name}(field, 1m)"),
         ),
@@ -312,5 +315,5 @@ fn unknown(name: &str) -> Checked {
         Some(near) => format!("did you mean {near}()?"),
         None => format!("there are {} and those of one value, such as abs", FUNCTIONS.join(", ")),
     };
-    wrong(format!("there is no function {name}()"), help)
+    invalid(format!("there is no function {name}()"), help)
 }

@@ -86,15 +86,15 @@ impl<'a> Symbols<'a> {
     fn formula(&self, expr: &Expr) -> Formula {
         match expr {
             Expr::Name(name) => {
-                let place = self.names.iter().position(|known| *known == name);
-                Formula::Slot(self.calls.len() + place.unwrap_or(0))
+                let index = self.names.iter().position(|known| *known == name);
+                Formula::Slot(self.calls.len() + index.unwrap_or(0))
             }
             Expr::Call(name, args) => match Math::named(name) {
                 Some(math) => Formula::Math(math, args.iter().map(|a| self.formula(a)).collect()),
                 None => {
                     let text = expr.to_string();
-                    let place = self.calls.iter().position(|(known, _)| *known == text);
-                    Formula::Slot(place.unwrap_or(0))
+                    let index = self.calls.iter().position(|(known, _)| *known == text);
+                    Formula::Slot(index.unwrap_or(0))
                 }
             },
             Expr::Binary(op, left, right) => {
@@ -119,8 +119,8 @@ impl Compiled {
             QueryError::new(format!("`{call}` cannot be calculated"), "calculate it in a subquery")
         };
         let Expr::Call(name, args) = call else { return Err(unfit()) };
-        let place = |tag: &Name| names.iter().position(|known| *known == tag).unwrap_or(0);
-        if let Some(fold) = fold(name, args, place) {
+        let index = |tag: &Name| names.iter().position(|known| *known == tag).unwrap_or(0);
+        if let Some(fold) = fold(name, args, index) {
             // count(distinct(field)) is one step.
             let field = match &args[0] {
                 Expr::Call(_, args) => args.first(),

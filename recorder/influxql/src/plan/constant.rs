@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_times() {
+    fn strings_are_times() {
         let berlin = TimeZone::get("Europe/Berlin").unwrap();
         for (text, seconds) in [
             ("2024-06-01", 1_717_192_800),
@@ -136,8 +136,8 @@ mod tests {
         ] {
             assert_eq!(time(text, Some(&berlin)), Some(seconds * 1_000_000_000), "{text}");
         }
-        for wrong in ["", "2024", "now", "2024-13-01", "3024-01-01"] {
-            assert_eq!(time(wrong, None), None, "{wrong}");
+        for invalid in ["", "2024", "now", "2024-13-01", "3024-01-01"] {
+            assert_eq!(time(invalid, None), None, "{invalid}");
         }
     }
 }

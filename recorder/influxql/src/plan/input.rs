@@ -16,7 +16,6 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The type of its values.
     pub fn field_type(self) -> FieldType {
         match self {
             Self::Field(kind) => kind,
@@ -47,7 +46,6 @@ impl Input<'_> {
         }
     }
 
-    /// Visits all fields.
     fn fields(&self, visit: &mut impl FnMut(&str, Kind)) {
         match self {
             Self::Table { table, .. } => {

@@ -24,8 +24,7 @@ pub(crate) enum Aggregate {
     Spread,
     Stddev,
     Sum,
-    /// `top()` or `bottom()`. With tags, only the best row of each tag value competes; `by` has their indices among the
-    /// direct reads.
+    /// `top()` or `bottom()`. With tags, only the best row per tag value competes; `by` indexes the direct reads.
     TopN {
         greatest: bool,
         count: usize,
@@ -110,8 +109,8 @@ pub(crate) struct Leaf {
     pub back: usize,
 }
 
-/// An aggregate by its name. `place` resolves a tag to its index among the direct reads.
-pub(crate) fn fold(name: &str, args: &[Expr], place: impl Fn(&Name) -> usize) -> Option<Aggregate> {
+/// An aggregate by its name. `index` resolves a tag to its index among the direct reads.
+pub(crate) fn fold(name: &str, args: &[Expr], index: impl Fn(&Name) -> usize) -> Option<Aggregate> {
     Some(match name {
         "count" if matches!(args.first(), Some(Expr::Call(..))) => Aggregate::CountDistinct,
         "count" => Aggregate::Count,
@@ -134,7 +133,7 @@ pub(crate) fn fold(name: &str, args: &[Expr], place: impl Fn(&Name) -> usize) ->
         "sum" => Aggregate::Sum,
         "top" | "bottom" => {
             let count = whole(args.last()).unwrap_or(1);
-            let by = args.iter().skip(1).filter_map(Expr::as_name).map(place);
+            let by = args.iter().skip(1).filter_map(Expr::as_name).map(index);
             Aggregate::TopN { greatest: name == "top", count, by: by.collect() }
         }
         _ => return None,

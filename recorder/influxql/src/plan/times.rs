@@ -84,7 +84,7 @@ fn part(expr: &Expr, clock: Clock<'_>) -> Result<(TimeRange, Option<Expr>), Quer
 
 /// A comparison with `time`.
 fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<TimeRange, QueryError> {
-    let wrong = || {
+    let invalid = || {
         QueryError::new(
             format!("`time {} {with}` compares a time with something else", op.symbol()),
             "write time > now() - 1h, time >= '2024-06-01 12:00:00' or time < 1717200000000ms",
@@ -99,8 +99,8 @@ fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<TimeRange, QueryError>
     let ns = match fold(with, clock) {
         Expr::Literal(Literal::Time(ns) | Literal::Duration(ns) | Literal::Integer(ns)) => ns,
         Expr::Literal(Literal::Float(ns)) => ns as i64,
-        Expr::Literal(Literal::Text(text)) => time(&text, clock.zone).ok_or_else(wrong)?,
-        _ => return Err(wrong()),
+        Expr::Literal(Literal::Text(text)) => time(&text, clock.zone).ok_or_else(invalid)?,
+        _ => return Err(invalid()),
     };
     Ok(match op {
         Op::Equal => TimeRange { first: Some(ns), last: Some(ns) },
@@ -108,7 +108,7 @@ fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<TimeRange, QueryError>
         Op::GreaterEqual => TimeRange { first: Some(ns), last: None },
         Op::Less => TimeRange { first: None, last: Some(ns.saturating_sub(1)) },
         Op::LessEqual => TimeRange { first: None, last: Some(ns) },
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     })
 }
 

@@ -12,12 +12,12 @@ use crate::value::Value;
 /// Writes the results of a query's statements. One that failed has its own error.
 ///
 /// ```
-/// use tidewire_influxql::result::{QueryResult, Epoch, Series, json};
+/// use tidewire_influxql::result::{Epoch, QueryResult, Series, json};
 ///
 /// let names = ["plant".to_owned()];
-/// let answers = [Ok(QueryResult::from(Series::list("databases", "name", names)))];
+/// let results = [Ok(QueryResult::from(Series::list("databases", "name", names)))];
 /// assert_eq!(
-///     String::from_utf8(json(&answers, Epoch::default()))?,
+///     String::from_utf8(json(&results, Epoch::default()))?,
 ///     r#"{"results":[{"statement_id":0,"series":[{"name":"databases","columns":["name"],"values":[["plant"]]}]}]}"#
 /// );
 /// # Ok::<(), std::string::FromUtf8Error>(())
@@ -38,8 +38,8 @@ pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8
             Ok(result) => {
                 warn(result, &mut out);
                 out.extend(b",\"series\":[");
-                for (place, series) in result.series.iter().enumerate() {
-                    comma(place, &mut out);
+                for (index, series) in result.series.iter().enumerate() {
+                    comma(index, &mut out);
                     write(series, series.rows(), result, epoch, &mut out);
                     out.push(b'}');
                 }
@@ -56,11 +56,11 @@ pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8
 /// does for `chunked=true`. What is continued is marked `partial`.
 ///
 /// ```
-/// use tidewire_influxql::result::{QueryResult, Epoch, Series, chunks};
+/// use tidewire_influxql::result::{Epoch, QueryResult, Series, chunks};
 ///
 /// let names = ["plant", "robots"].map(String::from);
-/// let answer = Ok(QueryResult::from(Series::list("databases", "name", names)));
-/// let documents: Vec<Vec<u8>> = chunks(0, &answer, Epoch::default(), 1).collect();
+/// let result = Ok(QueryResult::from(Series::list("databases", "name", names)));
+/// let documents: Vec<Vec<u8>> = chunks(0, &result, Epoch::default(), 1).collect();
 /// assert_eq!(
 ///     String::from_utf8(documents[0].clone())?,
 ///     r#"{"results":[{"statement_id":0,"series":[{"name":"databases","columns":["name"],"values":[["plant"]],"partial":true}],"partial":true}]}"#
@@ -76,7 +76,7 @@ pub fn chunks(
     let max_rows = max_rows.max(1);
     let series = || result.iter().flat_map(|result| result.series.iter().map(move |s| (result, s)));
     let all = series().count();
-    let parts = (1..).zip(series()).flat_map(move |(place, (result, series))| {
+    let parts = (1..).zip(series()).flat_map(move |(index, (result, series))| {
         let rows = series.rows().len();
         (0..rows.max(1)).step_by(max_rows).map(move |start| {
             let mut out = begin(number);
@@ -85,7 +85,7 @@ pub fn chunks(
             write(series, series.rows().skip(start).take(max_rows), result, epoch, &mut out);
             let is_cut = start + max_rows < rows;
             out.extend(if is_cut { &b",\"partial\":true}]"[..] } else { b"}]" });
-            let more = is_cut || place < all;
+            let more = is_cut || index < all;
             out.extend(if more { &b",\"partial\":true}]}"[..] } else { b"}]}" });
             out
         })
@@ -143,8 +143,8 @@ fn write<'a>(
     }
     if !series.tags.is_empty() {
         out.extend(b"\"tags\":{");
-        for (place, (tag, value)) in series.tags.iter().enumerate() {
-            comma(place, out);
+        for (index, (tag, value)) in series.tags.iter().enumerate() {
+            comma(index, out);
             quoted(tag, out);
             out.push(b':');
             quoted(value, out);
@@ -152,16 +152,16 @@ fn write<'a>(
         out.extend(b"},");
     }
     out.extend(b"\"columns\":[");
-    for (place, column) in series.columns.iter().enumerate() {
-        comma(place, out);
+    for (index, column) in series.columns.iter().enumerate() {
+        comma(index, out);
         quoted(column, out);
     }
     out.extend(b"],\"values\":[");
     for (number, row) in rows.enumerate() {
         comma(number, out);
         out.push(b'[');
-        for (place, value) in row.iter().enumerate() {
-            comma(place, out);
+        for (index, value) in row.iter().enumerate() {
+            comma(index, out);
             match value {
                 Value::Null => out.extend(b"null"),
                 Value::Float(value) => float(*value, out),
@@ -177,8 +177,8 @@ fn write<'a>(
     out.push(b']');
 }
 
-fn comma(place: usize, out: &mut Vec<u8>) {
-    if place > 0 {
+fn comma(index: usize, out: &mut Vec<u8>) {
+    if index > 0 {
         out.push(b',');
     }
 }

@@ -28,7 +28,6 @@ pub struct Series {
     pub name: Option<String>,
     /// Names and values of the tags in GROUP BY, ascending by name.
     pub tags: Vec<(String, String)>,
-    /// Names of the columns.
     pub columns: Vec<String>,
     /// The rows, concatenated.
     pub values: Vec<Value>,

@@ -21,14 +21,14 @@ pub(super) fn values(
     opened: &[OpenTable<'_>],
     group: &Group,
     times: TimeRange,
-    most: usize,
+    max_rows: usize,
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let limit = if query.limit == 0 { usize::MAX } else { query.limit };
     let wanted = limit.saturating_add(query.offset);
     let mut windows = wanted;
     loop {
         let part = narrow(query, times, windows);
-        let calls = read(query, opened, group, times, part, most)?;
+        let calls = read(query, opened, group, times, part, max_rows)?;
         if part.is_none() || calls.iter().all(|points| points.len() >= wanted) {
             let cut =
                 |points: Vec<Point>| points.into_iter().skip(query.offset).take(limit).collect();
@@ -45,13 +45,13 @@ fn read(
     group: &Group,
     all: TimeRange,
     part: Option<TimeRange>,
-    most: usize,
+    max_rows: usize,
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let times = part.unwrap_or(all);
     let mut found: Vec<Vec<Point>> = vec![Vec::new(); query.leaves.len()];
     let deepest = query.leaves.iter().map(|leaf| leaf.back).max().unwrap_or(0);
     for back in 0..=deepest {
-        let (places, leaves): (Vec<usize>, Vec<&Leaf>) =
+        let (indices, leaves): (Vec<usize>, Vec<&Leaf>) =
             query.leaves.iter().enumerate().filter(|(_, leaf)| leaf.back == back).unzip();
         if leaves.is_empty() {
             continue;
@@ -65,13 +65,13 @@ fn read(
             }
             _ => i64::MIN..=i64::MAX,
         };
-        let gathered = gather(query, opened, group, &leaves, &range, &inner, most)?;
+        let gathered = gather(query, opened, group, &leaves, &range, &inner, max_rows)?;
         // Without a start time, windows begin at the oldest row.
         if all.first.is_none() {
             times.first = None;
         }
-        for ((place, leaf), points) in places.into_iter().zip(leaves).zip(gathered) {
-            found[place] = finish(query, leaf, points, times, most)?;
+        for ((index, leaf), points) in indices.into_iter().zip(leaves).zip(gathered) {
+            found[index] = finish(query, leaf, points, times, max_rows)?;
         }
     }
     let start = times.first.unwrap_or(0);
@@ -95,7 +95,7 @@ fn finish(
     leaf: &Leaf,
     mut points: Vec<Point>,
     times: TimeRange,
-    most: usize,
+    max_rows: usize,
 ) -> Result<Vec<Point>, QueryError> {
     let Some(fold) = &leaf.fold else { return Ok(points) };
     let Some(grid) = &query.grid else {
@@ -131,7 +131,7 @@ fn finish(
         Aggregate::Sketch => FieldType::String,
         _ => kind,
     };
-    fill(points, with, kind, grid, range, most)
+    fill(points, with, kind, grid, range, max_rows)
 }
 
 fn evaluate(query: &Query<'_>, node: &Node, found: &mut [Vec<Point>], start: i64) -> Vec<Point> {

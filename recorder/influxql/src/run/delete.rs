@@ -13,9 +13,7 @@ use crate::statement::{Delete, Expr, Statement};
 /// Points to delete in one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Affected {
-    /// The retention policy.
     pub policy: String,
-    /// The measurement.
     pub measurement: String,
     /// Numbers of series, ascending.
     pub series: Vec<usize>,

@@ -8,21 +8,21 @@ use crate::run::window::Grid;
 use crate::statement::{Fill, Number};
 use crate::value::{FieldType, Value};
 
-/// Adds a row for each empty window of a range. `range` is aligned to windows; `most` limits the rows.
+/// Adds a row for each empty window of a range. `range` is aligned to windows; `max_rows` limits the rows.
 pub(crate) fn fill(
     points: Vec<Point>,
     fill: Fill,
     kind: FieldType,
     grid: &Grid,
     range: RangeInclusive<i64>,
-    most: usize,
+    max_rows: usize,
 ) -> Result<Vec<Point>, QueryError> {
     if fill == Fill::None || points.is_empty() {
         return Ok(points);
     }
     let windows = (range.end().saturating_sub(*range.start()) / grid.every()) as usize;
-    if windows > most {
-        return Err(QueryError::TooLarge { most });
+    if windows > max_rows {
+        return Err(QueryError::TooLarge { most: max_rows });
     }
     let mut filled: Vec<Point> = Vec::with_capacity(windows + 1);
     let mut points = points.into_iter().peekable();

@@ -124,7 +124,7 @@ impl Filter {
 
     /// Evaluates it on a series' tags. `None` if it depends on the rows.
     pub fn series(&self, bound: &BoundTable<'_>, series: usize) -> Option<bool> {
-        let tag = |read: usize| match bound.places[read] {
+        let tag = |read: usize| match bound.indices[read] {
             Binding::Tag(tag) => Some(bound.table.tag(series, tag)),
             Binding::Nothing => Some(""),
             Binding::Field(..) => None,
@@ -135,7 +135,7 @@ impl Filter {
             Self::Any(parts) => decide(parts, bound, series, true),
             Self::Text { read, is_tag: true, test } => tag(*read).map(|text| test.holds(text)),
             Self::Text { read, is_tag: false, .. } | Self::Number { read, .. } => {
-                (bound.places[*read] == Binding::Nothing).then_some(false)
+                (bound.indices[*read] == Binding::Nothing).then_some(false)
             }
             Self::Same { reads: [a, b], equal } => {
                 let (a, b) = (tag(*a)?, tag(*b)?);
@@ -147,7 +147,7 @@ impl Filter {
 
     /// The only series that can pass, ascending, if an index has them. Some may still fail.
     pub fn candidates(&self, bound: &BoundTable<'_>) -> Option<Vec<usize>> {
-        let with = |read: usize, text: &str| match bound.places[read] {
+        let with = |read: usize, text: &str| match bound.indices[read] {
             Binding::Tag(tag) if !text.is_empty() => bound.table.series_with(tag, text),
             _ => None,
         };
@@ -170,7 +170,6 @@ impl Filter {
         }
     }
 
-    /// Which rows pass.
     pub fn rows(&self, rows: &Rows<'_>) -> Vec<bool> {
         let count = rows.times.len();
         if let Some(known) = self.series(rows.bound, rows.series) {

@@ -29,7 +29,6 @@ use crate::statement::Statement;
 
 pub use delete::{Affected, affected, predicate};
 
-/// Execution options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The time of `now()`, in nanoseconds since the Unix epoch.
@@ -79,7 +78,7 @@ pub fn run(
             let around = select::OuterQuery {
                 times: TimeRange::default(),
                 by: &[],
-                most: options.most_rows,
+                max_rows: options.most_rows,
                 bytes: options.most_bytes,
             };
             let series = select::select(&query, &around)?;

@@ -23,14 +23,14 @@ pub(super) fn rows(
     opened: &[OpenTable<'_>],
     group: &Group,
     range: RangeInclusive<i64>,
-    most: MemoryLimits,
+    limits: MemoryLimits,
 ) -> Result<Vec<Value>, QueryError> {
     let wanted = match query.limit {
         0 => usize::MAX,
         limit => limit.saturating_add(query.offset),
     };
     let mut found =
-        Collector { query, range, wanted, most, times: Vec::new(), cells: Vec::new(), bytes: 0 };
+        Collector { query, range, wanted, limits, times: Vec::new(), cells: Vec::new(), bytes: 0 };
     for member in &group.members {
         let bound = &opened[member.table].bound;
         // A limit lets each series narrow the range for the next one.
@@ -41,9 +41,9 @@ pub(super) fn rows(
     }
     let (order, width) = (found.order(), query.direct.len());
     if order.len().saturating_sub(query.offset) * query.columns.len() * size_of::<Value>()
-        > found.most.bytes
+        > found.limits.bytes
     {
-        return Err(QueryError::TooLong { most: found.most.bytes });
+        return Err(QueryError::TooLong { most: found.limits.bytes });
     }
     let mut writer = Writer::new(query);
     writer.reserve(order.len());
@@ -58,7 +58,7 @@ struct Collector<'a> {
     range: RangeInclusive<i64>,
     /// The number of rows that the result needs.
     wanted: usize,
-    most: MemoryLimits,
+    limits: MemoryLimits,
     times: Vec<i64>,
     /// Rows of everything that is read directly.
     cells: Vec<Value>,
@@ -80,7 +80,7 @@ impl Collector<'_> {
             query
                 .direct
                 .iter()
-                .any(|read| matches!(bound.places[*read], Binding::Field(at, _) if at == field))
+                .any(|read| matches!(bound.indices[*read], Binding::Field(at, _) if at == field))
         };
         let exact = !open && (0..bound.fields.len()).all(is_shown);
         let limited = self.wanted != usize::MAX;
@@ -107,18 +107,18 @@ impl Collector<'_> {
                     present = (series, 0);
                 }
                 present.1 += bound.rows(series, chunk, |rows| self.take(rows, open, present.1));
-                too_many = self.times.len() > self.most.rows || self.bytes > self.most.bytes;
+                too_many = self.times.len() > self.limits.rows || self.bytes > self.limits.bytes;
                 match too_many || present.1 >= self.wanted {
                     true => ControlFlow::Break(()),
                     false => ControlFlow::Continue(()),
                 }
             })
             .map_err(QueryError::Read)?;
-        if self.times.len() > self.most.rows {
-            return Err(QueryError::TooLarge { most: self.most.rows });
+        if self.times.len() > self.limits.rows {
+            return Err(QueryError::TooLarge { most: self.limits.rows });
         }
         if too_many {
-            return Err(QueryError::TooLong { most: self.most.bytes });
+            return Err(QueryError::TooLong { most: self.limits.bytes });
         }
         if limited && self.times.len() >= self.wanted {
             self.sort();
@@ -140,16 +140,16 @@ impl Collector<'_> {
         let is_field = |read: &&usize| matches!(query.reads[**read].kind, Some(Kind::Field(_)));
         let fields = query.direct.iter().filter(is_field);
         let fields: Vec<&Column<'_>> = fields.map(|read| &rows.columns[*read]).collect();
-        let shown = query.direct.iter().map(|read| match rows.bound.places[*read] {
-            Binding::Tag(_) => Shown::Everywhere(rows.value(*read, 0)),
-            _ => Shown::Column(&rows.columns[*read]),
+        let shown = query.direct.iter().map(|read| match rows.bound.indices[*read] {
+            Binding::Tag(_) => ColumnValues::Constant(rows.value(*read, 0)),
+            _ => ColumnValues::Column(&rows.columns[*read]),
         });
-        let shown: Vec<Shown<'_>> = shown.collect();
+        let shown: Vec<ColumnValues<'_>> = shown.collect();
         let count = rows.times.len();
         let known = (self.times.len(), self.cells.len());
-        let most = known.0.saturating_add(self.wanted.saturating_sub(before));
+        let end = known.0.saturating_add(self.wanted.saturating_sub(before));
         for row in 0..count {
-            if self.times.len() >= most || size_of_val(&self.cells[..]) > self.most.bytes {
+            if self.times.len() >= end || size_of_val(&self.cells[..]) > self.limits.bytes {
                 break;
             }
             let row = if query.descending { count - 1 - row } else { row };
@@ -157,8 +157,8 @@ impl Collector<'_> {
             if passes && (rows.bound.inner || fields.iter().any(|column| column.has(row))) {
                 self.times.push(rows.times[row]);
                 self.cells.extend(shown.iter().map(|shown| match shown {
-                    Shown::Everywhere(value) => value.clone(),
-                    Shown::Column(column) => column.get(row),
+                    ColumnValues::Constant(value) => value.clone(),
+                    ColumnValues::Column(column) => column.get(row),
                 }));
             }
         }
@@ -193,8 +193,8 @@ impl Collector<'_> {
 }
 
 /// The values of a result column for one series.
-enum Shown<'a> {
+enum ColumnValues<'a> {
     /// The value of a tag.
-    Everywhere(Value),
+    Constant(Value),
     Column(&'a Column<'a>),
 }

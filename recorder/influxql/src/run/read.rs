@@ -20,8 +20,7 @@ pub(crate) enum Binding {
 /// A table with the bindings of everything that a query reads.
 pub(crate) struct BoundTable<'t> {
     pub table: &'t dyn Table,
-    pub places: Vec<Binding>,
-    /// The fields to scan.
+    pub indices: Vec<Binding>,
     pub fields: Vec<usize>,
     /// Whether they are all that is read, in this order and in their own types.
     plain: bool,
@@ -32,10 +31,10 @@ pub(crate) struct BoundTable<'t> {
 impl<'t> BoundTable<'t> {
     pub fn new(table: &'t dyn Table, reads: &[Read], inner: bool) -> Self {
         let mut fields = Vec::new();
-        let places: Vec<Binding> =
-            reads.iter().map(|read| place(table, read, inner, &mut fields)).collect();
-        let plain = (0..).zip(&places).all(|(at, place)| *place == Binding::Field(at, None));
-        Self { table, places, fields, plain, inner }
+        let indices: Vec<Binding> =
+            reads.iter().map(|read| index(table, read, inner, &mut fields)).collect();
+        let plain = (0..).zip(&indices).all(|(at, index)| *index == Binding::Field(at, None));
+        Self { table, indices, fields, plain, inner }
     }
 
     /// The table's summary of a series.
@@ -45,7 +44,7 @@ impl<'t> BoundTable<'t> {
         read: usize,
         times: &RangeInclusive<i64>,
     ) -> Option<Summary> {
-        match self.places[read] {
+        match self.indices[read] {
             Binding::Field(at, None) => self.table.summary(series, self.fields[at], times),
             _ => None,
         }
@@ -64,18 +63,18 @@ impl<'t> BoundTable<'t> {
             return take(&Rows { bound: self, series, times: chunk.times, columns });
         }
         let numbers: Vec<Option<Numbers>> = self
-            .places
+            .indices
             .iter()
-            .map(|place| match place {
+            .map(|index| match index {
                 Binding::Field(at, Some(to)) => cast(&chunk.columns[*at].cells, *to),
                 _ => None,
             })
             .collect();
         // A tag of a subquery can be the argument of a function.
         let texts: Vec<Vec<&str>> = self
-            .places
+            .indices
             .iter()
-            .map(|place| match place {
+            .map(|index| match index {
                 Binding::Tag(tag) if self.inner => {
                     vec![self.table.tag(series, *tag); chunk.times.len()]
                 }
@@ -83,10 +82,10 @@ impl<'t> BoundTable<'t> {
             })
             .collect();
         let columns: Vec<Column<'_>> = self
-            .places
+            .indices
             .iter()
             .enumerate()
-            .map(|(i, place)| match place {
+            .map(|(i, index)| match index {
                 Binding::Field(at, None) => chunk.columns[*at],
                 Binding::Field(at, Some(_)) => match &numbers[i] {
                     Some(numbers) => Column { cells: numbers.cells(), ..chunk.columns[*at] },
@@ -114,7 +113,7 @@ pub(crate) struct Rows<'a> {
 impl Rows<'_> {
     /// The value of a field or tag. A missing tag is null, not an empty string.
     pub fn value(&self, read: usize, row: usize) -> Value {
-        match self.bound.places[read] {
+        match self.bound.indices[read] {
             Binding::Tag(tag) => match self.bound.table.tag(self.series, tag) {
                 "" => Value::Null,
                 text => Value::from(text),
@@ -124,7 +123,7 @@ impl Rows<'_> {
     }
 }
 
-fn place(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -> Binding {
+fn index(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -> Binding {
     let tag = || {
         let tag = table.tags().iter().position(|tag| *tag == read.name);
         tag.map_or(Binding::Nothing, Binding::Tag)

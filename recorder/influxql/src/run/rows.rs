@@ -20,10 +20,10 @@ pub(super) struct Writer<'q> {
 impl<'q> Writer<'q> {
     pub fn new(query: &'q Query<'q>) -> Self {
         let symbols = vec![Value::Null; query.calls.len() + query.direct.len()];
-        let places = query.columns.iter().map(|column| column.formula.place());
-        let plain = places.collect::<Option<Vec<usize>>>().filter(|places| {
-            let is_first = |(at, place): (usize, &usize)| !places[..at].contains(place);
-            query.fill == Fill::Null && places.iter().enumerate().all(is_first)
+        let indices = query.columns.iter().map(|column| column.formula.place());
+        let plain = indices.collect::<Option<Vec<usize>>>().filter(|indices| {
+            let is_first = |(at, index): (usize, &usize)| !indices[..at].contains(index);
+            query.fill == Fill::Null && indices.iter().enumerate().all(is_first)
         });
         Self { query, symbols, plain, cells: Vec::new() }
     }
@@ -37,7 +37,7 @@ impl<'q> Writer<'q> {
         if let Some(plain) = &self.plain {
             self.cells.push(Value::Time(time));
             self.cells
-                .extend(plain.iter().map(|place| finite(std::mem::take(&mut values[*place]))));
+                .extend(plain.iter().map(|index| finite(std::mem::take(&mut values[*index]))));
             return;
         }
         for (symbol, value) in values.iter_mut().enumerate() {
@@ -64,7 +64,6 @@ impl<'q> Writer<'q> {
         }
     }
 
-    /// Writes a row.
     pub fn row(&mut self, time: i64) {
         self.cells.push(Value::Time(time));
         for column in &self.query.columns {
@@ -102,8 +101,8 @@ pub(super) fn join(query: &Query<'_>, calls: Vec<Vec<Point>>) -> Vec<Value> {
             writer.set(symbol, point.value);
             if count == 1 {
                 let mut beside = point.beside.into_iter();
-                for place in 0..query.direct.len() {
-                    writer.set(1 + place, beside.next().unwrap_or(Value::Null));
+                for index in 0..query.direct.len() {
+                    writer.set(1 + index, beside.next().unwrap_or(Value::Null));
                 }
             }
         }

@@ -18,7 +18,7 @@ use crate::value::FieldType;
 struct Windows<'a> {
     grid: Option<&'a Grid>,
     starts: Vec<i64>,
-    places: HashMap<i64, usize>,
+    indices: HashMap<i64, usize>,
     last: usize,
 }
 
@@ -32,7 +32,7 @@ impl Windows<'_> {
             }
         }
         let new = self.starts.len();
-        self.last = *self.places.entry(start).or_insert(new);
+        self.last = *self.indices.entry(start).or_insert(new);
         if self.last == new {
             self.starts.push(start);
         }
@@ -49,7 +49,7 @@ pub(super) fn gather(
     leaves: &[&Leaf],
     range: &RangeInclusive<i64>,
     inner: &RangeInclusive<i64>,
-    most: usize,
+    max_rows: usize,
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let kind =
         |leaf: &Leaf| query.reads[leaf.read].kind.map_or(FieldType::Float, |k| k.field_type());
@@ -59,13 +59,13 @@ pub(super) fn gather(
         .collect();
     let grid = query.grid.as_ref();
     let mut windows =
-        Windows { grid, starts: Vec::new(), places: HashMap::new(), last: usize::MAX - 1 };
+        Windows { grid, starts: Vec::new(), indices: HashMap::new(), last: usize::MAX - 1 };
     if grid.is_none() {
         windows.place(*range.start());
     }
     // Only a single function can have other columns beside it.
     let beside = if query.calls.len() == 1 { &query.direct[..] } else { &[] };
-    let pass = Pass { query, leaves, beside, ends: ends(leaves, grid), most };
+    let pass = Pass { query, leaves, beside, ends: ends(leaves, grid), max_rows };
     for member in &group.members {
         let bound = &opened[member.table].bound;
         let range = if bound.inner { inner } else { range };
@@ -108,7 +108,7 @@ struct Pass<'a> {
     beside: &'a [usize],
     ends: Ends,
     /// How many rows may be held in memory.
-    most: usize,
+    max_rows: usize,
 }
 
 impl Pass<'_> {
@@ -162,7 +162,7 @@ impl Pass<'_> {
                 self.rows(rows, passes, windows, accumulators, &mut served.1);
             });
             let held: usize = accumulators.iter().map(|accumulator| accumulator.held()).sum();
-            too_many = held.max(windows.starts.len()) > self.most;
+            too_many = held.max(windows.starts.len()) > self.max_rows;
             match self.ends != Ends::Both && served.1.iter().all(|served| *served) {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
@@ -180,7 +180,7 @@ impl Pass<'_> {
             bound.table.miss(&scan).and_then(|()| bound.table.scan(&scan, &mut take))
         };
         read.map_err(QueryError::Read)?;
-        if too_many { Err(QueryError::TooLarge { most: self.most }) } else { Ok(()) }
+        if too_many { Err(QueryError::TooLarge { most: self.max_rows }) } else { Ok(()) }
     }
 
     fn rows(
@@ -243,7 +243,7 @@ impl Pass<'_> {
     fn is_summed(&self, bound: &BoundTable<'_>) -> bool {
         let summed = |leaf: &&Leaf| {
             leaf.fold.as_ref().is_some_and(|fold| fold.is_summed() || fold.is_sketched())
-                && matches!(bound.places[leaf.read], Binding::Field(_, None))
+                && matches!(bound.indices[leaf.read], Binding::Field(_, None))
         };
         self.beside.is_empty() && self.leaves.iter().all(summed)
     }
@@ -256,7 +256,7 @@ impl Pass<'_> {
         windows: &mut Windows<'_>,
         accumulators: &mut [Box<dyn Accumulator>],
     ) -> ControlFlow<()> {
-        let of = |leaf: &Leaf| match bound.places[leaf.read] {
+        let of = |leaf: &Leaf| match bound.indices[leaf.read] {
             Binding::Field(at, _) => summaries.get(at),
             _ => None,
         };

@@ -20,7 +20,7 @@ pub(super) struct OuterQuery<'a> {
     /// Tags to group by, too.
     pub by: &'a [String],
     /// The limit on rows.
-    pub most: usize,
+    pub max_rows: usize,
     /// The limit on bytes.
     pub bytes: usize,
 }
@@ -72,18 +72,18 @@ pub(super) fn select(
         if query.slimit > 0 && counted.1 >= query.soffset.saturating_add(query.slimit) {
             continue;
         }
-        let most = around.most - rows;
+        let max_rows = around.max_rows - rows;
         let cells = match raw {
             true => {
-                let most = raw::MemoryLimits { rows: most, bytes: around.bytes - bytes };
-                raw::rows(query, &opened, &group, times.range(), most)?
+                let limits = raw::MemoryLimits { rows: max_rows, bytes: around.bytes - bytes };
+                raw::rows(query, &opened, &group, times.range(), limits)?
             }
             false => {
                 // Wide rows reach the limit on bytes before that on rows.
                 let fitting =
                     (around.bytes - bytes) / (query.columns.len().max(1) * size_of::<Value>());
-                match values(query, &opened, &group, times, most.min(fitting)) {
-                    Err(QueryError::TooLarge { .. }) if fitting < most => {
+                match values(query, &opened, &group, times, max_rows.min(fitting)) {
+                    Err(QueryError::TooLarge { .. }) if fitting < max_rows => {
                         return Err(QueryError::TooLong { most: around.bytes });
                     }
                     values => join(query, values?),
@@ -101,8 +101,8 @@ pub(super) fn select(
             continue;
         }
         rows += cells.len() / (query.columns.len() + 1);
-        if rows > around.most {
-            return Err(QueryError::TooLarge { most: around.most });
+        if rows > around.max_rows {
+            return Err(QueryError::TooLarge { most: around.max_rows });
         }
         bytes += memory_bytes(&cells);
         if bytes > around.bytes {
@@ -142,17 +142,17 @@ fn subqueries(
     let mut tables = Vec::new();
     for input in &query.inputs {
         let Input::Query(inner) = input else { continue };
-        let mut answer = select(inner, &OuterQuery { times, by, ..*around })?;
+        let mut result = select(inner, &OuterQuery { times, by, ..*around })?;
         let mut tags = [&inner.by[..], by].concat();
         tags.sort_unstable();
         tags.dedup();
-        while let Some(name) = answer.first().and_then(|series| series.name.clone()) {
+        while let Some(name) = result.first().and_then(|series| series.name.clone()) {
             let named =
-                answer.iter().take_while(|series| series.name.as_ref() == Some(&name)).count();
-            let rest = answer.split_off(named);
+                result.iter().take_while(|series| series.name.as_ref() == Some(&name)).count();
+            let rest = result.split_off(named);
             tables.push((
                 name,
-                SubqueryTable::new(inner, &tags, std::mem::replace(&mut answer, rest)),
+                SubqueryTable::new(inner, &tags, std::mem::replace(&mut result, rest)),
             ));
         }
     }

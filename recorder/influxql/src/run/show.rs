@@ -30,7 +30,7 @@ pub(super) fn show(
     }
     let choice = SeriesPredicate::new(show.condition.as_ref(), options.now)?;
     let found = tables(source, &show.from)?;
-    let mut answer = Vec::new();
+    let mut result = Vec::new();
     // Measurements and series are one list, all else is listed by measurement.
     let (one, columns): (bool, &[&str]) = match &show.what {
         Listing::Measurements => (true, &["name"]),
@@ -46,14 +46,14 @@ pub(super) fn show(
         }
         if !one {
             let name = Some(found[0].name.clone());
-            answer.extend(series(name, columns, std::mem::take(&mut rows), show));
+            result.extend(series(name, columns, std::mem::take(&mut rows), show));
         }
     }
     if one {
         let name = (show.what == Listing::Measurements).then(|| "measurements".to_owned());
-        answer.extend(series(name, columns, rows, show));
+        result.extend(series(name, columns, rows, show));
     }
-    Ok(answer)
+    Ok(result)
 }
 
 /// The rows of one measurement.

@@ -36,7 +36,7 @@ enum Owned {
 
 impl SubqueryTable {
     /// The series of one measurement. Each has the same tags.
-    pub fn new(query: &Query<'_>, tags: &[String], answer: Vec<Series>) -> Self {
+    pub fn new(query: &Query<'_>, tags: &[String], result: Vec<Series>) -> Self {
         // Of columns with equal names the first wins.
         let mut columns: Vec<(usize, Field)> = Vec::new();
         for (i, column) in query.columns.iter().enumerate() {
@@ -46,7 +46,7 @@ impl SubqueryTable {
             }
         }
         columns.sort_by(|(_, a), (_, b)| a.name.cmp(&b.name));
-        let series = answer.into_iter().map(|mut series| {
+        let series = result.into_iter().map(|mut series| {
             let width = series.columns.len();
             if query.descending {
                 let rows = series.values.chunks(width).rev().flatten().cloned();

@@ -9,13 +9,11 @@ pub enum Expr {
     Name(Name),
     /// `*`, `*::field` or `*::tag`
     Star(Option<Type>),
-    /// A value.
     Literal(Literal),
     /// `/…/`
     Pattern(Pattern),
     /// `function(…)`, the name in lower case.
     Call(String, Vec<Expr>),
-    /// A binary operation.
     Binary(Op, Box<Expr>, Box<Expr>),
 }
 
@@ -93,7 +91,6 @@ pub enum Literal {
     Time(i64),
 }
 
-/// A regular expression.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     text: String,
@@ -153,7 +150,6 @@ impl PartialEq for Pattern {
     }
 }
 
-/// A binary operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
     /// `OR`

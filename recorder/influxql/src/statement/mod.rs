@@ -8,7 +8,6 @@ use jiff::tz::TimeZone;
 pub use expr::{Expr, Literal, Name, Op, Pattern, Type};
 pub(crate) use print::duration;
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Statement {
@@ -18,7 +17,6 @@ pub enum Statement {
     Show(Show),
     /// `CREATE DATABASE name`, with the default retention policy if the statement describes one.
     CreateDatabase {
-        /// The database.
         name: String,
         /// From `WITH DURATION … NAME …`.
         policy: Option<NewPolicy>,
@@ -26,22 +24,15 @@ pub enum Statement {
     /// `DROP DATABASE name`
     DropDatabase(String),
     /// `CREATE RETENTION POLICY name ON database DURATION …`
-    CreatePolicy {
-        /// The database.
-        database: String,
-        /// The policy.
-        policy: NewPolicy,
-    },
+    CreatePolicy { database: String, policy: NewPolicy },
     /// `ALTER RETENTION POLICY name ON database DURATION … DEFAULT`
     AlterPolicy {
-        /// The database.
         database: String,
         /// The policy's name, and what changes.
         policy: NewPolicy,
     },
     /// `DROP RETENTION POLICY name ON database`
     DropPolicy {
-        /// The database.
         database: String,
         /// The policy.
         name: String,
@@ -62,7 +53,6 @@ impl Statement {
         self.databases().first().copied()
     }
 
-    /// All databases that are named.
     pub(crate) fn databases(&self) -> Vec<&str> {
         let mut names = Vec::new();
         match self {
@@ -144,21 +134,17 @@ pub struct Measurement {
     pub database: Option<String>,
     /// The retention policy, if it is named.
     pub policy: Option<String>,
-    /// The name or the pattern.
     pub which: Which,
 }
 
 /// A name or a pattern for names.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Which {
-    /// This one.
     Name(String),
-    /// All that match.
     Pattern(Pattern),
 }
 
 impl Which {
-    /// Whether a name matches.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::Name(wanted) => wanted == name,
@@ -170,7 +156,6 @@ impl Which {
 /// `SELECT selected FROM from WHERE condition GROUP BY group …`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Select {
-    /// The columns.
     pub selected: Vec<Selected>,
     /// Measurements and subqueries.
     pub from: Vec<Origin>,
@@ -208,7 +193,6 @@ impl Select {
 /// A column: an expression and the name it is given.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Selected {
-    /// What to calculate.
     pub expr: Expr,
     /// `AS …`
     pub alias: Option<String>,
@@ -231,9 +215,7 @@ pub enum Fill {
     Null,
     /// Windows without values are left out.
     None,
-    /// A number.
     Number(Number),
-    /// The previous value.
     Previous,
     /// Linear interpolation between the neighbours.
     Linear,
@@ -242,13 +224,10 @@ pub enum Fill {
 /// The number in `fill(…)`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
-    /// An integer.
     Integer(i64),
-    /// A float.
     Float(f64),
 }
 
-/// The direction of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// The oldest row first.
@@ -260,7 +239,6 @@ pub enum Order {
 /// `SHOW …`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Show {
-    /// What is listed.
     pub what: Listing,
     /// `ON …`
     pub database: Option<String>,
@@ -278,7 +256,7 @@ pub struct Show {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Listing {
-    /// `DATABASES`: for the caller, see [`Series::list`](crate::answer::Series::list).
+    /// `DATABASES`: for the caller, see [`Series::list`](crate::result::Series::list).
     Databases,
     /// `RETENTION POLICIES`
     Policies,
@@ -308,7 +286,6 @@ pub enum Keys {
 }
 
 impl Keys {
-    /// Whether a tag is selected.
     pub fn contains(&self, tag: &str) -> bool {
         match self {
             Self::In(tags) => tags.iter().any(|wanted| wanted == tag),

@@ -1,10 +1,9 @@
-//! Answers recorded from InfluxDB 1.6.
+//! Responses recorded from InfluxDB 1.6.
 //!
-//! Each line of `conformance/*.jsonl` is a request to a server with its answer: `setup` is the data
-//! set in `conformance/data` that it is asked of, requests in `before` come first, and a `note`
-//! says what is easy to get wrong. The group `generated` holds random questions. What concerns the
-//! server alone is left out: the status of `/write` and its errors, compression, chunked answers,
-//! form bodies and `/ping`.
+//! Each line of `conformance/*.jsonl` is a request to a server with its response: `setup` is the data set in
+//! `conformance/data` that it runs on, requests in `before` come first, and a `note` says what is easy to get wrong.
+//! The group `generated` holds random queries. What concerns the server alone is left out: the status of `/write` and
+//! its errors, compression, chunked responses, form bodies and `/ping`.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -14,11 +13,10 @@ use serde_json::Value as Json;
 use super::Database;
 use super::compare::{difference, tidy};
 
-/// Cases that ask nothing but the server.
+/// Cases that concern only the server.
 const SERVER: [&str; 3] = ["chunks", "ping", "write-to-unknown-database"];
 
-/// Asks the questions of a file, each of a database with its data, and compares the answers.
-/// `others` are cases that are answered otherwise on purpose.
+/// Runs the queries of a file, each on its data, and compares the results. The cases `others` differ on purpose.
 pub fn check<D: Database>(file: &str, others: &[&str], mut new: impl FnMut() -> D) {
     let folder = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../influxql/tests/conformance"));
     let mut filled: HashMap<String, D> = HashMap::new();
@@ -70,7 +68,7 @@ fn text(json: &Json) -> &str {
     json.as_str().unwrap_or_default()
 }
 
-/// Does what a request asks: the status and the answer of a query, nothing of a write.
+/// Executes a request: returns the status and the result of a query, nothing for a write.
 fn request(database: &mut impl Database, step: &Json) -> Option<(u64, Json)> {
     let parameters = &step["params"];
     if step["path"] == "/write" {

@@ -1,4 +1,4 @@
-//! Compares answers as far as InfluxQL says what they are.
+//! Compares results as far as InfluxQL specifies them.
 
 use serde_json::Value as Json;
 

@@ -67,7 +67,7 @@ fn value(text: &str) -> Option<Value> {
     text.parse().ok().filter(|_| text.chars().all(is_number)).map(Value::Float)
 }
 
-/// What is before and behind the first mark that is neither escaped nor quoted.
+/// What is before and after the first delimiter that is neither escaped nor quoted.
 fn cut(text: &str, mark: char, quotes: bool) -> Option<(&str, &str)> {
     let (mut escaped, mut quoted) = (false, false);
     for (at, c) in text.char_indices() {

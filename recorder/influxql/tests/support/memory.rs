@@ -57,8 +57,7 @@ impl Store {
         self.points.retain(|_, series| !series.is_empty());
     }
 
-    /// The points in columns. `chunk` is how many rows come at once; with `summaries` the tables
-    /// tell what they know of their series.
+    /// The points in columns. `chunk` is the number of rows per chunk; with `summaries` the tables offer summaries.
     pub fn view(&self, chunk: usize, summaries: bool) -> View {
         let tables = self
             .points

@@ -1,4 +1,4 @@
-//! Recorded questions, asked of any database.
+//! Recorded queries, run on any database.
 
 #![allow(dead_code)]
 
@@ -29,7 +29,7 @@ pub trait Database {
     /// Takes points in. Those without a time are of now.
     fn take(&mut self, policy: &str, lines: Vec<Line>);
 
-    /// Answers a statement or carries it out.
+    /// Executes a statement.
     fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError>;
 
     fn write(&mut self, policy: &str, text: &str, precision: &str) {
@@ -44,7 +44,7 @@ pub trait Database {
         self.take(policy, lines::read(text, unit));
     }
 
-    /// Status and JSON, as a server would answer.
+    /// Status and JSON, as a server would respond.
     fn ask(&mut self, text: &str, parameters: &str, epoch: &str) -> (u64, Json) {
         let parsed = match parameters {
             "" => parse_with(text, &Parameters::default()),

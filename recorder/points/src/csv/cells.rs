@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-/// Where a row ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// At this line feed.
@@ -22,8 +21,8 @@ pub fn end(bytes: &[u8], separator: u8) -> End {
     let mut at = 0;
     loop {
         if bytes.get(at) == Some(&b'"') {
-            let Some(behind) = quoted(bytes, at) else { return End::Quoted };
-            at = behind;
+            let Some(after) = quoted(bytes, at) else { return End::Quoted };
+            at = after;
         }
         match memchr::memchr2(separator, b'\n', &bytes[at..]) {
             None => return End::Open,
@@ -54,14 +53,14 @@ pub fn split(row: &str, separator: u8) -> Vec<(usize, Cow<'_, str>)> {
         } else {
             None
         };
-        let behind = inner.unwrap_or(start);
-        let len = memchr::memchr(separator, &row.as_bytes()[behind..]);
-        let end = len.map_or(row.len(), |len| behind + len);
+        let after = inner.unwrap_or(start);
+        let len = memchr::memchr(separator, &row.as_bytes()[after..]);
+        let end = len.map_or(row.len(), |len| after + len);
         let cell = match inner {
-            Some(behind) => {
+            Some(after) => {
                 let text =
-                    row[start + 1..behind].strip_suffix('"').unwrap_or(&row[start + 1..behind]);
-                Cow::Owned(text.replace("\"\"", "\"") + &row[behind..end])
+                    row[start + 1..after].strip_suffix('"').unwrap_or(&row[start + 1..after]);
+                Cow::Owned(text.replace("\"\"", "\"") + &row[after..end])
             }
             None => Cow::Borrowed(&row[start..end]),
         };

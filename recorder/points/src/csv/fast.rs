@@ -10,13 +10,12 @@ use crate::protobuf::wire::{Wire, put_varint};
 use crate::row_builder::{Row, RowBuilder};
 use crate::timestamp::Clock;
 
-/// Adds the row that begins at `start` and returns the offset of the next. `None` if it needs the slow path; nothing is
-/// added then.
+/// Adds the row that begins at `start` and returns the next offset. `None`, with nothing added, for the slow path.
 pub fn read(
     into: &mut RowBuilder<'_>,
     known: &HeadCache,
     layout: &Layout,
-    form: usize,
+    shape: usize,
     key: &mut Vec<u8>,
     bytes: &[u8],
     start: usize,
@@ -24,13 +23,13 @@ pub fn read(
     into.begin();
     key.clear();
     let mut clock = std::mem::take(&mut into.clock);
-    let read = cells(&mut into.row(form), &mut clock, layout, key, bytes, start);
+    let read = cells(&mut into.row(shape), &mut clock, layout, key, bytes, start);
     into.clock = clock;
     let taken = read.and_then(|(next, time, values)| {
-        put(into, known, layout, form, key, time, values).map(|()| next)
+        put(into, known, layout, shape, key, time, values).map(|()| next)
     });
     if taken.is_none() {
-        into.undo(form);
+        into.undo(shape);
     }
     taken
 }
@@ -40,7 +39,7 @@ pub fn put(
     into: &mut RowBuilder<'_>,
     known: &HeadCache,
     layout: &Layout,
-    form: usize,
+    shape: usize,
     key: &[u8],
     time: i64,
     values: usize,
@@ -52,7 +51,7 @@ pub fn put(
         into.report.left_out += 1;
         return Some(());
     }
-    let series = into.series(known, form, key, || {
+    let series = into.series(known, shape, key, || {
         let mut wire = Wire::new(key);
         let tag = |name: &'_ String| {
             let text = std::str::from_utf8(wire.delimited().ok()?).ok()?;
@@ -60,7 +59,7 @@ pub fn put(
         };
         layout.tags.iter().map(tag).collect()
     })?;
-    into.end(form, series, time);
+    into.end(shape, series, time);
     Some(())
 }
 
@@ -76,8 +75,8 @@ fn cells(
 ) -> Option<(usize, i64, usize)> {
     let separator = layout.separator;
     let (mut at, mut time, mut values) = (start, None, 0);
-    for (place, role) in layout.cells.iter().enumerate() {
-        if place > 0 {
+    for (index, role) in layout.cells.iter().enumerate() {
+        if index > 0 {
             if *bytes.get(at)? != separator {
                 return None;
             }
@@ -87,7 +86,7 @@ fn cells(
             Role::Field(field, Some(Kind::Number)) => {
                 let (number, end) = number(bytes, at, separator)?;
                 if let Some(number) = number {
-                    row.set_number(layout.places[*field], number);
+                    row.set_number(layout.indices[*field], number);
                     values += 1;
                 }
                 at = end;
@@ -117,7 +116,7 @@ fn cells(
                     }
                     _ => return None,
                 };
-                row.set(layout.places[*field], value);
+                row.set(layout.indices[*field], value);
                 values += 1;
             }
         }

@@ -19,13 +19,12 @@ pub struct Layout {
     pub times: Times,
     /// The role of each cell of a row.
     pub cells: Vec<Role>,
-    /// The fields' names.
     fields: Vec<String>,
     /// The tags' names, in the order of their cells.
     pub tags: Vec<String>,
     /// The shape of the rows, and the index of each field in it.
-    pub form: Option<usize>,
-    pub places: Vec<usize>,
+    pub shape: Option<usize>,
+    pub indices: Vec<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +37,6 @@ pub enum Role {
     Field(usize, Option<Kind>),
 }
 
-/// The result of layout detection.
 pub enum Detection {
     /// The layout, and the offset of the first row.
     Layout(Layout, usize),
@@ -66,7 +64,7 @@ impl Layout {
             if !last {
                 return Ok(Detection::More);
             }
-            let text = text(bytes, &options.reading()).map_err(|error| wrong(&error))?;
+            let text = text(bytes, &options.reading()).map_err(|error| invalid(&error))?;
             let layout = Self::of(options, &text)?;
             let at = begin(&text, layout.reading.skip());
             return Ok(Detection::Text(layout, text, at));
@@ -94,7 +92,8 @@ impl Layout {
     }
 
     fn of(options: &CsvOptions, text: &[u8]) -> Result<Self, PointError> {
-        let mut reading = Reading::find(text, &options.reading()).map_err(|error| wrong(&error))?;
+        let mut reading =
+            Reading::find(text, &options.reading()).map_err(|error| invalid(&error))?;
         let mut tags = Vec::new();
         for name in &options.tags {
             tags.push(reading.column(name).ok_or_else(|| {
@@ -116,8 +115,8 @@ impl Layout {
             cells: vec![Role::None; reading.width()],
             fields: Vec::new(),
             tags: Vec::new(),
-            form: None,
-            places: Vec::new(),
+            shape: None,
+            indices: Vec::new(),
             reading,
         };
         if times != Times::Other {
@@ -156,13 +155,13 @@ impl Layout {
         // The same tags under other names are another series.
         let written =
             [&self.measurement, &self.tags.join("\0")].map(|part| part.as_str()).join("\0");
-        let form = into.form(written.as_bytes(), || Some(Cow::Borrowed(&self.measurement)));
-        let form = form.unwrap_or_default();
-        let mut row = into.row(form);
-        let place = |name: &String| row.field(name.as_bytes(), || Some(Cow::Borrowed(name)));
-        self.places = self.fields.iter().map(place).map(Option::unwrap_or_default).collect();
-        self.form = Some(form);
-        form
+        let shape = into.shape(written.as_bytes(), || Some(Cow::Borrowed(&self.measurement)));
+        let shape = shape.unwrap_or_default();
+        let mut row = into.row(shape);
+        let index = |name: &String| row.field(name.as_bytes(), || Some(Cow::Borrowed(name)));
+        self.indices = self.fields.iter().map(index).map(Option::unwrap_or_default).collect();
+        self.shape = Some(shape);
+        shape
     }
 }
 
@@ -178,7 +177,7 @@ fn begin(text: &[u8], lines: u64) -> usize {
     }
 }
 
-fn wrong(error: &tidewire_csv::CsvError) -> PointError {
+fn invalid(error: &tidewire_csv::CsvError) -> PointError {
     let (line, reason) = explain(error);
     PointError { line, ..PointError::new(reason) }
 }

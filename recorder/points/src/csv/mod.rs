@@ -110,7 +110,7 @@ impl<'a> Csv<'a> {
 
     pub fn take(&mut self, next: Batch) -> Batch {
         if let Some(layout) = &mut self.layout {
-            layout.form = None;
+            layout.shape = None;
         }
         self.into.take(next)
     }
@@ -125,15 +125,15 @@ impl<'a> Csv<'a> {
         let mut at = 0;
         if self.waiting.should_retry(bytes, b'\n', last) {
             while !self.is_full() {
-                let form = match layout.form {
-                    Some(form) => form,
+                let shape = match layout.shape {
+                    Some(shape) => shape,
                     None => layout.prepare(&mut self.into),
                 };
-                at = self.read_fast(&layout, form, bytes, at);
+                at = self.read_fast(&layout, shape, bytes, at);
                 if self.is_full() || at == bytes.len() {
                     break;
                 }
-                match self.read_slow(&mut layout, form, &bytes[at..], last) {
+                match self.read_slow(&mut layout, shape, &bytes[at..], last) {
                     Some(len) => at += len,
                     None => break,
                 }
@@ -144,7 +144,7 @@ impl<'a> Csv<'a> {
     }
 
     /// Reads rows from `at` on until one needs the slow path, and returns its offset.
-    fn read_fast(&mut self, layout: &Layout, form: usize, bytes: &[u8], mut at: usize) -> usize {
+    fn read_fast(&mut self, layout: &Layout, shape: usize, bytes: &[u8], mut at: usize) -> usize {
         let heads = self.into.heads;
         loop {
             let mut known = heads.known.read();
@@ -152,7 +152,7 @@ impl<'a> Csv<'a> {
                 if self.is_full() || self.into.should_flush_heads() {
                     break true;
                 }
-                match fast::read(&mut self.into, &known, layout, form, &mut self.key, bytes, at) {
+                match fast::read(&mut self.into, &known, layout, shape, &mut self.key, bytes, at) {
                     Some(next) => at = next,
                     None => break false,
                 }
@@ -172,8 +172,8 @@ impl<'a> Csv<'a> {
 
     /// A row has followed, so the invalid lines above it are errors.
     fn refuse_below(&mut self) {
-        let (mistakes, count) = std::mem::take(&mut self.trailing_errors);
-        self.into.report.refused += count - mistakes.len() as u64;
-        mistakes.into_iter().for_each(|point_error| self.into.report.point_error(|| point_error));
+        let (errors, count) = std::mem::take(&mut self.trailing_errors);
+        self.into.report.refused += count - errors.len() as u64;
+        errors.into_iter().for_each(|error| self.into.report.point_error(|| error));
     }
 }

@@ -2,8 +2,7 @@
 
 use tidewire_csv::CsvError;
 
-/// How the rows of a CSV table become points. Only the measurement is required: empty options are detected from the
-/// table.
+/// How the rows of a CSV table become points. Only the measurement is required: empty options are detected.
 ///
 /// ```
 /// use tidewire_points::CsvOptions;
@@ -41,8 +40,7 @@ pub struct CsvOptions {
 }
 
 impl CsvOptions {
-    /// Sets the option that a parameter of a URL is for; `false` if there is none. Commas separate several
-    /// columns or words.
+    /// Sets the option for a URL parameter; `false` if there is none. Commas separate several columns or words.
     pub fn set(&mut self, parameter: &str, value: &str) -> bool {
         let list = || value.split(',').map(|part| part.trim().to_owned()).collect();
         match parameter {
@@ -111,7 +109,7 @@ pub fn as_parameters(words: &str) -> String {
     let mut parts = words.split("`--");
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let (option, behind) = part.split_once('`').unwrap_or((part, ""));
+        let (option, after) = part.split_once('`').unwrap_or((part, ""));
         out.push('`');
         match option.split_once(' ') {
             Some((name, value)) => {
@@ -123,7 +121,7 @@ pub fn as_parameters(words: &str) -> String {
             }
             None => out.push_str(option),
         }
-        out.extend(["`", behind]);
+        out.extend(["`", after]);
     }
     out
 }

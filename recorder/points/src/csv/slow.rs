@@ -23,7 +23,7 @@ impl Csv<'_> {
     pub(super) fn read_slow(
         &mut self,
         layout: &mut Layout,
-        form: usize,
+        shape: usize,
         bytes: &[u8],
         last: bool,
     ) -> Option<usize> {
@@ -52,7 +52,7 @@ impl Csv<'_> {
         if is_open {
             let what = "a quote that opens here is never closed; close it or remove it";
             self.refuse(row, 0, None, what.into());
-        } else if let Err((at, member, reason, is_below)) = self.put(layout, form, row) {
+        } else if let Err((at, member, reason, is_below)) = self.put(layout, shape, row) {
             if is_below {
                 self.trailing_errors.1 += 1;
                 if self.trailing_errors.0.len() < MAX_TRAILING_ERRORS {
@@ -83,17 +83,17 @@ impl Csv<'_> {
         member: Option<String>,
         reason: String,
     ) -> PointError {
-        let place = crate::position::Position { line: self.line, column: 1 }.behind(&row[..at]);
-        let (line, column) = (Some(place.line), Some(place.column));
+        let index = crate::position::Position { line: self.line, column: 1 }.after(&row[..at]);
+        let (line, column) = (Some(index.line), Some(index.column));
         PointError { line, column, member, ..PointError::new(as_parameters(&reason)) }
     }
 
-    /// Adds a row, if it is valid. An error has the offset, the column, the reason, and whether it matters only if
-    /// further rows follow.
+    /// Adds a row, if it is valid. An error has the offset, the column, the reason, and whether it needs rows to
+    /// follow.
     fn put(
         &mut self,
         layout: &mut Layout,
-        form: usize,
+        shape: usize,
         row: &[u8],
     ) -> Result<(), (usize, Option<String>, String, bool)> {
         let row = row.strip_suffix(b"\r").unwrap_or(row);
@@ -103,7 +103,7 @@ impl Csv<'_> {
         })?;
         let cells = cells::split(text, layout.separator);
         let plain: Vec<&str> = cells.iter().map(|(_, cell)| &**cell).collect();
-        let place = |cell: usize| cells.get(cell).map_or(0, |(at, _)| *at);
+        let index = |cell: usize| cells.get(cell).map_or(0, |(at, _)| *at);
         let read = match layout.reading.row(self.line, &plain) {
             Ok(Some(read)) => read,
             Ok(None) => return Ok(()),
@@ -111,13 +111,13 @@ impl Csv<'_> {
                 let mut columns = layout.reading.columns().iter();
                 let column = columns.find(|column| column.place() == misfit.cell);
                 let name = column.map(|column| column.name.clone());
-                return Err((place(misfit.cell), name, misfit.what, misfit.is_below));
+                return Err((index(misfit.cell), name, misfit.what, misfit.is_below));
             }
         };
         let into = &mut self.into;
         into.begin();
         self.key.clear();
-        let (mut values, mut to) = (0, into.row(form));
+        let (mut values, mut to) = (0, into.row(shape));
         for (column, value) in layout.reading.columns().iter().zip(&read.cells) {
             let text = plain.get(column.place()).map_or("", |cell| cell.trim());
             match layout.cells[column.place()] {
@@ -126,7 +126,7 @@ impl Csv<'_> {
                     self.key.extend_from_slice(text.as_bytes());
                 }
                 Role::Field(field, _) => {
-                    let field = layout.places[field];
+                    let field = layout.indices[field];
                     match value {
                         Cell::Number(number) if !number.is_finite() => continue,
                         Cell::Number(number) => to.set_number(field, exact(*number, text)),
@@ -141,15 +141,15 @@ impl Csv<'_> {
         }
         let known = into.heads.known.read();
         let time = read.time_ns;
-        let taken = fast::put(into, &known, layout, form, &self.key, time, values);
+        let taken = fast::put(into, &known, layout, shape, &self.key, time, values);
         drop(known);
         if taken.is_none() {
-            into.undo(form);
+            into.undo(shape);
             let (cell, reason) = match time < into.target.since {
                 true => (layout.reading.times().0, TOO_OLD.to_owned()),
                 false => (0, format!("at most {MAX_TAGS} different tags in a measurement")),
             };
-            return Err((place(cell), None, reason, false));
+            return Err((index(cell), None, reason, false));
         }
         if self.trailing_errors.1 > 0 {
             self.refuse_below();

@@ -30,11 +30,11 @@ pub fn read(
     start: usize,
 ) -> Option<usize> {
     let mut attempt = || {
-        let mut form = None;
+        let mut shape = None;
         into.begin();
-        let read = point(into, known, Text { bytes, at: start }, &mut form);
-        if let (Err(_), Some(form)) = (&read, form) {
-            into.undo(form);
+        let read = point(into, known, Text { bytes, at: start }, &mut shape);
+        if let (Err(_), Some(shape)) = (&read, shape) {
+            into.undo(shape);
         }
         read
     };
@@ -45,12 +45,12 @@ pub fn read(
     }
 }
 
-/// `form` is the shape whose rows hold the point's values.
+/// `shape` is the shape whose rows hold the point's values.
 fn point(
     into: &mut RowBuilder<'_>,
     known: &HeadCache,
     mut text: Text<'_>,
-    form: &mut Option<usize>,
+    shape: &mut Option<usize>,
 ) -> Result<usize, Stop> {
     let begin = text;
     let (mut seen, mut values, mut time) = (0u8, 0, None);
@@ -65,14 +65,14 @@ fn point(
         let read = match member {
             Member::Measurement => {
                 let found = self::measurement(into, &mut text).ok_or(Stop::SlowPath)?;
-                if form.is_some_and(|form| form != found) {
+                if shape.is_some_and(|shape| shape != found) {
                     return Err(Stop::WrongMeasurement);
                 }
-                (measurement, *form) = (Some(found), Some(found));
+                (measurement, *shape) = (Some(found), Some(found));
                 Some(())
             }
             Member::Tags => {
-                let expected = measurement.and_then(|form| into.expect(known, form, text.rest()));
+                let expected = measurement.and_then(|shape| into.expect(known, shape, text.rest()));
                 if let Some((series, len)) = expected {
                     (text.at, tags) = (text.at + len, Tags::Series(series));
                     Some(())
@@ -82,12 +82,12 @@ fn point(
             }
             Member::Fields | Member::Value => {
                 // Some clients sort the members by name. Usually the measurement is that of the previous point.
-                let expected = form.or(into.latest).or_else(|| {
+                let expected = shape.or(into.latest).or_else(|| {
                     let is_it = |name: &[u8], at| (name == b"\"measurement\"").then_some(at);
                     measurement_at(into, begin.members(is_it)?)
                 });
-                let place = *form.insert(expected.ok_or(Stop::SlowPath)?);
-                let mut row = into.row(place);
+                let index = *shape.insert(expected.ok_or(Stop::SlowPath)?);
+                let mut row = into.row(index);
                 let read = match member {
                     Member::Fields => fields(&mut row, &mut text),
                     _ => field(&mut row, &mut text, &name),
@@ -103,7 +103,7 @@ fn point(
             _ => return Err(Stop::SlowPath),
         }
     }
-    let form = measurement.filter(|_| values > 0).ok_or(Stop::SlowPath)?;
+    let shape = measurement.filter(|_| values > 0).ok_or(Stop::SlowPath)?;
     let time = time.unwrap_or_else(|| into.now());
     if time < into.target.since {
         return Err(Stop::SlowPath);
@@ -112,10 +112,10 @@ fn point(
         Tags::Series(series) => series,
         Tags::Written(written) => {
             let read = || super::point::tags_of(written);
-            into.series(known, form, written, read).ok_or(Stop::SlowPath)?
+            into.series(known, shape, written, read).ok_or(Stop::SlowPath)?
         }
     };
-    into.end(form, series, time);
+    into.end(shape, series, time);
     Ok(text.at + 1)
 }
 
@@ -151,7 +151,7 @@ fn member<'t>(text: &mut Text<'t>) -> Option<(Member, Text<'t>)> {
 #[inline]
 fn measurement(into: &mut RowBuilder<'_>, text: &mut Text<'_>) -> Option<usize> {
     let written = text.string()?;
-    into.form(written, || plain(written).filter(|name| !name.is_empty() && !name.contains('\0')))
+    into.shape(written, || plain(written).filter(|name| !name.is_empty() && !name.contains('\0')))
 }
 
 fn measurement_at(into: &mut RowBuilder<'_>, mut text: Text<'_>) -> Option<usize> {
@@ -169,10 +169,10 @@ fn fields(row: &mut Row<'_>, text: &mut Text<'_>) -> Option<usize> {
     if text.peek()? != b'}' {
         loop {
             text.peek()?;
-            let place = match row.expect(text.rest()) {
-                Some((place, len)) => {
+            let index = match row.expect(text.rest()) {
+                Some((index, len)) => {
                     text.at += len;
-                    place
+                    index
                 }
                 None => {
                     let written = text.string()?;
@@ -181,7 +181,7 @@ fn fields(row: &mut Row<'_>, text: &mut Text<'_>) -> Option<usize> {
                 }
             };
             text.eat(b':')?;
-            count += value(row, text, place)?;
+            count += value(row, text, index)?;
             match text.peek()? {
                 b',' => text.at += 1,
                 b'}' => break,
@@ -196,36 +196,36 @@ fn fields(row: &mut Row<'_>, text: &mut Text<'_>) -> Option<usize> {
 /// Reads the value of the field whose name is at `name`.
 #[inline]
 fn field(row: &mut Row<'_>, text: &mut Text<'_>, name: &Text<'_>) -> Option<usize> {
-    let place = match row.expect(name.rest()) {
-        Some((place, _)) => place,
+    let index = match row.expect(name.rest()) {
+        Some((index, _)) => index,
         None => {
             let written = { *name }.string()?;
             row.field(written, || plain(written))?
         }
     };
-    value(row, text, place)
+    value(row, text, index)
 }
 
 /// Sets a field to the value that follows, and returns 0 if it is null.
 #[inline(always)]
-fn value(row: &mut Row<'_>, text: &mut Text<'_>, place: usize) -> Option<usize> {
-    if !row.is_new(place) {
+fn value(row: &mut Row<'_>, text: &mut Text<'_>, index: usize) -> Option<usize> {
+    if !row.is_new(index) {
         return None;
     }
     match text.peek()? {
         b'-' | b'0'..=b'9' => {
             let (number, end) = number::json(text.bytes, text.at)?;
             text.at = end;
-            row.set_number(place, number);
+            row.set_number(index, number);
         }
-        b'"' => row.set(place, Value::Text(&plain(text.string()?)?)),
+        b'"' => row.set(index, Value::Text(&plain(text.string()?)?)),
         b't' => {
             text.eat_word(b"true")?;
-            row.set(place, Value::Boolean(true));
+            row.set(index, Value::Boolean(true));
         }
         b'f' => {
             text.eat_word(b"false")?;
-            row.set(place, Value::Boolean(false));
+            row.set(index, Value::Boolean(false));
         }
         _ => return null(text).map(|()| 0),
     }

@@ -38,12 +38,10 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 use tidewire_table::Batch;
 
 use crate::Target;
+use crate::row_builder::MAX_BATCH_CELLS;
 use unique::UniqueJson;
 
 pub(crate) use stream::Json;
-
-/// Rows of a table times its columns.
-const MAX_BATCH_CELLS: usize = 8 << 20;
 
 /// A document has no points, or invalid ones. None of its points should be stored.
 #[derive(Debug, thiserror::Error)]
@@ -60,9 +58,7 @@ pub enum JsonError {
     Member {
         /// Which, such as `[2].tags.host`.
         member: String,
-        /// What is expected.
         expected: String,
-        /// What was found.
         found: String,
     },
     /// Most fields would be empty in most rows.
@@ -72,8 +68,7 @@ pub enum JsonError {
 
 /// Adds the points of a document to a batch and returns how many there are.
 ///
-/// Numbers are stored as floats. An integer stays one if the field holds integers already, or if a float cannot
-/// represent it.
+/// Numbers become floats. An integer stays one if the field holds integers already, or if a float cannot represent it.
 ///
 /// # Errors
 /// The error and its position. The batch may then hold some points of the document.
@@ -128,19 +123,19 @@ impl<'de> DeserializeSeed<'de> for Element<'_, '_, '_> {
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let point = UniqueJson::deserialize(json)?;
-        let place = format!("[{}]", self.0.count);
-        self.0.take(&place, &point).map_err(D::Error::custom)
+        let prefix = format!("[{}]", self.0.count);
+        self.0.take(&prefix, &point).map_err(D::Error::custom)
     }
 }
 
 impl Reader<'_, '_> {
     /// Keeps the typed error beside serde's, which is only a string.
-    fn take(&mut self, place: &str, point: &UniqueJson) -> Result<(), &'static str> {
+    fn take(&mut self, prefix: &str, point: &UniqueJson) -> Result<(), &'static str> {
         let now = self.target.now.saturating_add(self.count as i64);
         let target = Target { now, ..self.target };
-        let added = point::add(self.batch, &target, place, point).and_then(|cells| {
+        let added = point::add(self.batch, &target, prefix, point).and_then(|cells| {
             (self.count, self.cells) = (self.count + 1, self.cells + cells);
-            if self.cells > MAX_BATCH_CELLS { Err(JsonError::TooWide) } else { Ok(()) }
+            if self.cells as i64 > MAX_BATCH_CELLS { Err(JsonError::TooWide) } else { Ok(()) }
         });
         added.map_err(|error| {
             self.error = Some(error);

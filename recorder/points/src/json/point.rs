@@ -12,27 +12,26 @@ use crate::timestamp::Clock;
 
 const MEMBERS: [&str; 5] = ["measurement", "value", "fields", "tags", "timestamp"];
 
-/// Adds a point to a batch, and returns the number of cells in a row of its table. The target's time is the default
-/// timestamp.
+/// Adds a point to a batch, and returns the row width of its table. The target's time is the default timestamp.
 pub fn add(
     batch: &mut Batch,
     target: &Target<'_>,
-    place: &str,
+    prefix: &str,
     point: &UniqueJson,
 ) -> Result<usize, JsonError> {
     if let Some(name) = &point.twice {
         return Err(JsonError::Member {
-            member: member(place, name),
+            member: member(prefix, name),
             expected: "one value".into(),
             found: "two".into(),
         });
     }
     let Json::Object(point) = &point.json else {
-        return Err(wrong(place, "", "an object with a point", &point.json));
+        return Err(invalid(prefix, "", "an object with a point", &point.json));
     };
     if let Some(other) = point.keys().find(|name| !MEMBERS.contains(&name.as_str())) {
         return Err(JsonError::Member {
-            member: member(place, other),
+            member: member(prefix, other),
             expected: "the members `measurement`, `value`, `fields`, `tags` and `timestamp` alone"
                 .into(),
             found: "another one".into(),
@@ -42,38 +41,38 @@ pub fn add(
     let of = |name: &str| point.get(name).unwrap_or(&none);
     let measurement = match of("measurement") {
         Json::String(name) if !name.is_empty() && !name.contains('\0') => name,
-        other => return Err(wrong(place, "measurement", "a name as a string", other)),
+        other => return Err(invalid(prefix, "measurement", "a name as a string", other)),
     };
     let time = match of("timestamp") {
         Json::Null if target.now < target.since => {
-            return Err(wrong(place, "timestamp", "a time", &Json::Null));
+            return Err(invalid(prefix, "timestamp", "a time", &Json::Null));
         }
         Json::Null => target.now,
         given => {
             let time = time(given).ok_or_else(|| {
                 let expected = "seconds, ms, µs or ns since 1970, or a string such as \
                                 \"2026-05-01T12:00:00Z\"";
-                wrong(place, "timestamp", expected, given)
+                invalid(prefix, "timestamp", expected, given)
             })?;
             if time < target.since {
                 let expected = "a time that its retention policy keeps";
-                return Err(wrong(place, "timestamp", expected, given));
+                return Err(invalid(prefix, "timestamp", expected, given));
             }
             time
         }
     };
-    let tags = tags(place, of("tags"))?;
+    let tags = tags(prefix, of("tags"))?;
     let rows = batch.rows(&target.table(measurement));
     if !rows.table().takes(tags.iter().map(|(name, _)| name.as_str())) {
         return Err(JsonError::Member {
-            member: member(place, "tags"),
+            member: member(prefix, "tags"),
             expected: format!(
                 "at most {MAX_TAGS} different tags in all points of \"{measurement}\""
             ),
             found: "more".into(),
         });
     }
-    for (name, value) in values(rows.table(), place, point)? {
+    for (name, value) in values(rows.table(), prefix, point)? {
         let column = rows.column(name, value.kind());
         rows.set(column, value);
     }
@@ -85,34 +84,34 @@ pub fn add(
 /// The values of a point, at least one.
 fn values<'p>(
     table: &Table,
-    place: &str,
+    prefix: &str,
     point: &'p Map<String, Json>,
 ) -> Result<Vec<(&'p str, Value<'p>)>, JsonError> {
     let mut values = Vec::new();
     if let Some(json) = point.get("value") {
-        values.extend(value(table, place, "value", "value", json)?.map(|value| ("value", value)));
+        values.extend(value(table, prefix, "value", "value", json)?.map(|value| ("value", value)));
     }
     let has_value = !values.is_empty();
     match point.get("fields") {
         None | Some(Json::Null) => {}
         Some(Json::Object(fields)) => {
             for (name, json) in fields {
-                check_name(place, "fields", name)?;
+                check_name(prefix, "fields", name)?;
                 if name == "value" && has_value {
                     let expected = "one `value`: it is beside `fields`, too";
-                    return Err(wrong(place, "fields.value", expected, json));
+                    return Err(invalid(prefix, "fields.value", expected, json));
                 }
-                let value = value(table, place, &format!("fields.{name}"), name, json)?;
+                let value = value(table, prefix, &format!("fields.{name}"), name, json)?;
                 values.extend(value.map(|value| (name.as_str(), value)));
             }
         }
         Some(other) => {
-            return Err(wrong(place, "fields", "an object with a value for each field", other));
+            return Err(invalid(prefix, "fields", "an object with a value for each field", other));
         }
     }
     if values.is_empty() {
         let expected = "a number, a string, true or false, or values in `fields`";
-        return Err(wrong(place, "value", expected, &Json::Null));
+        return Err(invalid(prefix, "value", expected, &Json::Null));
     }
     Ok(values)
 }
@@ -123,19 +122,21 @@ pub fn tags_of(written: &[u8]) -> Option<Vec<(String, String)>> {
     tags("", &read.json).ok().filter(|_| read.twice.is_none())
 }
 
-fn tags(place: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
+fn tags(prefix: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
     let tags = match json {
         Json::Null => return Ok(Vec::new()),
         Json::Object(tags) => tags,
-        other => return Err(wrong(place, "tags", "an object with a string for each tag", other)),
+        other => {
+            return Err(invalid(prefix, "tags", "an object with a string for each tag", other));
+        }
     };
     let tag = |(name, value): (&String, &Json)| {
-        check_name(place, "tags", name)?;
+        check_name(prefix, "tags", name)?;
         let text = match value {
             Json::Null => String::new(),
             Json::String(text) => text.clone(),
             Json::Number(_) | Json::Bool(_) => value.to_string(),
-            _ => return Err(wrong(place, &format!("tags.{name}"), "a string", value)),
+            _ => return Err(invalid(prefix, &format!("tags.{name}"), "a string", value)),
         };
         Ok((name.clone(), text))
     };
@@ -143,14 +144,14 @@ fn tags(place: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
 }
 
 /// Whether a tag or field may have this name.
-fn check_name(place: &str, of: &str, name: &str) -> Result<(), JsonError> {
+fn check_name(prefix: &str, of: &str, name: &str) -> Result<(), JsonError> {
     let found = || Json::String(name.to_owned());
     check(name).map_err(|why| match why {
-        NameError::Empty => wrong(place, of, "a name for each value", &found()),
+        NameError::Empty => invalid(prefix, of, "a name for each value", &found()),
         NameError::Time => {
             let expected =
                 "another name, since the point's own time is called so (give it in `timestamp`)";
-            wrong(place, &format!("{of}.{name}"), expected, &found())
+            invalid(prefix, &format!("{of}.{name}"), expected, &found())
         }
     })
 }
@@ -158,7 +159,7 @@ fn check_name(place: &str, of: &str, name: &str) -> Result<(), JsonError> {
 /// A value coerced to its field's type, unless it is null.
 fn value<'p>(
     table: &Table,
-    place: &str,
+    prefix: &str,
     path: &str,
     name: &str,
     json: &'p Json,
@@ -169,10 +170,10 @@ fn value<'p>(
         Json::String(text) => Value::Text(text),
         Json::Number(number) => {
             let number = literal(number)
-                .ok_or_else(|| wrong(place, path, "a number within 64 bits", json))?;
+                .ok_or_else(|| invalid(prefix, path, "a number within 64 bits", json))?;
             coerce(number, || table.schema.read().kind(name))
         }
-        other => return Err(wrong(place, path, "a number, a string, true or false", other)),
+        other => return Err(invalid(prefix, path, "a number, a string, true or false", other)),
     };
     Ok(Some(value))
 }
@@ -193,15 +194,15 @@ fn time(json: &Json) -> Option<i64> {
     }
 }
 
-fn member(place: &str, name: &str) -> String {
-    match (place, name) {
+fn member(prefix: &str, name: &str) -> String {
+    match (prefix, name) {
         ("", name) => name.to_owned(),
-        (place, "") => place.to_owned(),
-        (place, name) => format!("{place}.{name}"),
+        (prefix, "") => prefix.to_owned(),
+        (prefix, name) => format!("{prefix}.{name}"),
     }
 }
 
-fn wrong(place: &str, name: &str, expected: &str, found: &Json) -> JsonError {
+fn invalid(prefix: &str, name: &str, expected: &str, found: &Json) -> JsonError {
     let found = match found {
         Json::Null => "nothing".to_owned(),
         Json::Array(_) => "an array".to_owned(),
@@ -209,5 +210,5 @@ fn wrong(place: &str, name: &str, expected: &str, found: &Json) -> JsonError {
         Json::String(text) if text.chars().count() > 40 => "a longer string".to_owned(),
         short => short.to_string(),
     };
-    JsonError::Member { member: member(place, name), expected: expected.to_owned(), found }
+    JsonError::Member { member: member(prefix, name), expected: expected.to_owned(), found }
 }

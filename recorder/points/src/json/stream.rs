@@ -24,17 +24,15 @@ pub struct Json<'a> {
     /// The index of the next point in the open array.
     array: Option<u64>,
     /// The position of the next bytes.
-    place: Position,
+    position: Position,
     waiting: RetryBudget,
     is_begun: bool,
 }
 
-/// What comes next.
 #[derive(Debug)]
 enum State {
     /// A point, or an array begins or ends.
     Any,
-    /// A point.
     Point,
     /// A comma, or the end of the array.
     Comma,
@@ -58,7 +56,7 @@ impl<'a> Json<'a> {
             into: RowBuilder::new(heads, WireFormat::Json, batch, target),
             state: State::Any,
             array: None,
-            place: Position::default(),
+            position: Position::default(),
             waiting: RetryBudget::default(),
             is_begun: false,
         }
@@ -86,7 +84,7 @@ impl<'a> Json<'a> {
                 None => break,
             }
         }
-        self.place = self.place.behind(&bytes[..at]);
+        self.position = self.position.after(&bytes[..at]);
         at
     }
 
@@ -167,19 +165,19 @@ impl<'a> Json<'a> {
         if text.at > at {
             return Some(text.at);
         }
-        let (byte, behind) = (next?, Some(at + 1));
+        let (byte, after) = (next?, Some(at + 1));
         match (&self.state, self.array, byte) {
             (State::Any, None, b'[') => {
                 self.array = Some(0);
-                behind
+                after
             }
             (State::Any | State::Comma, Some(_), b']') => {
                 (self.array, self.state) = (None, State::Any);
-                behind
+                after
             }
             (State::Comma, _, b',') => {
                 self.state = State::Point;
-                behind
+                after
             }
             (State::Comma, ..) => {
                 let reason = "expected `,` and another point, or `]`";
@@ -240,10 +238,10 @@ impl<'a> Json<'a> {
     }
 
     fn refuse(&mut self, bytes: &[u8], at: usize, member: Option<String>, reason: String) {
-        let (place, index) = (self.place, self.array);
+        let (position, index) = (self.position, self.array);
         self.into.report.point_error(|| {
-            let place = place.behind(&bytes[..at]);
-            let (line, column) = (Some(place.line), Some(place.column));
+            let position = position.after(&bytes[..at]);
+            let (line, column) = (Some(position.line), Some(position.column));
             PointError { line, column, index, member, reason }
         });
     }
@@ -257,15 +255,15 @@ impl<'a> Json<'a> {
 }
 
 impl Recovery {
-    /// Skips from `at` on to where the brackets are closed, or where a line begins like a point. Returns that offset
-    /// and the next state.
+    /// Skips from `at` on to where the brackets are closed, or a line begins like a point. Returns offset and next
+    /// state.
     fn skip_malformed(
         &mut self,
         bytes: &[u8],
         at: usize,
         is_array: bool,
     ) -> (usize, Option<State>) {
-        let behind = || if is_array { State::Comma } else { State::Any };
+        let after = || if is_array { State::Comma } else { State::Any };
         for (here, byte) in bytes.iter().enumerate().skip(at) {
             let is_new_line = std::mem::replace(&mut self.is_new_line, *byte == b'\n');
             if is_new_line && *byte == b'{' {
@@ -284,11 +282,11 @@ impl Recovery {
                 b'}' | b']' if self.depth > 0 => {
                     self.depth -= 1;
                     if self.depth == 0 {
-                        return (here + 1, Some(behind()));
+                        return (here + 1, Some(after()));
                     }
                 }
-                b',' | b']' if is_array && self.depth == 0 => return (here, Some(behind())),
-                b'\n' if !is_array && self.depth == 0 => return (here + 1, Some(behind())),
+                b',' | b']' if is_array && self.depth == 0 => return (here, Some(after())),
+                b'\n' if !is_array && self.depth == 0 => return (here + 1, Some(after())),
                 _ => {}
             }
         }

@@ -5,8 +5,7 @@ use jiff::Timestamp;
 use crate::number::Literal;
 use crate::timestamp::Clock;
 
-/// The unit of a Unix timestamp in nanoseconds, from its magnitude: until the year 5138, seconds have at most 11
-/// digits.
+/// The unit of a Unix timestamp in ns, from its magnitude: until the year 5138, seconds have at most 11 digits.
 pub fn unit(size: f64) -> i64 {
     match size.abs() {
         size if size < 1e11 => 1_000_000_000,

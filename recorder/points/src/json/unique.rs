@@ -5,8 +5,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value as Json};
 
-/// A value that records whether it had a duplicate member: `serde_json` silently keeps the last one. Arrays are left
-/// empty.
+/// A value that records a duplicate member: `serde_json` silently keeps the last one. Arrays are left empty.
 #[derive(Debug)]
 pub struct UniqueJson {
     pub json: Json,
@@ -70,11 +69,11 @@ impl<'de> Visitor<'de> for Reader {
     fn visit_map<A: MapAccess<'de>>(self, mut all: A) -> Result<UniqueJson, A::Error> {
         let (mut members, mut twice) = (Map::new(), None);
         while let Some((name, value)) = all.next_entry::<String, UniqueJson>()? {
-            let place = || match value.twice {
+            let prefix = || match value.twice {
                 Some(inner) => Some(format!("{name}.{inner}")),
                 None => members.contains_key(&name).then(|| name.clone()),
             };
-            twice = twice.or_else(place);
+            twice = twice.or_else(prefix);
             members.insert(name, value.json);
         }
         Ok(UniqueJson { json: members.into(), twice })

@@ -9,7 +9,6 @@ use super::slow::MAX_COLUMNS;
 use crate::heads::{HeadCache, NewHead};
 use crate::number;
 
-/// The series of a line.
 enum Series<'l> {
     HeadCache(u32),
     /// Not resolved yet.
@@ -17,8 +16,8 @@ enum Series<'l> {
 }
 
 impl Lines<'_> {
-    /// Reads the line that begins at `start` and returns the offset of the next. `None` if it needs the slow path;
-    /// nothing is added then.
+    /// Reads the line that begins at `start` and returns the next offset. `None`, with nothing added, for the slow
+    /// path.
     pub(super) fn fast_line(
         &mut self,
         known: &HeadCache,
@@ -36,8 +35,8 @@ impl Lines<'_> {
             }
         };
         let (len, tags, series) = match found {
-            Ok((place, head)) => {
-                self.head = place;
+            Ok((index, head)) => {
+                self.head = index;
                 if self.latest.0 != head.table {
                     self.latest = (head.table, *self.tables.get(&head.table)?);
                 }
@@ -49,17 +48,17 @@ impl Lines<'_> {
                 (text.len(), head.tags.len() as u32, Series::Unknown(head))
             }
         };
-        let form = &mut self.forms[self.latest.1];
-        let rows = self.batch.at(form.place);
+        let shape = &mut self.shapes[self.latest.1];
+        let rows = self.batch.at(shape.index);
         let (mut at, mut expected, mut count) = (start + len + 1, 0, tags as usize);
         let time = loop {
-            let place = form.field(bytes, at, expected)?;
-            if place != expected {
-                self.begun.push(std::mem::replace(&mut self.run, place..place));
+            let index = shape.field(bytes, at, expected)?;
+            if index != expected {
+                self.begun.push(std::mem::replace(&mut self.run, index..index));
             }
-            expected = place + 1;
+            expected = index + 1;
             self.run.end = expected;
-            let field = &mut form.fields[place];
+            let field = &mut shape.fields[index];
             if field.line == self.line {
                 return None;
             }
@@ -102,8 +101,8 @@ impl Lines<'_> {
             }
         };
         rows.end(series, time);
-        form.rows += 1;
-        self.cells_left -= form.fields.len() as i64;
+        shape.rows += 1;
+        self.cells_left -= shape.fields.len() as i64;
         Some(next)
     }
 }

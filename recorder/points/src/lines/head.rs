@@ -20,9 +20,9 @@ impl<'l> Head<'l> {
         let mut tags: Vec<(&str, &str)> = Vec::with_capacity(16);
         let (measurement, mut stop, mut rest) = cut(std::str::from_utf8(text).ok()?, [b',', b',']);
         while stop == Some(b',') {
-            let (name, equals, behind) = cut(rest, [b'=', b',']);
+            let (name, equals, after) = cut(rest, [b'=', b',']);
             let value;
-            (value, stop, rest) = cut(behind, [b'=', b',']);
+            (value, stop, rest) = cut(after, [b'=', b',']);
             let is_known =
                 tags.len() > MAX_FAST_TAGS || tags.iter().any(|(known, _)| *known == name);
             let is_usual = equals == Some(b'=') && !name.is_empty() && !value.is_empty();

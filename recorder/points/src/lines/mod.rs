@@ -18,14 +18,10 @@ use tidewire_table::{Batch, Column, Kind, TIME, Table, Value};
 
 use crate::heads::{NewHead, WireFormat};
 use crate::report::quote;
+use crate::row_builder::{MAX_BATCH_CELLS, NEW_HEADS_PER_FLUSH};
 use crate::{Heads, Refusal, Report, Target};
 use shape::Shape;
 use slow::{FieldValue, Line, SlowParser};
-
-/// Rows of a table times its columns, including nulls.
-const MAX_BATCH_CELLS: i64 = 8 << 20;
-
-const NEW_HEADS_PER_FLUSH: usize = 256;
 
 /// Reads line protocol into a batch.
 ///
@@ -51,8 +47,8 @@ pub struct Lines<'a> {
     /// The namespace in the series cache.
     space: u32,
     batch: Batch,
-    forms: Vec<Shape>,
-    /// Indices into `forms`, by table ID.
+    shapes: Vec<Shape>,
+    /// Indices into `shapes`, by table ID.
     tables: HashMap<u32, usize>,
     /// The same by the measurement.
     names: HashMap<String, (u32, usize)>,
@@ -87,7 +83,7 @@ impl<'a> Lines<'a> {
             target,
             space,
             batch,
-            forms: Vec::new(),
+            shapes: Vec::new(),
             tables: HashMap::new(),
             names: HashMap::new(),
             latest: (u32::MAX, 0),
@@ -131,7 +127,7 @@ impl<'a> Lines<'a> {
 
     /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
-        self.forms.clear();
+        self.shapes.clear();
         self.tables.clear();
         self.names.clear();
         self.begun.clear();
@@ -179,10 +175,10 @@ impl<'a> Lines<'a> {
     /// Reads one line and returns its length with the line feed; `None` if it is incomplete.
     fn read_slow(&mut self, bytes: &[u8], last: bool) -> Option<usize> {
         // The fast path may have begun a row.
-        if let Some(form) = self.forms.get(self.latest.1) {
-            let rows = self.batch.at(form.place);
+        if let Some(shape) = self.shapes.get(self.latest.1) {
+            let rows = self.batch.at(shape.index);
             for run in self.begun.drain(..).chain([std::mem::take(&mut self.run)]) {
-                form.fields[run].iter().for_each(|field| rows.unset(field.column));
+                shape.fields[run].iter().for_each(|field| rows.unset(field.column));
             }
         }
         let (line, read) = self.slow.read(bytes, last)?;
@@ -224,24 +220,24 @@ impl<'a> Lines<'a> {
             let measurement = line.measurement.clone().into_owned();
             return self.report.refuse(|| Refusal::Name { line: number, measurement, is_tag });
         }
-        let place = self.batch.place(&self.target.table(&line.measurement));
-        let rows = self.batch.at(place);
+        let index = self.batch.place(&self.target.table(&line.measurement));
+        let rows = self.batch.at(index);
         let table = rows.table().clone();
         if !table.takes(line.tags.iter().map(|(name, _)| &**name)) {
             let measurement = line.measurement.clone().into_owned();
             return self.report.refuse(|| Refusal::Tags { line: number, measurement });
         }
-        let form = *self.tables.entry(table.id).or_insert_with(|| {
-            self.forms.push(Shape::new(place));
-            let form = self.forms.len() - 1;
-            self.names.insert(line.measurement.clone().into_owned(), (table.id, form));
-            form
+        let shape = *self.tables.entry(table.id).or_insert_with(|| {
+            self.shapes.push(Shape::new(index));
+            let shape = self.shapes.len() - 1;
+            self.names.insert(line.measurement.clone().into_owned(), (table.id, shape));
+            shape
         });
-        let form = &mut self.forms[form];
+        let shape = &mut self.shapes[shape];
         let written: Vec<Box<[u8]>> = line.fields.iter().map(|(name, _)| written(name)).collect();
         let new: Vec<_> = (written.iter().zip(&line.fields))
             .filter(|(written, (_, value))| {
-                form.find(written).is_none_or(|at| form.fields[at].kind != kind(value))
+                shape.find(written).is_none_or(|at| shape.fields[at].kind != kind(value))
             })
             .map(|(written, (name, value))| {
                 (written, Column { name: (**name).into(), kind: kind(value) })
@@ -258,18 +254,18 @@ impl<'a> Lines<'a> {
         }
         for (written, column) in new {
             // The earlier rows get nulls in the new column.
-            self.cells_left -= form.rows;
-            let place = rows.column(&column.name, column.kind);
-            form.add(written.clone(), place, column.kind);
+            self.cells_left -= shape.rows;
+            let index = rows.column(&column.name, column.kind);
+            shape.add(written.clone(), index, column.kind);
         }
         for (written, (_, value)) in written.iter().zip(&line.fields) {
-            let Some(at) = form.find(written) else { continue };
-            rows.set(form.fields[at].column, plain(value));
+            let Some(at) = shape.find(written) else { continue };
+            rows.set(shape.fields[at].column, plain(value));
         }
         let series = rows.series(line.tags.iter().map(|(name, value)| (&**name, &**value)));
         rows.end(series, time);
-        form.rows += 1;
-        self.cells_left -= form.fields.len() as i64;
+        shape.rows += 1;
+        self.cells_left -= shape.fields.len() as i64;
         self.report.taken += 1;
         let start = text.len() - text.trim_ascii_start().len();
         if let Some(end) = head::end(&text[start..]) {

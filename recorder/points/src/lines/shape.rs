@@ -9,7 +9,7 @@ use crate::name::Name;
 #[derive(Debug)]
 pub struct Shape {
     /// The index of its rows in the batch.
-    pub place: usize,
+    pub index: usize,
     pub fields: Vec<Field>,
     pub rows: i64,
     names: HashMap<Box<[u8]>, usize>,
@@ -26,8 +26,8 @@ pub struct Field {
 }
 
 impl Shape {
-    pub fn new(place: usize) -> Self {
-        Self { place, fields: Vec::new(), rows: 0, names: HashMap::new() }
+    pub fn new(index: usize) -> Self {
+        Self { index, fields: Vec::new(), rows: 0, names: HashMap::new() }
     }
 
     /// The index of a field by its written name, including the `=`.
@@ -39,10 +39,10 @@ impl Shape {
     pub fn add(&mut self, name: Box<[u8]>, column: usize, kind: Kind) {
         let next = self.fields.len();
         if let Some(known) = self.names.insert(name.clone(), next)
-            && let Some(place) = self.fields.iter().position(|field| field.column == column)
+            && let Some(index) = self.fields.iter().position(|field| field.column == column)
         {
-            debug_assert_ne!(known, place, "it was found");
-            self.names.insert(name, place);
+            debug_assert_ne!(known, index, "it was found");
+            self.names.insert(name, index);
             return;
         }
         self.fields.push(Field { name: Name::new(name), column, kind, line: 0 });

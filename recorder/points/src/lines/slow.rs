@@ -1,5 +1,4 @@
-//! The slow path: the complete parser, which also locates errors. This module is the only user of `tidewire_line`'s
-//! parser.
+//! The slow path: the complete parser, which also locates errors. It wraps `tidewire_line`'s parser.
 
 pub use tidewire_line::{FieldValue, Line, MAX_COLUMNS};
 use tidewire_line::{Found, Search, parse};

@@ -13,7 +13,6 @@ pub struct Query {
     pub matchers: Vec<Matcher>,
 }
 
-/// A label matcher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matcher {
     /// The label's name. `__name__` is the metric's name.

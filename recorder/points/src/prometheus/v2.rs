@@ -6,7 +6,6 @@ use crate::protobuf::wire::{Broken, Value, Wire, put_bytes};
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum V2Error {
-    /// It is malformed.
     #[error("no io.prometheus.write.v2.Request: {0}")]
     Malformed(String),
     /// Its labels are too long together.

@@ -26,7 +26,7 @@ pub fn read(
     known: &HeadCache,
     message: &[u8],
 ) -> Result<(), (Wrong, u64)> {
-    let all = |wrong| (wrong, samples(message));
+    let all = |invalid| (invalid, samples(message));
     let mut wire = Wire::new(message);
     let first = match wire.next() {
         Ok(Some((1, Plain::Bytes(first)))) if message[0] == LABEL_KEY => label(first).ok(),
@@ -37,12 +37,12 @@ pub fn read(
         return read(into, known, &sorted);
     };
     let end = wire.at;
-    let mut wrong = None;
-    let form = into.form(&message[..end], || {
-        measurement(name).map_err(|why| wrong = Some(why)).ok().map(Cow::Borrowed)
+    let mut invalid = None;
+    let shape = into.shape(&message[..end], || {
+        measurement(name).map_err(|why| invalid = Some(why)).ok().map(Cow::Borrowed)
     });
-    let form = form.ok_or_else(|| all(wrong.unwrap_or_else(nameless)))?;
-    let mut series = match into.expect(known, form, &message[end..]) {
+    let shape = shape.ok_or_else(|| all(invalid.unwrap_or_else(nameless)))?;
+    let mut series = match into.expect(known, shape, &message[end..]) {
         Some((series, len)) if message.get(end + len) != Some(&LABEL_KEY) => {
             wire.at += len;
             Some(series)
@@ -72,32 +72,32 @@ pub fn read(
         }
     }
     if series.is_none() && has_rows {
-        series = Some(series_of(into, known, form, &message[end..wire.at]).map_err(all)?);
+        series = Some(series_of(into, known, shape, &message[end..wire.at]).map_err(all)?);
     }
-    put(into, form, series.filter(|_| has_rows), wire)
+    put(into, shape, series.filter(|_| has_rows), wire)
 }
 
 /// Adds samples one by one. Without a series none of them becomes a row.
 fn put(
     into: &mut RowBuilder<'_>,
-    form: usize,
+    shape: usize,
     series: Option<u32>,
     mut wire: Wire<'_>,
 ) -> Result<(), (Wrong, u64)> {
     let since = into.target.since;
     into.begin();
-    let mut row = into.row(form);
+    let mut row = into.row(shape);
     let field = match row.expect(VALUE_FIELD) {
         Some((field, _)) => field,
         None => row.field(&VALUE_FIELD[..5], || Some("value".into())).unwrap_or(0),
     };
-    let place = series.map(|series| (series, row.column(field, Kind::Float)));
-    let (mut taken, mut refused, mut wrong) = (0, 0, None);
+    let index = series.map(|series| (series, row.column(field, Kind::Float)));
+    let (mut taken, mut refused, mut invalid) = (0, 0, None);
     while let Ok(Some(field)) = wire.next() {
         let reason = match field {
             (2, Plain::Bytes(message)) => match sample(message) {
                 Ok((value, Some(time))) if time >= since => {
-                    if let Some((series, column)) = place {
+                    if let Some((series, column)) = index {
                         if value.is_finite() {
                             row.rows.set(column, Value::Float(value));
                         } else {
@@ -119,10 +119,10 @@ fn put(
             _ => continue,
         };
         refused += 1;
-        wrong = wrong.or(Some(Wrong::new("", reason)));
+        invalid = invalid.or(Some(Wrong::new("", reason)));
     }
-    into.count_rows(form, taken);
-    wrong.map_or(Ok(()), |wrong| Err((wrong, refused)))
+    into.count_rows(shape, taken);
+    invalid.map_or(Ok(()), |invalid| Err((invalid, refused)))
 }
 
 /// Value and time, which is `None` if 64 bits of nanoseconds cannot hold it.

@@ -1,7 +1,6 @@
 //! Points in Protocol Buffers, as `points.proto` describes them, and as Prometheus sends them.
 //!
-//! `wire` decodes fields, `point` reads one row, and `series` many. Each is read separately, so an invalid one does not
-//! affect the others.
+//! `wire` decodes fields, `point` reads one row, and `series` many. An invalid one does not affect the others.
 
 mod point;
 mod series;
@@ -74,9 +73,9 @@ impl Wrong {
 }
 
 impl From<Wrong> for PointError {
-    fn from(wrong: Wrong) -> Self {
-        let member = Some(wrong.member).filter(|member| !member.is_empty());
-        Self { member, ..Self::new(wrong.reason) }
+    fn from(invalid: Wrong) -> Self {
+        let member = Some(invalid.member).filter(|member| !member.is_empty());
+        Self { member, ..Self::new(invalid.reason) }
     }
 }
 
@@ -168,19 +167,21 @@ impl<'a> Protobuf<'a> {
     }
 
     fn point(&mut self, known: &HeadCache, message: &[u8]) {
-        if let Err(wrong) = point::read(&mut self.into, known, &mut self.ordered, message) {
+        if let Err(invalid) = point::read(&mut self.into, known, &mut self.ordered, message) {
             let index = Some(self.points);
-            self.into.report.point_error(|| PointError { index, ..wrong.into() });
+            self.into.report.point_error(|| PointError { index, ..invalid.into() });
         }
         self.points += 1;
     }
 
     fn series(&mut self, known: &HeadCache, message: &[u8]) {
         let (index, report) = (self.series, series::read(&mut self.into, known, message));
-        if let Err((wrong, rows)) = report {
-            let place = format!("series[{index}].{}", wrong.member);
-            let member = Some(place.trim_end_matches('.').to_owned());
-            self.into.report.point_error(|| PointError { member, ..PointError::new(wrong.reason) });
+        if let Err((invalid, rows)) = report {
+            let prefix = format!("series[{index}].{}", invalid.member);
+            let member = Some(prefix.trim_end_matches('.').to_owned());
+            self.into
+                .report
+                .point_error(|| PointError { member, ..PointError::new(invalid.reason) });
             self.into.report.refused += rows.max(1) - 1;
         }
         self.series += 1;
@@ -188,9 +189,9 @@ impl<'a> Protobuf<'a> {
 
     /// The samples of a Prometheus series.
     fn samples(&mut self, known: &HeadCache, message: &[u8]) {
-        if let Err((wrong, samples)) = write::read(&mut self.into, known, message) {
+        if let Err((invalid, samples)) = write::read(&mut self.into, known, message) {
             let index = Some(self.series);
-            self.into.report.point_error(|| PointError { index, ..wrong.into() });
+            self.into.report.point_error(|| PointError { index, ..invalid.into() });
             self.into.report.refused += samples.max(1) - 1;
         }
         self.series += 1;
@@ -203,7 +204,6 @@ fn text<'b>(value: Plain<'b>, member: &str) -> Result<&'b str, Wrong> {
     std::str::from_utf8(bytes).map_err(|_| Wrong::new(member, "expected UTF-8"))
 }
 
-/// The name of a measurement.
 pub fn measurement(bytes: &[u8]) -> Result<&str, Wrong> {
     let name = text(Plain::Bytes(bytes), "measurement")?;
     match name.is_empty() || name.contains('\0') {

@@ -27,8 +27,7 @@ struct Values<'i> {
     left_out: usize,
 }
 
-/// Adds a point. Most encoders write fields in the order of their numbers; other points are first reordered into
-/// `ordered`.
+/// Adds a point. Most encoders write fields in the order of their numbers; others are first reordered into `ordered`.
 pub fn read(
     into: &mut RowBuilder<'_>,
     known: &HeadCache,
@@ -42,15 +41,15 @@ pub fn read(
     }
     wire.at = 1;
     let name = wire.delimited()?;
-    let mut wrong = None;
-    let form = into.form(&message[..wire.at], || {
-        measurement(name).map_err(|why| wrong = Some(why)).ok().map(Cow::Borrowed)
+    let mut invalid = None;
+    let shape = into.shape(&message[..wire.at], || {
+        measurement(name).map_err(|why| invalid = Some(why)).ok().map(Cow::Borrowed)
     });
-    let Some(form) = form else {
-        return Err(wrong.unwrap_or_else(|| Wrong::kind("measurement")));
+    let Some(shape) = shape else {
+        return Err(invalid.unwrap_or_else(|| Wrong::kind("measurement")));
     };
     let is_head = |at: usize| matches!(message.get(at), Some(&(MEASUREMENT | TAG)));
-    let (expected, tags) = match into.expect(known, form, &message[wire.at..]) {
+    let (expected, tags) = match into.expect(known, shape, &message[wire.at..]) {
         Some((series, len)) if !is_head(wire.at + len) => {
             wire.at += len;
             (Some(series), &[][..])
@@ -63,22 +62,22 @@ pub fn read(
             (None, &message[start..wire.at])
         }
     };
-    let mut values = Values { row: into.row(form), count: 0, left_out: 0 };
+    let mut values = Values { row: into.row(shape), count: 0, left_out: 0 };
     let read = rest(&mut values, wire);
     let Values { count, left_out, .. } = values;
     let time = match read {
         Ok(Some(time)) => time.unwrap_or_else(|| into.now()),
         Ok(None) => {
-            into.undo(form);
+            into.undo(shape);
             return sort(into, known, ordered, message);
         }
-        Err(wrong) => {
-            into.undo(form);
-            return Err(wrong);
+        Err(invalid) => {
+            into.undo(shape);
+            return Err(invalid);
         }
     };
     if time < into.target.since {
-        into.undo(form);
+        into.undo(shape);
         return Err(Wrong::old());
     }
     match (count, left_out) {
@@ -91,37 +90,36 @@ pub fn read(
     }
     let series = match expected {
         Some(series) => series,
-        None => series(into, known, form, tags).inspect_err(|_| into.undo(form))?,
+        None => series(into, known, shape, tags).inspect_err(|_| into.undo(shape))?,
     };
-    into.end(form, series, time);
+    into.end(shape, series, time);
     Ok(())
 }
 
-/// The series of these tags.
 pub fn series(
     into: &mut RowBuilder<'_>,
     known: &HeadCache,
-    form: usize,
+    shape: usize,
     entries: &[u8],
 ) -> Result<u32, Wrong> {
     if !entries.is_empty()
-        && let Some(series) = into.find(known, form, entries)
+        && let Some(series) = into.find(known, shape, entries)
     {
         return Ok(series);
     }
     // Go encodes maps in a different order each time.
     let ordered = in_order(entries).filter(|ordered| ordered != entries);
-    if let Some(series) = ordered.as_ref().and_then(|tags| into.find(known, form, tags)) {
+    if let Some(series) = ordered.as_ref().and_then(|tags| into.find(known, shape, tags)) {
         return Ok(series);
     }
-    let mut wrong = None;
-    let read = || tags(entries).map_err(|why| wrong = Some(why)).ok();
-    let series = into.series(known, form, entries, read).ok_or_else(|| {
+    let mut invalid = None;
+    let read = || tags(entries).map_err(|why| invalid = Some(why)).ok();
+    let series = into.series(known, shape, entries, read).ok_or_else(|| {
         let reason = || format!("at most {MAX_TAGS} different tags in all points of a measurement");
-        wrong.unwrap_or_else(|| Wrong::new("tags", reason()))
+        invalid.unwrap_or_else(|| Wrong::new("tags", reason()))
     })?;
     if let Some(ordered) = ordered {
-        into.add_ordered(form, &ordered, series);
+        into.add_ordered(shape, &ordered, series);
     }
     Ok(series)
 }
@@ -192,17 +190,17 @@ impl Values<'_> {
         let mut wire = Wire::new(entry);
         let find = |row: &mut Row<'_>| {
             let name = name(entry)?;
-            row.find(name).map(|place| (place, name.len()))
+            row.find(name).map(|index| (index, name.len()))
         };
-        if let Some((place, len)) = self.row.expect(entry).or_else(|| find(&mut self.row)) {
+        if let Some((index, len)) = self.row.expect(entry).or_else(|| find(&mut self.row)) {
             // Its name is predicted, and usually only the value follows.
             if let [VALUE, 9, DOUBLE, value @ ..] = &entry[len..]
                 && let Ok(value) = <[u8; 8]>::try_from(value)
-                && self.row.is_new(place)
+                && self.row.is_new(index)
             {
                 match finite(f64::from_le_bytes(value)) {
                     Some(value) => {
-                        self.row.set(place, value);
+                        self.row.set(index, value);
                         self.count += 1;
                     }
                     None => self.left_out += 1,
@@ -213,7 +211,7 @@ impl Values<'_> {
             if let Some((2, Plain::Bytes(value))) = wire.next()?
                 && wire.at == entry.len()
             {
-                return self.put(place, value);
+                return self.put(index, value);
             }
             wire.at = 0;
         }
@@ -229,22 +227,22 @@ impl Values<'_> {
         // The written form that the fast path compares.
         let mut written = Vec::new();
         put_bytes(&mut written, 1, name);
-        let mut wrong = None;
-        let place = self.row.field(&written, || {
+        let mut invalid = None;
+        let index = self.row.field(&written, || {
             let name = text(Plain::Bytes(name), "fields").and_then(|name| {
                 check(name).map_err(|why| Wrong::name("fields", name, why)).map(|()| name)
             });
-            name.map_err(|why| wrong = Some(why)).ok().map(Cow::Borrowed)
+            name.map_err(|why| invalid = Some(why)).ok().map(Cow::Borrowed)
         });
-        match place {
-            Some(place) => self.put(place, value),
-            None => Err(wrong.unwrap_or_else(|| Wrong::kind("fields"))),
+        match index {
+            Some(index) => self.put(index, value),
+            None => Err(invalid.unwrap_or_else(|| Wrong::kind("fields"))),
         }
     }
 
     /// Sets a field, replacing an earlier value.
     #[inline]
-    fn put(&mut self, place: usize, message: &[u8]) -> Result<(), Wrong> {
+    fn put(&mut self, index: usize, message: &[u8]) -> Result<(), Wrong> {
         let mut value = None;
         let mut wire = Wire::new(message);
         while let Some(field) = wire.next()? {
@@ -253,23 +251,23 @@ impl Values<'_> {
                 (2, Plain::Varint(number)) => Some(Value::Integer(number as i64)),
                 (3, Plain::Varint(number)) => Some(Value::Unsigned(number)),
                 (4, given @ Plain::Bytes(_)) => {
-                    let member = || format!("fields.{}", self.row.name(place));
+                    let member = || format!("fields.{}", self.row.name(index));
                     let text = text(given, "").map_err(|why| Wrong::new(member(), why.reason))?;
                     Some(Value::Text(text))
                 }
                 (5, Plain::Varint(number)) => Some(Value::Boolean(number != 0)),
                 (1..=5, _) => {
-                    return Err(Wrong::kind(&format!("fields.{}", self.row.name(place))));
+                    return Err(Wrong::kind(&format!("fields.{}", self.row.name(index))));
                 }
                 _ => continue,
             });
         }
-        if !self.row.is_new(place) {
-            self.row.clear(place);
+        if !self.row.is_new(index) {
+            self.row.clear(index);
         }
         match value {
             Some(Some(value)) => {
-                self.row.set(place, value);
+                self.row.set(index, value);
                 self.count += 1;
             }
             Some(None) => self.left_out += 1,

@@ -59,7 +59,7 @@ pub fn read(
     let read = parts();
     let rows = times.len() as u64 / 8;
     let read = read.and_then(|()| put(into, known, name, &tags, &times, &columns));
-    read.map_err(|wrong| (wrong, rows))
+    read.map_err(|invalid| (invalid, rows))
 }
 
 fn put(
@@ -88,12 +88,12 @@ fn put(
     let mut written = Vec::new();
     put_bytes(&mut written, 1, name.as_bytes());
     into.begin();
-    let form = into.form(&written, || Some(Cow::Borrowed(name)));
-    let form = form.ok_or_else(|| Wrong::kind("measurement"))?;
-    let series = point::series(into, known, form, tags)?;
+    let shape = into.shape(&written, || Some(Cow::Borrowed(name)));
+    let shape = shape.ok_or_else(|| Wrong::kind("measurement"))?;
+    let series = point::series(into, known, shape, tags)?;
     let since = into.target.since;
-    let mut row = into.row(form);
-    let mut places = Vec::with_capacity(sources.len());
+    let mut row = into.row(shape);
+    let mut indices = Vec::with_capacity(sources.len());
     for column in columns.iter().filter(|column| column.kind.is_some()) {
         written.clear();
         put_bytes(&mut written, 1, column.name.as_bytes());
@@ -102,20 +102,20 @@ fn put(
         if !row.is_new(field) {
             return Err(Wrong::new(format!("columns.{}", column.name), "this name occurs twice"));
         }
-        places.push(field);
+        indices.push(field);
     }
-    for (place, source) in places.iter_mut().zip(&sources) {
-        *place = row.column(*place, source.kind);
+    for (index, source) in indices.iter_mut().zip(&sources) {
+        *index = row.column(*index, source.kind);
     }
     let (mut taken, mut old, mut empty) = (0, 0, 0);
     for (number, time) in (0..).zip(times.as_chunks().0) {
         let time = i64::from_le_bytes(*time);
         let mut values = 0;
-        for (source, place) in sources.iter_mut().zip(&places) {
+        for (source, index) in sources.iter_mut().zip(&indices) {
             if let Some(value) = source.value(number)
                 && time >= since
             {
-                row.rows.set(*place, value);
+                row.rows.set(*index, value);
                 values += 1;
             }
         }
@@ -128,7 +128,7 @@ fn put(
             }
         }
     }
-    into.count_rows(form, taken);
+    into.count_rows(shape, taken);
     into.report.left_out += empty;
     if old > 0 {
         into.report.refused += old - 1;
@@ -186,7 +186,7 @@ impl<'b> Column<'b> {
     /// Its values, if it has some: as many as there are rows, or as `rows` says.
     fn source(&'b self, all: usize) -> Result<Option<Source<'b>>, Wrong> {
         let Some(kind) = self.kind else { return Ok(None) };
-        let wrong = |reason: String| Err(Wrong::new(format!("columns.{}", self.name), reason));
+        let invalid = |reason: String| Err(Wrong::new(format!("columns.{}", self.name), reason));
         let values = match kind {
             Kind::Float => self.numbers.len() / 8,
             Kind::Text => self.texts.len(),
@@ -194,14 +194,18 @@ impl<'b> Column<'b> {
         };
         let expected = if self.rows.is_empty() { all } else { count(&self.rows) };
         if values != expected {
-            return wrong(format!("expected {expected} values, one for each row, found {values}"));
+            return invalid(format!(
+                "expected {expected} values, one for each row, found {values}"
+            ));
         }
         let mut rows = (!self.rows.is_empty()).then(|| Wire::new(&self.rows));
         let (mut wire, mut before) = (Wire::new(&self.rows), None);
         while wire.at < wire.bytes.len() {
             let row = wire.varint()?;
             if before.is_some_and(|before| before >= row) || row >= all as u64 {
-                return wrong(format!("expected its rows ascending and below {all}, found {row}"));
+                return invalid(format!(
+                    "expected its rows ascending and below {all}, found {row}"
+                ));
             }
             before = Some(row);
         }
@@ -235,7 +239,6 @@ impl Source<'_> {
     }
 }
 
-/// Appends fixed64 values.
 fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Fixed64(number) => to.to_mut().extend_from_slice(&number.to_le_bytes()),
@@ -245,7 +248,6 @@ fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result
     Ok(())
 }
 
-/// Appends varints.
 fn add_varints<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Varint(number) => put_varint(to.to_mut(), number),
@@ -269,7 +271,6 @@ fn join<'b>(to: &mut Numbers<'b>, packed: &'b [u8]) {
     }
 }
 
-/// Counts varints.
 fn count(numbers: &[u8]) -> usize {
     numbers.iter().filter(|byte| **byte < 0x80).count()
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 
 const MAX_MESSAGE_BYTES: u64 = i32::MAX as u64;
-
 const MAX_GROUP_DEPTH: usize = 100;
 
 /// The fields of a message.
@@ -80,10 +79,10 @@ impl<'b> Wire<'b> {
 
     fn long_varint(&mut self) -> Result<u64, Broken> {
         let mut number = 0;
-        for (place, byte) in self.bytes[self.at..].iter().take(10).enumerate() {
-            number |= u64::from(byte & 0x7f) << (7 * place);
+        for (index, byte) in self.bytes[self.at..].iter().take(10).enumerate() {
+            number |= u64::from(byte & 0x7f) << (7 * index);
             if *byte < 0x80 {
-                self.at += place + 1;
+                self.at += index + 1;
                 return Ok(number);
             }
         }
@@ -98,7 +97,6 @@ impl<'b> Wire<'b> {
         Ok(*bytes)
     }
 
-    /// A length-delimited value.
     #[inline]
     pub fn delimited(&mut self) -> Result<&'b [u8], Broken> {
         let len = self.varint()?;
@@ -171,13 +169,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told_from_what_is_wrong() {
+    fn truncated_input_is_distinguished_from_invalid_input() {
         assert_eq!(all(&[0x12, 0x07, b't']), Err(Broken::Short(9)));
         assert_eq!(all(&[0x08]), Err(Broken::Short(2)));
         assert_eq!(all(&[0x08, 0x80]), Err(Broken::Short(3)));
         assert_eq!(all(&[0x09, 0]), Err(Broken::Short(9)));
-        for wrong in [&[0x00, 0x00][..], &[0x0f], &[0x0c], &[0x0b, 0x14], &[0xff; 11]] {
-            assert_eq!(all(wrong), Err(Broken::Invalid), "{wrong:x?}");
+        for invalid in [&[0x00, 0x00][..], &[0x0f], &[0x0c], &[0x0b, 0x14], &[0xff; 11]] {
+            assert_eq!(all(invalid), Err(Broken::Invalid), "{invalid:x?}");
         }
         assert_eq!(all(b"\x12\xff\xff\xff\xff\xff\x01"), Err(Broken::Invalid));
     }

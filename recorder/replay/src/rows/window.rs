@@ -94,8 +94,7 @@ impl Window {
             || self.max_rows < usize::MAX && self.bytes.len() > MAX_PAYLOAD_BYTES
     }
 
-    /// Adds the undamaged rows of a table. Returns false if the window is full. Logs once per track why rows cannot be
-    /// encoded.
+    /// Adds the undamaged rows of a table. Returns false if the window is full. Logs encoding errors once per track.
     pub fn add(
         &mut self,
         tables: &Tables,
@@ -123,20 +122,20 @@ impl Window {
         for some in series.chunks(SERIES_PER_READ) {
             let want = Want { times: self.times.clone(), ..Want::new(some, &fields) };
             let (mut last, errors) = (None, RefCell::new(Vec::new()));
-            let mut take = |series: u32, piece: &Piece<'_>| {
+            let mut take = |series: u32, chunk: &Piece<'_>| {
                 if last != Some(series) {
                     last = Some(series);
                     self.sources.push(Source::new(track, all, series, &tags));
                 }
                 let whole = errors.borrow().is_empty();
                 let has_any =
-                    |row: usize| piece.cells.iter().flatten().any(|c| c.get(row).is_some());
-                for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
+                    |row: usize| chunk.cells.iter().flatten().any(|c| c.get(row).is_some());
+                for (time, row) in chunk.times.iter().zip(chunk.rows.clone()) {
                     // Nothing may be left of a row after damage.
                     if !whole && !has_any(row) {
                         continue;
                     }
-                    if let Err(what) = self.put(&view, piece.cells, row, *time)
+                    if let Err(what) = self.put(&view, chunk.cells, row, *time)
                         && reported.insert(track)
                     {
                         tracing::warn!(table = %name, "rows that fit no sample are skipped: {what}");

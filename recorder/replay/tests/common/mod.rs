@@ -10,7 +10,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_qos::{History, Qos};
 use tidewire_store::{Store, TopicMeta};
 
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time of all recordings' beginning.
 pub const START: i64 = 1_700_000_000_000_000_000;
@@ -63,7 +63,7 @@ pub fn record(dir: &Path, topic: &str, qos: &Qos, samples: impl Iterator<Item = 
 
 /// The numbers of the next samples.
 pub fn numbers(reader: &RawReader, count: usize) -> Vec<u8> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut numbers = Vec::new();
     while numbers.len() < count && Instant::now() < deadline {
         let sample = reader.recv_timeout(Duration::from_millis(100)).unwrap();

@@ -58,9 +58,9 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
 impl Step for Convert {
     fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = vec![false; rows.len()];
-        let mut made = Vec::new();
-        for place in numbers(rows, &self.fields) {
-            let (column, cells) = &rows.columns[place];
+        let mut output = Vec::new();
+        for index in numbers(rows, &self.fields) {
+            let (column, cells) = &rows.columns[index];
             let by = |value: f64| self.by.of(value);
             let values: Vec<f64> = match &cells.values {
                 Values::Float(values) => values.iter().map(|value| by(*value)).collect(),
@@ -70,12 +70,12 @@ impl Step for Convert {
             };
             changed.iter_mut().enumerate().for_each(|(row, it)| *it |= cells.has(row));
             let cells = Cells { values: Values::Float(values), valid: cells.valid.clone() };
-            made.push((column.kind, place, column.name.clone(), cells));
+            output.push((column.kind, index, column.name.clone(), cells));
         }
         // Converted integers merge into the float column, and their own column is removed.
-        made.sort_by_key(|(kind, place, ..)| (*kind != Kind::Float, std::cmp::Reverse(*place)));
-        for (_, place, name, cells) in made {
-            rows.replace(place, Column { name, kind: Kind::Float }, Arc::new(cells));
+        output.sort_by_key(|(kind, index, ..)| (*kind != Kind::Float, std::cmp::Reverse(*index)));
+        for (_, index, name, cells) in output {
+            rows.replace(index, Column { name, kind: Kind::Float }, Arc::new(cells));
         }
         changed.iter().filter(|it| **it).count()
     }

@@ -43,7 +43,7 @@ impl Step for Derive {
         for (name, calculation) in &self.0 {
             let series = rows.table.series.read().clone();
             let named: Vec<_> = calculation.names().iter().map(|name| rows.named(name)).collect();
-            let (mut made, mut values) = (MixedColumn::default(), vec![Cell::Null; named.len()]);
+            let (mut output, mut values) = (MixedColumn::default(), vec![Cell::Null; named.len()]);
             for (row, changed) in changed.iter_mut().enumerate() {
                 for (value, named) in values.iter_mut().zip(&named) {
                     *value = named.get(&series, rows.series[row], row).map_or(Cell::Null, cell);
@@ -54,16 +54,16 @@ impl Step for Derive {
                     Cell::Unsigned(value) => Value::Unsigned(value),
                     Cell::Boolean(value) => Value::Boolean(value),
                     Cell::Text(text) => {
-                        made.put(row, Value::Text(&text));
+                        output.put(row, Value::Text(&text));
                         *changed = true;
                         continue;
                     }
                     Cell::Null | Cell::Time(_) => continue,
                 };
-                made.put(row, value);
+                output.put(row, value);
                 *changed = true;
             }
-            rows.overwrite(name, made.end(rows.len()), &[]);
+            rows.overwrite(name, output.end(rows.len()), &[]);
         }
         changed.iter().filter(|it| **it).count()
     }

@@ -35,12 +35,12 @@ const KEYS: [&str; 8] =
 
 pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let keys = problems.fields(given.node, "`lookup`", &KEYS)?;
-    let (Some(place), Some(tag)) = (keys.get("file"), keys.get("tag")) else {
+    let (Some(file_node), Some(tag)) = (keys.get("file"), keys.get("tag")) else {
         let remedy = "write `{file: pumps.csv, tag: pump}`";
         problems.add(&given.node.span, "`lookup` needs a file and a tag", remedy);
         return None;
     };
-    let file = text(place, "`file`", problems)?;
+    let file = text(file_node, "`file`", problems)?;
     let tag = text(tag, "`tag`", problems)?;
     let mut option = |name: &str| {
         keys.get(name)
@@ -54,7 +54,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
     };
     let sheet = Sheet::open(&given.folder.join(&file), &options).map_err(|error| {
         let remedy = "give the path of a CSV file, as seen from the folder of this file";
-        problems.add(&place.span, error.to_string(), remedy);
+        problems.add(&file_node.span, error.to_string(), remedy);
     });
     let sheet = sheet.ok()?;
     let names: Vec<&str> = sheet.names.iter().map(String::as_str).collect();
@@ -78,15 +78,15 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
     let fields = listed("fields").unwrap_or_default();
     let rest = |at: &usize| *at != by && !fields.contains(at) && !names[*at].is_empty();
     let tags = listed("tags").unwrap_or_else(|| (0..names.len()).filter(rest).collect());
-    if let Some(wrong) = tags.iter().chain(&fields).find(|at| names[**at] == TIME) {
-        let what = format!("the column `{}` can name no tag and no field", names[*wrong]);
-        problems.add(&place.span, what, "give it another name in the file, or leave it out");
+    if let Some(invalid) = tags.iter().chain(&fields).find(|at| names[**at] == TIME) {
+        let what = format!("the column `{}` can name no tag and no field", names[*invalid]);
+        problems.add(&file_node.span, what, "give it another name in the file, or leave it out");
     }
     let mut lines = HashMap::new();
     for (line, row) in sheet.rows.iter().enumerate() {
         if !row[by].is_empty() && lines.insert(row[by].clone(), line).is_some() {
             let what = format!("{file} has two lines for `{}`", row[by]);
-            problems.add(&place.span, what, "leave one of them");
+            problems.add(&file_node.span, what, "leave one of them");
         }
     }
     let list = LookupTable { tag, lines, tags, fields, sheet, file };
@@ -102,11 +102,11 @@ impl Step for Lookup {
         let mut fields: Vec<MixedColumn> =
             list.fields.iter().map(|_| MixedColumn::default()).collect();
         for (row, series) in series.iter().enumerate() {
-            let place = *series as usize;
-            if lines.len() <= place {
-                lines.resize(place + 1, None);
+            let index = *series as usize;
+            if lines.len() <= index {
+                lines.resize(index + 1, None);
             }
-            let line = *lines[place].get_or_insert_with(|| list.line(&tags(&table, *series)));
+            let line = *lines[index].get_or_insert_with(|| list.line(&tags(&table, *series)));
             let Some(line) = line else { continue };
             found += 1;
             for (column, into) in list.fields.iter().zip(&mut fields) {
@@ -148,7 +148,6 @@ impl Step for Lookup {
 }
 
 impl LookupTable {
-    /// The line for a series.
     fn line(&self, tags: &[(String, String)]) -> Option<usize> {
         let (_, value) = tags.iter().find(|(name, _)| *name == self.tag)?;
         self.lines.get(value).copied()

@@ -45,7 +45,6 @@ pub(crate) const ON_FAILURE_NAMES: [(&str, OnFailure); 5] = [
     ("keep", OnFailure::Keep),
 ];
 
-/// One rule of a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub name: String,
@@ -152,7 +151,6 @@ impl Names {
 
 /// The input of a rule's parser.
 pub(crate) struct RuleSource<'a> {
-    /// Its value.
     pub node: &'a Rc<Node>,
     /// Fields that the rule names.
     pub fields: Names,
@@ -183,7 +181,6 @@ fn other(step: impl Step + 'static) -> Option<Action> {
     Some(Action::Other(Box::new(step)))
 }
 
-/// Parses a number.
 fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
     let text = &problems.scalar(node, what)?.text;
     let number = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
@@ -193,7 +190,6 @@ fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
     number
 }
 
-/// Parses a string.
 fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
     problems.scalar(node, what).map(|scalar| scalar.text.clone())
 }

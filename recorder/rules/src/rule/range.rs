@@ -68,13 +68,13 @@ impl Step for Range {
 
 impl SampleCheck for Range {
     fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
-        let mut wrong = None;
+        let mut invalid = None;
         sample.numbers(&self.fields, &mut |name, value| {
-            if wrong.is_none() && !self.allows(value) {
-                wrong = Some(self.reason(name, value));
+            if invalid.is_none() && !self.allows(value) {
+                invalid = Some(self.reason(name, value));
             }
         });
-        wrong.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
+        invalid.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
     }
 
     fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {

@@ -104,11 +104,11 @@ impl Rates {
             let last = fields.entry(named.name.to_string()).or_default();
             for (row, series) in series.iter().enumerate() {
                 let Some(now) = value(&cells, row).filter(|_| !rows.removed[row]) else { continue };
-                let (place, time) = (*series as usize, rows.times[row]);
-                if last.len() <= place {
-                    last.resize(place + 1, None);
+                let (index, time) = (*series as usize, rows.times[row]);
+                if last.len() <= index {
+                    last.resize(index + 1, None);
                 }
-                if let Some(before) = last[place] {
+                if let Some(before) = last[index] {
                     for (at, rule) in &own {
                         if let Some(reason) = rule.violation(&named.name, before, (time, now)) {
                             rows.fail(*at, row, Some(column), reason);
@@ -116,8 +116,8 @@ impl Rates {
                     }
                 }
                 let is_stored = !rows.removed[row] && rows.columns[column].1.has(row);
-                if is_stored && last[place].is_none_or(|(then, _)| time >= then) {
-                    last[place] = Some((time, now));
+                if is_stored && last[index].is_none_or(|(then, _)| time >= then) {
+                    last[index] = Some((time, now));
                 }
             }
         }
@@ -151,13 +151,13 @@ struct Samples {
 
 impl SampleCheck for Samples {
     fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
-        let (last, mut wrong) = (self.last.of(sample.info), None);
+        let (last, mut invalid) = (self.last.of(sample.info), None);
         sample.numbers(&self.rate.fields, &mut |name, value| {
             let now = (sample.info.source_time, value);
             let why = || self.rate.violation(name, *last.get(name)?, now);
-            wrong = wrong.take().or_else(why);
+            invalid = invalid.take().or_else(why);
         });
-        wrong.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
+        invalid.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
     }
 
     fn take(&mut self, sample: &DecodedSample<'_>) {

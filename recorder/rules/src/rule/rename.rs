@@ -49,8 +49,8 @@ impl Step for Rename {
         }
         for (old, new) in self.fields.iter().filter(|(old, new)| old != new) {
             let is_old = |(column, _): &(Column, _)| *column.name == **old;
-            while let Some(place) = rows.columns.iter().position(is_old) {
-                let (column, cells) = rows.columns[place].clone();
+            while let Some(index) = rows.columns.iter().position(is_old) {
+                let (column, cells) = rows.columns[index].clone();
                 let is_new = |(column, _): &&(Column, _)| *column.name == **new;
                 let there: Vec<_> =
                     rows.columns.iter().filter(is_new).map(|(_, cells)| cells.clone()).collect();
@@ -61,7 +61,7 @@ impl Step for Rename {
                     }
                 }
                 changed = changed.max((0..rows.len()).filter(has).count());
-                rows.replace(place, Column { name: new.as_str().into(), ..column }, cells);
+                rows.replace(index, Column { name: new.as_str().into(), ..column }, cells);
             }
         }
         changed
@@ -78,11 +78,11 @@ impl Step for Rename {
 
 fn rename(tags: &mut Tags, names: &Names) -> Result<(), String> {
     for (old, new) in names {
-        let Some(place) = tags.iter().position(|(name, _)| name == old) else { continue };
+        let Some(index) = tags.iter().position(|(name, _)| name == old) else { continue };
         if tags.iter().any(|(name, _)| name == new) {
             return Err(format!("it has both tags `{old}` and `{new}`"));
         }
-        tags[place].0.clone_from(new);
+        tags[index].0.clone_from(new);
     }
     Ok(())
 }

@@ -103,20 +103,20 @@ impl Step for Schema {
         }
         let columns: Vec<Column> = rows.columns.iter().map(|(column, _)| column.clone()).collect();
         for column in columns {
-            let place = rows.columns.iter().position(|(known, _)| *known == column);
-            let Some(place) = place else { continue };
+            let index = rows.columns.iter().position(|(known, _)| *known == column);
+            let Some(index) = index else { continue };
             match fields.iter().find(|(declared, _)| **declared == *column.name) {
                 Some((_, kind)) if *kind == column.kind => {}
-                Some((_, kind)) => changed = changed.max(convert(at, rows, place, *kind)),
+                Some((_, kind)) => changed = changed.max(convert(at, rows, index, *kind)),
                 None if *others == Others::Keep => {}
                 None if *others == Others::Drop => {
-                    let (_, cells) = rows.columns.remove(place);
+                    let (_, cells) = rows.columns.remove(index);
                     changed = changed.max((0..rows.len()).filter(|row| cells.has(*row)).count());
                 }
                 None => {
-                    let cells = rows.columns[place].1.clone();
+                    let cells = rows.columns[index].1.clone();
                     for row in (0..rows.len()).filter(|row| cells.has(*row)) {
-                        rows.fail(at, row, Some(place), format!("{} is not declared", column.name));
+                        rows.fail(at, row, Some(index), format!("{} is not declared", column.name));
                     }
                 }
             }
@@ -130,15 +130,15 @@ impl Step for Schema {
 }
 
 /// Converts a column to another type. Values that cannot be converted losslessly fail, and stay in the old column.
-fn convert(at: RuleRef, rows: &mut Rows, place: usize, kind: Kind) -> usize {
-    let (column, cells) = rows.columns[place].clone();
-    let (mut made, mut left) = (Cells::new(kind), vec![false; rows.len()]);
+fn convert(at: RuleRef, rows: &mut Rows, index: usize, kind: Kind) -> usize {
+    let (column, cells) = rows.columns[index].clone();
+    let (mut output, mut left) = (Cells::new(kind), vec![false; rows.len()]);
     let mut changed = 0;
     for (row, left) in left.iter_mut().enumerate() {
         let Some(value) = cells.get(row) else { continue };
         match cast(value, kind) {
-            Some(Cast::Other(value)) => made.put(row, value),
-            Some(Cast::Text(text)) => made.put(row, Value::Text(&text)),
+            Some(Cast::Other(value)) => output.put(row, value),
+            Some(Cast::Text(text)) => output.put(row, Value::Text(&text)),
             None => {
                 *left = true;
                 let value = match value {
@@ -149,22 +149,22 @@ fn convert(at: RuleRef, rows: &mut Rows, place: usize, kind: Kind) -> usize {
                     Value::Boolean(value) => value.to_string(),
                 };
                 let reason = format!("{} is {value}, not {}", column.name, word(kind));
-                rows.fail(at, row, Some(place), reason);
+                rows.fail(at, row, Some(index), reason);
                 continue;
             }
         }
         changed += 1;
     }
     // Cleared values stay cleared.
-    let is_left = |row: usize| left[row] && !rows.removed[row] && rows.columns[place].1.has(row);
+    let is_left = |row: usize| left[row] && !rows.removed[row] && rows.columns[index].1.has(row);
     let valid: Vec<bool> = (0..rows.len()).map(is_left).collect();
-    made.fill_to(rows.len());
+    output.fill_to(rows.len());
     let column = Column { kind, ..column };
     if valid.contains(&true) {
-        Arc::make_mut(&mut rows.columns[place].1).valid = Some(valid);
-        rows.put(column, made);
+        Arc::make_mut(&mut rows.columns[index].1).valid = Some(valid);
+        rows.put(column, output);
     } else {
-        rows.replace(place, column, Arc::new(made));
+        rows.replace(index, column, Arc::new(output));
     }
     changed
 }
@@ -209,7 +209,7 @@ pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
             Value::Boolean(value) => value.to_string(),
         }));
     }
-    let made = match value {
+    let output = match value {
         Value::Float(value) => float(value),
         Value::Integer(value) => integer(value),
         Value::Unsigned(value) => integer(i64::try_from(value).ok()?),
@@ -229,5 +229,5 @@ pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
             }
         }
     };
-    made.map(Cast::Other)
+    output.map(Cast::Other)
 }

@@ -10,7 +10,7 @@ use tidewire_points::{Format, Heads, Reader, Target};
 use tidewire_rules::{RuleEngine, Rules};
 use tidewire_store::{Batch, Store, TableName, Value, Want};
 
-pub fn keeper(rules: &str, folder: &Path) -> Arc<RuleEngine> {
+pub fn engine(rules: &str, folder: &Path) -> Arc<RuleEngine> {
     let rules = Rules::parse("rules.yaml", rules, folder).unwrap_or_else(|error| panic!("{error}"));
     Arc::new(RuleEngine::new(&rules))
 }
@@ -31,19 +31,19 @@ pub fn check(rule: &str, cases: &[(&str, &str)]) {
 
 pub fn check_in(folder: &Path, rule: &str, cases: &[(&str, &str)]) {
     let lines: Vec<&str> = cases.iter().map(|(line, _)| *line).collect();
-    let keeper = keeper(&format!("rules:\n- {rule}"), folder);
-    let mut batch = read(Batch::new(keeper.registry()), &Heads::default(), &lines.join("\n"));
+    let engine = engine(&format!("rules:\n- {rule}"), folder);
+    let mut batch = read(Batch::new(engine.registry()), &Heads::default(), &lines.join("\n"));
     let mut found = Vec::new();
-    keeper.try_on(&mut batch, &mut |row| found.push(row)).unwrap();
+    engine.try_on(&mut batch, &mut |row| found.push(row)).unwrap();
     assert_eq!(found.len(), cases.len());
     for (row, (line, expected)) in found.iter().zip(cases) {
         assert_eq!(row.before, *line);
         let reasons = row.failures.iter().map(|(_, reason)| &**reason);
-        let told: Vec<String> =
+        let described: Vec<String> =
             row.after.as_deref().into_iter().chain(reasons).map(in_order).collect();
         let expected: Vec<String> =
             expected.split(" | ").filter(|it| !it.is_empty()).map(in_order).collect();
-        assert_eq!(told, expected, "{rule}: {line}");
+        assert_eq!(described, expected, "{rule}: {line}");
     }
 }
 

@@ -46,7 +46,7 @@ impl Caller {
     }
 
     /// The read scope of its queries.
-    pub fn sight(&self) -> Sight {
+    pub fn read_scope(&self) -> Sight {
         if self.reads_all() { Sight::all() } else { Sight::only(self.scope.read.clone()) }
     }
 
@@ -79,7 +79,6 @@ impl Caller {
     }
 }
 
-/// Authenticates requests.
 #[derive(Debug)]
 pub struct Authenticator {
     tokens: Tokens,
@@ -110,8 +109,7 @@ impl Authenticator {
         Self { tokens, known, stamp, open, rate, rates, everything: Arc::new(Scope::all()) }
     }
 
-    /// Authenticates a request. `is_synced` returns whether the cluster's tokens have all been replicated to this
-    /// recorder.
+    /// Authenticates a request. `is_synced` returns whether this recorder has all tokens of the cluster.
     pub fn admit(
         &self,
         peer: IpAddr,

@@ -1,7 +1,6 @@
 //! API tokens, which authenticate clients on other hosts.
 //!
-//! A recording stores them in its file `tokens.json`, with only a hash of each secret. A server notices changes within
-//! a second.
+//! A recording stores them in `tokens.json`, with only a hash of each secret. A server notices changes within a second.
 //!
 //! ```
 //! use tidewire_server::tokens::{Scope, Tokens};
@@ -38,7 +37,6 @@ use tidewire_store::tables::fits;
 pub const PREFIX: &str = "tw_";
 
 const SECRET_BYTES: usize = 24;
-
 const FILE: &str = "tokens.json";
 
 /// The tokens of a recording.
@@ -77,7 +75,6 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Full access.
     pub fn all() -> Self {
         Self { admin: true, ..Self::default() }
     }
@@ -102,17 +99,11 @@ pub enum TokenError {
     Io {
         /// The file or its folder.
         file: PathBuf,
-        /// The underlying error.
         source: io::Error,
     },
     /// The file is not a valid token list.
     #[error("{}: {what}; repair the file, or remove it and add all tokens again", file.display())]
-    Damaged {
-        /// The file.
-        file: PathBuf,
-        /// The parse error.
-        what: String,
-    },
+    Damaged { file: PathBuf, what: String },
     /// A token of this name exists.
     #[error("there is a token {0:?} already: choose another name, or revoke that one first")]
     Taken(String),

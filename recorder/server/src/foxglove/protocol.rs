@@ -12,7 +12,6 @@ const TIME: u8 = 2;
 const PLAYBACK_CONTROL: u8 = 3;
 const PLAYBACK_STATE: u8 = 5;
 
-/// What a client sends.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Request {

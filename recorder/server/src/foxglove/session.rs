@@ -25,7 +25,6 @@ pub enum Mode {
     Playback,
 }
 
-/// Why a session ends.
 pub(super) enum End {
     Closed,
     Store(StoreError),

@@ -35,8 +35,9 @@ use crate::response::ApiError;
 use crate::routes::Shared;
 use crate::running_queries::{CancelOnDrop, Rows};
 
-type DataResult = Result<Response<<Sql as FlightService>::DoGetStream>, Status>;
-type InfoResult = Result<Response<FlightInfo>, Status>;
+type Reply<T> = Result<Response<T>, Status>;
+type DataResult = Reply<<Sql as FlightService>::DoGetStream>;
+type InfoResult = Reply<FlightInfo>;
 
 /// Serves Flight SQL and the tickets of InfluxDB 3 clients.
 pub struct FlightHandler(Sql);
@@ -48,11 +49,11 @@ pub struct Sql {
 
 impl Sql {
     /// The caller's read scope within the database that the request names.
-    fn sight<T>(&self, request: &Request<T>) -> Result<Sight, Status> {
+    fn read_scope<T>(&self, request: &Request<T>) -> Result<Sight, Status> {
         let names = ["database", "bucket-name", "iox-namespace-name"];
         let mut named =
             names.iter().filter_map(|name| request.metadata().get(*name)?.to_str().ok());
-        Ok(self.shared.sight(&self.caller, named.next())?)
+        Ok(self.shared.read_scope(&self.caller, named.next())?)
     }
 }
 
@@ -86,19 +87,19 @@ fn encoded(
 }
 
 impl Sql {
-    async fn start(&self, sql: &str, sight: &Sight) -> Result<Rows, Status> {
-        Ok(self.shared.start(sql, sight).await?)
+    async fn start(&self, sql: &str, scope: &Sight) -> Result<Rows, Status> {
+        Ok(self.shared.start(sql, scope).await?)
     }
 
-    async fn execute(&self, sql: &str, sight: &Sight) -> DataResult {
-        let rows = self.start(sql, sight).await?;
+    async fn execute(&self, sql: &str, scope: &Sight) -> DataResult {
+        let rows = self.start(sql, scope).await?;
         let schema = rows.schema().clone();
         Self::send(rows, schema)
     }
 
     /// For InfluxDB 3 clients, which distinguish tags from fields by column metadata.
-    async fn execute_with_kinds(&self, sql: &str, sight: &Sight) -> DataResult {
-        let rows = self.start(sql, sight).await?;
+    async fn execute_with_kinds(&self, sql: &str, scope: &Sight) -> DataResult {
+        let rows = self.start(sql, scope).await?;
         let schema = with_kinds(rows.schema(), rows.tags());
         Self::send(rows, schema)
     }
@@ -115,8 +116,8 @@ impl Sql {
     }
 
     /// Runs a query and returns one string for each row.
-    async fn query_strings(&self, sql: &str, sight: &Sight) -> Result<Vec<String>, Status> {
-        let mut rows = self.start(sql, sight).await?;
+    async fn query_strings(&self, sql: &str, scope: &Sight) -> Result<Vec<String>, Status> {
+        let mut rows = self.start(sql, scope).await?;
         let mut all = Vec::new();
         while let Some(batch) = rows.next().await? {
             let texts = batch.column(0).as_string::<i32>();
@@ -125,20 +126,20 @@ impl Sql {
         Ok(all)
     }
 
-    async fn influxql(&self, text: String, sight: Sight) -> DataResult {
+    async fn influxql(&self, text: String, scope: Sight) -> DataResult {
         let here = self.shared.clone();
-        let turn = self.shared.queries.acquire().await?;
-        let patience = CancelOnDrop::new(self.shared.options.max_query_time);
-        let wanted = patience.cancellation();
+        let permit = self.shared.queries.acquire().await?;
+        let cancel = CancelOnDrop::new(self.shared.options.max_query_time);
+        let wanted = cancel.cancellation();
         let ask = move || {
             here.store.show()?;
-            let table = here.engine.influxql_until(&text, &sight, &|| wanted.is_cancelled())?;
+            let table = here.engine.influxql_until(&text, &scope, &|| wanted.is_cancelled())?;
             match table.damaged() {
                 [] => Ok(table),
                 damaged => Err(ApiError::new(500, format!("{DAMAGE}{}", damaged.join("; ")))),
             }
         };
-        let table = turn.work(ask).await?;
+        let table = permit.work(ask).await?;
         let table = table?;
         let fields = table.schema().fields().iter().zip(table.columns());
         let fields = fields.map(|(field, name)| field.as_ref().clone().with_name(name));
@@ -201,8 +202,7 @@ static SQL_INFO: LazyLock<SqlInfoData> = LazyLock::new(|| {
 impl FlightSqlService for Sql {
     type FlightService = Self;
 
-    /// Some clients log in first, and send the returned bearer token with each call. Their password already is that
-    /// token.
+    /// Some clients log in first, and send the returned bearer token with each call. Their password is that token.
     async fn do_handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
@@ -227,7 +227,7 @@ impl FlightSqlService for Sql {
         query: CommandStatementQuery,
         request: Request<FlightDescriptor>,
     ) -> InfoResult {
-        let rows = self.start(&query.query, &self.sight(&request)?).await?;
+        let rows = self.start(&query.query, &self.read_scope(&request)?).await?;
         let ticket = TicketStatementQuery { statement_handle: query.query.into() };
         info(rows.schema(), ticket.as_any().encode_to_vec(), request)
     }
@@ -237,7 +237,7 @@ impl FlightSqlService for Sql {
         ticket: TicketStatementQuery,
         request: Request<Ticket>,
     ) -> DataResult {
-        self.execute(text(&ticket.statement_handle)?, &self.sight(&request)?).await
+        self.execute(text(&ticket.statement_handle)?, &self.read_scope(&request)?).await
     }
 
     /// The handle of a prepared statement is its SQL text, so the server keeps no state.
@@ -246,7 +246,7 @@ impl FlightSqlService for Sql {
         query: ActionCreatePreparedStatementRequest,
         request: Request<Action>,
     ) -> Result<ActionCreatePreparedStatementResult, Status> {
-        let rows = self.start(&query.query, &self.sight(&request)?).await?;
+        let rows = self.start(&query.query, &self.read_scope(&request)?).await?;
         let options = IpcWriteOptions::default();
         let schema: IpcMessage = SchemaAsIpc::new(rows.schema(), &options)
             .try_into()
@@ -284,7 +284,7 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<Ticket>,
     ) -> DataResult {
-        self.execute(text(&query.prepared_statement_handle)?, &self.sight(&request)?).await
+        self.execute(text(&query.prepared_statement_handle)?, &self.read_scope(&request)?).await
     }
 
     async fn get_flight_info_catalogs(
@@ -329,12 +329,12 @@ impl FlightSqlService for Sql {
     }
 
     async fn do_get_tables(&self, query: CommandGetTables, request: Request<Ticket>) -> DataResult {
-        let (sight, with_columns) = (self.sight(&request)?, query.include_schema);
+        let (scope, with_columns) = (self.read_scope(&request)?, query.include_schema);
         let mut builder = query.into_builder();
-        for table in self.query_strings(TABLES, &sight).await? {
+        for table in self.query_strings(TABLES, &scope).await? {
             let schema = if with_columns {
                 let sql = format!("SELECT * FROM \"{}\" LIMIT 0", table.replace('"', "\"\""));
-                self.start(&sql, &sight).await?.schema().as_ref().clone()
+                self.start(&sql, &scope).await?.schema().as_ref().clone()
             } else {
                 Schema::empty()
             };
@@ -399,24 +399,21 @@ impl FlightService for FlightHandler {
         }
         let ticket: InfluxTicket = serde_json::from_slice(ticket)
             .map_err(|error| Status::invalid_argument(format!("the ticket is wrong: {error}")))?;
-        let sight = self.0.shared.sight(&self.0.caller, Some(&ticket.database))?;
+        let scope = self.0.shared.read_scope(&self.0.caller, Some(&ticket.database))?;
         match ticket.query_type.as_str() {
-            "influxql" => self.0.influxql(ticket.sql_query, sight).await,
-            _ => self.0.execute_with_kinds(&ticket.sql_query, &sight).await,
+            "influxql" => self.0.influxql(ticket.sql_query, scope).await,
+            _ => self.0.execute_with_kinds(&ticket.sql_query, &scope).await,
         }
     }
 
     async fn handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
-    ) -> Result<Response<Self::HandshakeStream>, Status> {
+    ) -> Reply<Self::HandshakeStream> {
         self.0.handshake(request).await
     }
 
-    async fn list_flights(
-        &self,
-        request: Request<Criteria>,
-    ) -> Result<Response<Self::ListFlightsStream>, Status> {
+    async fn list_flights(&self, request: Request<Criteria>) -> Reply<Self::ListFlightsStream> {
         self.0.list_flights(request).await
     }
 
@@ -424,45 +421,30 @@ impl FlightService for FlightHandler {
         self.0.get_flight_info(request).await
     }
 
-    async fn poll_flight_info(
-        &self,
-        request: Request<FlightDescriptor>,
-    ) -> Result<Response<PollInfo>, Status> {
+    async fn poll_flight_info(&self, request: Request<FlightDescriptor>) -> Reply<PollInfo> {
         self.0.poll_flight_info(request).await
     }
 
-    async fn get_schema(
-        &self,
-        request: Request<FlightDescriptor>,
-    ) -> Result<Response<SchemaResult>, Status> {
+    async fn get_schema(&self, request: Request<FlightDescriptor>) -> Reply<SchemaResult> {
         self.0.get_schema(request).await
     }
 
-    async fn do_put(
-        &self,
-        request: Request<Streaming<FlightData>>,
-    ) -> Result<Response<Self::DoPutStream>, Status> {
+    async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Reply<Self::DoPutStream> {
         self.0.do_put(request).await
     }
 
-    async fn do_action(
-        &self,
-        request: Request<Action>,
-    ) -> Result<Response<Self::DoActionStream>, Status> {
+    async fn do_action(&self, request: Request<Action>) -> Reply<Self::DoActionStream> {
         self.0.do_action(request).await
     }
 
-    async fn list_actions(
-        &self,
-        request: Request<Empty>,
-    ) -> Result<Response<Self::ListActionsStream>, Status> {
+    async fn list_actions(&self, request: Request<Empty>) -> Reply<Self::ListActionsStream> {
         self.0.list_actions(request).await
     }
 
     async fn do_exchange(
         &self,
         request: Request<Streaming<FlightData>>,
-    ) -> Result<Response<Self::DoExchangeStream>, Status> {
+    ) -> Reply<Self::DoExchangeStream> {
         self.0.do_exchange(request).await
     }
 }

@@ -18,7 +18,6 @@ use tower::ServiceExt;
 use crate::auth::{Authorized, Read};
 use crate::response::ApiError;
 
-/// The routes of all methods.
 pub fn router() -> Router {
     Router::new()
         .route("/tidewire.v1.Tidewire/Write", post(service::write))

@@ -82,7 +82,7 @@ pub async fn query(
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
             let sql = request.into_inner().sql;
-            let rows = shared.start(&sql, &caller.sight()).await?;
+            let rows = shared.start(&sql, &caller.read_scope()).await?;
             let tables = stream::try_unfold(rows, async |mut rows| {
                 let next = rows.next().await?;
                 if next.is_none() {
@@ -116,7 +116,7 @@ pub async fn subscribe(
                 (false, true) => {
                     check_patterns(&tables)?;
                     let messages =
-                        shared.hub.subscribe(tables, caller.sight(), MessageFormat::Proto);
+                        shared.hub.subscribe(tables, caller.read_scope(), MessageFormat::Proto);
                     stream::unfold(messages, async |mut messages| {
                         let bytes = match messages.recv().await? {
                             Message::Rows(bytes) => bytes,
@@ -133,7 +133,7 @@ pub async fn subscribe(
                         0 => Duration::from_secs(1),
                         some => Duration::from_millis(some.into()),
                     };
-                    let changes = LiveQuery::new(shared, sql, caller.sight(), every);
+                    let changes = LiveQuery::new(shared, sql, caller.read_scope(), every);
                     query_results(changes).boxed()
                 }
                 _ => return Err(Status::invalid_argument("give either `tables` or `sql`")),

@@ -42,8 +42,8 @@ pub type Names = HashMap<usize, String>;
 pub fn names(news: &[News], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) -> Names {
     let mut names = Names::new();
     for news in news {
-        let Some(place) = place(news) else { continue };
-        names.entry(place).or_insert_with(|| match news {
+        let Some(key) = key(news) else { continue };
+        names.entry(key).or_insert_with(|| match news {
             News::Rows(table, _) => catalog.title(&table.name),
             News::Sample(meta, _) => meta.name.clone(),
             _ => String::new(),
@@ -53,7 +53,7 @@ pub fn names(news: &[News], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) ->
     names
 }
 
-fn place(news: &News) -> Option<usize> {
+fn key(news: &News) -> Option<usize> {
     match news {
         News::Rows(table, _) => Some(Arc::as_ptr(table) as usize),
         News::Sample(meta, _) => Some(Arc::as_ptr(meta) as usize),
@@ -61,8 +61,7 @@ fn place(news: &News) -> Option<usize> {
     }
 }
 
-/// Drops data without subscribers, and keeps the newest `limit` rows of each table. Also returns how many rows of each
-/// were dropped.
+/// Drops data without subscribers, keeps the newest `limit` rows of each table, and counts the rest.
 pub fn limit_rows(
     news: Vec<News>,
     names: &Names,
@@ -71,8 +70,8 @@ pub fn limit_rows(
     let mut rows: HashMap<usize, (usize, u64)> = HashMap::new();
     let mut kept = Vec::new();
     for news in news.into_iter().rev() {
-        let Some(place) = place(&news).filter(|place| names.contains_key(place)) else { continue };
-        let (so_far, missed) = rows.entry(place).or_default();
+        let Some(key) = key(&news).filter(|key| names.contains_key(key)) else { continue };
+        let (so_far, missed) = rows.entry(key).or_default();
         if *so_far >= limit {
             *missed += news.count();
         } else {
@@ -82,8 +81,8 @@ pub fn limit_rows(
     }
     kept.reverse();
     let mut missed = HashMap::new();
-    for (place, (_, rows)) in rows {
-        *missed.entry(names[&place].clone()).or_default() += rows;
+    for (key, (_, rows)) in rows {
+        *missed.entry(names[&key].clone()).or_default() += rows;
     }
     (kept, missed)
 }

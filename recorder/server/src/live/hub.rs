@@ -57,7 +57,6 @@ pub struct Hub {
 /// What a subscriber gets.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// Rows of tables.
     Rows(Bytes),
     /// The subscriber was too slow, and missed this many rows.
     Missed(u64),
@@ -68,7 +67,7 @@ pub enum Message {
 struct Group {
     tables: Sight,
     /// What their tokens may read.
-    sight: Sight,
+    scope: Sight,
     form: MessageFormat,
     subscribers: Vec<Subscriber>,
 }
@@ -81,7 +80,7 @@ struct Subscriber {
 
 impl Group {
     fn wants(&self, table: &str) -> bool {
-        self.tables.sees(table) && self.sight.sees(table)
+        self.tables.sees(table) && self.scope.sees(table)
     }
 }
 
@@ -94,7 +93,7 @@ impl Hub {
     pub fn subscribe(
         &self,
         patterns: Vec<String>,
-        sight: Sight,
+        scope: Sight,
         form: MessageFormat,
     ) -> Receiver<Message> {
         let (messages, received) = channel(QUEUE_MESSAGES);
@@ -103,11 +102,11 @@ impl Hub {
         let is_first = groups.is_empty();
         let subscriber = Subscriber { messages, missed: 0 };
         let same = |group: &&mut Group| {
-            (&group.tables, &group.sight, group.form) == (&tables, &sight, form)
+            (&group.tables, &group.scope, group.form) == (&tables, &scope, form)
         };
         match groups.iter_mut().find(same) {
             Some(group) => group.subscribers.push(subscriber),
-            None => groups.push(Group { tables, sight, form, subscribers: vec![subscriber] }),
+            None => groups.push(Group { tables, scope, form, subscribers: vec![subscriber] }),
         }
         if is_first && let Some(store) = self.store.upgrade() {
             let (feed, all) = (store.follow(), self.groups.clone());
@@ -136,8 +135,8 @@ fn broadcast(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, limit: u
     loop {
         let mut news = Vec::new();
         let until = last + tick;
-        while let Some(patience) = until.checked_duration_since(Instant::now()) {
-            match feed.next(patience) {
+        while let Some(cancel) = until.checked_duration_since(Instant::now()) {
+            match feed.next(cancel) {
                 Some(commit) => news.extend(commit.iter().cloned()),
                 None if Instant::now() < until => return all.lock().clear(),
                 None => {}

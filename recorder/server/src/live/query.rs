@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 16 << 20;
 pub struct LiveQuery {
     shared: Arc<Shared>,
     sql: String,
-    sight: Sight,
+    scope: Sight,
     every: Duration,
     next: Instant,
     /// The journal position at the last run.
@@ -29,9 +29,9 @@ pub struct LiveQuery {
 }
 
 impl LiveQuery {
-    pub fn new(shared: Arc<Shared>, sql: String, sight: Sight, every: Duration) -> Self {
+    pub fn new(shared: Arc<Shared>, sql: String, scope: Sight, every: Duration) -> Self {
         let every = every.max(MIN_INTERVAL);
-        Self { shared, sql, sight, every, next: Instant::now(), through: None, last: None }
+        Self { shared, sql, scope, every, next: Instant::now(), through: None, last: None }
     }
 
     /// Waits for a result that differs from the previous one. The first call returns at once.
@@ -44,8 +44,8 @@ impl LiveQuery {
             if self.through == Some(through) && !self.sql.to_ascii_lowercase().contains("now") {
                 continue;
             }
-            let mut rows = self.shared.start(&self.sql, &self.sight).await?;
-            let (mut answer, mut count, mut bytes) = (Vec::new(), 0, 0);
+            let mut rows = self.shared.start(&self.sql, &self.scope).await?;
+            let (mut result, mut count, mut bytes) = (Vec::new(), 0, 0);
             while let Some(batch) = rows.next().await? {
                 count += batch.num_rows();
                 let columns =
@@ -58,16 +58,16 @@ impl LiveQuery {
                     );
                     return Err(ApiError::new(400, text));
                 }
-                answer.push(batch);
+                result.push(batch);
             }
             rows.check()?;
-            if answer.is_empty() {
-                answer.push(RecordBatch::new_empty(rows.schema().clone()));
+            if result.is_empty() {
+                result.push(RecordBatch::new_empty(rows.schema().clone()));
             }
             self.through = Some(through);
-            if self.last.as_ref() != Some(&answer) {
-                self.last = Some(answer.clone());
-                return Ok(answer);
+            if self.last.as_ref() != Some(&result) {
+                self.last = Some(result.clone());
+                return Ok(result);
             }
         }
     }

@@ -31,8 +31,7 @@ const QUEUE_CHUNKS: usize = 8;
 /// Base-2 logarithm of the largest zstd window (RFC 9659).
 const ZSTD_MAX_WINDOW_LOG: u32 = 23;
 
-/// How long the rest of an oversized body is read and discarded. Many clients read the response only after they have
-/// sent everything.
+/// How long the rest of an oversized body is drained. Many clients read the response only after sending it all.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Smaller chunks are concatenated, so that their handles take no more memory than their bytes.
@@ -204,7 +203,7 @@ impl RequestBody {
             }
         };
         let (mut chunk, mut len) = (vec![0; DECOMPRESS_BYTES], 0);
-        let wrong = loop {
+        let invalid = loop {
             match unpacked.read(&mut chunk) {
                 Ok(0) => break None,
                 Ok(read) => {
@@ -221,7 +220,7 @@ impl RequestBody {
         if let Some(problem) = self.chunks.problem {
             return Err(problem);
         }
-        match wrong {
+        match invalid {
             None => rest.last(&mut take),
             Some(error) => {
                 let name = if self.compressed == Compression::Gzip { "gzip" } else { "zstd" };
@@ -245,13 +244,13 @@ impl RequestBody {
                 self.reservation.resize(compressed.len())?;
             }
         }
-        let wrong = |error: snap::Error| {
+        let invalid = |error: snap::Error| {
             ApiError::new(400, format!("the body is not compressed with snappy: {error}"))
         };
-        if snap::raw::decompress_len(&compressed).map_err(wrong)? > self.limit {
+        if snap::raw::decompress_len(&compressed).map_err(invalid)? > self.limit {
             return Err(ApiError::too_large(self.limit));
         }
-        snap::raw::Decoder::new().decompress_vec(&compressed).map_err(wrong)
+        snap::raw::Decoder::new().decompress_vec(&compressed).map_err(invalid)
     }
 }
 
@@ -315,8 +314,8 @@ async fn next(body: &mut Body) -> Result<Option<Bytes>, axum::Error> {
     }
 }
 
-async fn next_with_timeout(body: &mut Body, patience: Duration) -> Result<Option<Bytes>, ApiError> {
-    match timeout(patience, next(body)).await {
+async fn next_with_timeout(body: &mut Body, cancel: Duration) -> Result<Option<Bytes>, ApiError> {
+    match timeout(cancel, next(body)).await {
         Ok(Ok(chunk)) => Ok(chunk),
         Ok(Err(error)) => Err(ApiError::new(400, format!("the body ended early: {error}"))),
         Err(_) => Err(ApiError::new(408, "the rest of the body did not arrive")),

@@ -65,8 +65,8 @@ pub async fn post(
         _ => 1,
     };
     let intake = WriteContext::new(caller, &parameters, &request)?;
-    let place = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
-    let outcome = intake.take(&shared, request, place, format, unit).await?;
+    let dest = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
+    let outcome = intake.take(&shared, request, dest, format, unit).await?;
     let is_none = !is_told && outcome.report.taken == 0;
     outcome.reply().map_err(|problem| match is_none {
         true => {

@@ -68,12 +68,12 @@ pub struct Shared {
 
 impl Shared {
     /// The caller's read scope within a database.
-    pub fn sight(&self, caller: &Caller, database: Option<&str>) -> Result<Sight, ApiError> {
-        let Some(name) = database else { return Ok(caller.sight()) };
-        if name != DATABASE && !caller.sight().sees_database(&self.store.catalog(), name) {
+    pub fn read_scope(&self, caller: &Caller, database: Option<&str>) -> Result<Sight, ApiError> {
+        let Some(name) = database else { return Ok(caller.read_scope()) };
+        if name != DATABASE && !caller.read_scope().sees_database(&self.store.catalog(), name) {
             return Err(ApiError::new(404, format!("database not found: {name:?}")));
         }
-        Ok(caller.sight().within(name))
+        Ok(caller.read_scope().within(name))
     }
 
     /// Reads a request body, unless shutdown interrupts it.
@@ -203,8 +203,7 @@ impl App {
         }
         let host = headers.get(HOST).and_then(|host| host.to_str().ok());
         let host = host.or(request.uri().authority().map(|authority| authority.as_str()));
-        let is_synced =
-            || self.shared.store.others().is_none_or(|others| others.trouble().is_none());
+        let is_synced = || self.shared.store.others().is_none_or(|peers| peers.trouble().is_none());
         let caller = self.authenticator.admit(peer.ip(), host, headers, &parameters, is_synced)?;
         Ok((caller, parameters))
     }

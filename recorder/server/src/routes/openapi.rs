@@ -26,7 +26,6 @@ pub fn head() -> utoipa::openapi::OpenApi {
     Head::openapi()
 }
 
-/// Serves the document.
 pub fn router(api: &utoipa::openapi::OpenApi) -> Router {
     // A document built from attributes always serialises.
     let json = Bytes::from(api.to_pretty_json().unwrap_or_default());

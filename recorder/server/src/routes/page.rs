@@ -1,5 +1,4 @@
-//! Static files of the dashboard and the viewer, embedded in the binary. The files need no token; the data that they
-//! load does.
+//! Static files of the dashboard and the viewer, embedded in the binary. Only the data they load needs a token.
 
 use std::collections::HashMap;
 

@@ -38,8 +38,8 @@ pub async fn post(
     let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
     check_consistency(&parameters)?;
     let intake = WriteContext::new(caller, &parameters, &request)?;
-    let place = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
-    intake.take(&shared, request, place, Format::Lines, unit).await?.reply()
+    let dest = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
+    intake.take(&shared, request, dest, Format::Lines, unit).await?.reply()
 }
 
 /// The length of a `precision` unit in nanoseconds.

@@ -101,25 +101,25 @@ impl WriteContext {
         self,
         shared: &Arc<Shared>,
         bytes: Bytes,
-        place: impl FindDestination,
+        dest: impl FindDestination,
         format: Format,
     ) -> Result<Outcome, ApiError> {
         let mut share = shared.memory.reservation();
         share.grow(bytes.len())?;
-        let turn = shared.writes.acquire().await?;
-        self.work(shared, RequestBody::of(bytes, share), turn, place, format, 1).await
+        let permit = shared.writes.acquire().await?;
+        self.work(shared, RequestBody::of(bytes, share), permit, dest, format, 1).await
     }
 
     /// Writes rows that a callback adds and counts.
     pub async fn write_rows(
         self,
         shared: &Arc<Shared>,
-        place: impl FindDestination,
+        dest: impl FindDestination,
         fill: impl FnOnce(&mut Batch, &Destination) -> u64 + Send + 'static,
     ) -> Result<Outcome, ApiError> {
         let (here, mut forbidden) = (shared.clone(), Forbidden::default());
         let job = move || {
-            let place = place(&here.store, &self.caller)?;
+            let dest = dest(&here.store, &self.caller)?;
             let keyed = match &self.key {
                 Some(key) => Some(here.idempotency_keys.begin(key)?),
                 None => None,
@@ -128,7 +128,7 @@ impl WriteContext {
             if matches!(keyed, Some(KeyState::Written(_))) {
                 batch = batch.dry_run();
             }
-            let report = Report { taken: fill(&mut batch, &place), ..Report::default() };
+            let report = Report { taken: fill(&mut batch, &dest), ..Report::default() };
             forbidden.remove_from(&mut batch);
             match keyed {
                 _ if batch.is_empty() => {}
@@ -142,17 +142,17 @@ impl WriteContext {
         count(shared, outcome?)
     }
 
-    /// Reads the body and writes its points. `place` resolves their destination once the request is admitted.
+    /// Reads the body and writes its points. `dest` resolves their destination once the request is admitted.
     pub async fn take(
         self,
         shared: &Arc<Shared>,
         request: Request,
-        place: impl FindDestination,
+        dest: impl FindDestination,
         format: Format,
         unit: i64,
     ) -> Result<Outcome, ApiError> {
-        let (body, turn) = if self.is_stream {
-            let turn = shared.streams.acquire().await?;
+        let (body, permit) = if self.is_stream {
+            let permit = shared.streams.acquire().await?;
             let (shutdown, caller) = (shared.shutdown.clone(), self.caller.clone());
             let ended = async move {
                 tokio::select! {
@@ -167,27 +167,27 @@ impl WriteContext {
                     shared.memory.reservation(),
                     ended,
                 )?,
-                turn,
+                permit,
             )
         } else {
             (shared.receive(request).await?, shared.writes.acquire().await?)
         };
-        self.work(shared, body, turn, place, format, unit).await
+        self.work(shared, body, permit, dest, format, unit).await
     }
 
     async fn work(
         self,
         shared: &Arc<Shared>,
         mut body: RequestBody,
-        turn: Permit,
-        place: impl FindDestination,
+        permit: Permit,
+        dest: impl FindDestination,
         format: Format,
         unit: i64,
     ) -> Result<Outcome, ApiError> {
         let here = shared.clone();
         let job = move || {
-            let place = place(&here.store, &self.caller)?;
-            let target = place.target(unit);
+            let dest = dest(&here.store, &self.caller)?;
+            let target = dest.target(unit);
             // Earlier releases stored checksums without the salt.
             let salt = BodyChecksum::salt(target.database);
             let keyed =
@@ -216,7 +216,7 @@ impl WriteContext {
             let reader = Reader::new(&format, &here.heads, self.caller.batch(&here.store), target);
             self.write(&here.store, reader, body, keyed.map(|keyed| (keyed, salt)))
         };
-        count(shared, turn.work(job).await??)
+        count(shared, permit.work(job).await??)
     }
 
     /// Parses and checksums the body without storing anything.
@@ -348,7 +348,7 @@ impl Outcome {
         let (stored, all_refused) = self.counts();
         let Self { report, forbidden, is_discarded } = self;
         if let Some(table) = forbidden.tables.first() {
-            let (refused, others) =
+            let (refused, peers) =
                 (forbidden.points, if is_discarded { "nothing is" } else { "the others are" });
             // The name as a token's pattern would spell it.
             let title = match table.database == DATABASE {
@@ -356,7 +356,7 @@ impl Outcome {
                 false => format!("{}.{}", table.database, table.name),
             };
             let text = format!(
-                "this token may not write {title:?}: {refused} points were refused, {others} stored"
+                "this token may not write {title:?}: {refused} points were refused, {peers} stored"
             );
             let names: Vec<&str> = forbidden.tables.iter().map(|table| &*table.name).collect();
             return Err(ApiError::new(forbidden_status, text)

@@ -1,16 +1,16 @@
-//! Programs made for InfluxDB 1, as their users use them, and the requests of Telegraf and Grafana.
+//! InfluxDB 1 clients, and the requests of Telegraf and Grafana.
 
 use std::process::Command;
 
-use crate::support::{Door, curl, has, python, run};
+use crate::support::{TestServer, curl, has, python, run};
 
 #[test]
 fn the_influx_shell() {
     if !has("influx", "influxdb-client") {
         return;
     }
-    let door = Door::open();
-    let port = door.server.address().port().to_string();
+    let db = TestServer::open();
+    let port = db.server.address().port().to_string();
     let shell = |arguments: &[&str], input: &str| {
         let mut influx = Command::new("influx");
         run(influx.args(["-host", "127.0.0.1", "-port", &port]).args(arguments), input.as_bytes())
@@ -38,8 +38,8 @@ fn the_influx_shell() {
         assert!(answer.contains(expected), "{expected}: {answer}");
     }
     let dump = "# DDL\nCREATE DATABASE moved\n# DML\n# CONTEXT-DATABASE: moved\ntank level=1 1\ntank level=2 2\n";
-    std::fs::write(door.dir.path().join("dump.txt"), dump).unwrap();
-    let path = door.dir.path().join("dump.txt");
+    std::fs::write(db.dir.path().join("dump.txt"), dump).unwrap();
+    let path = db.dir.path().join("dump.txt");
     shell(&["-import", "-path", path.to_str().unwrap()], "");
     let count =
         ["-database", "moved", "-format", "csv", "-execute", "SELECT count(level) FROM tank"];
@@ -81,19 +81,19 @@ print("done")
 
 #[test]
 fn the_python_client() {
-    let door = Door::open();
-    let port = door.server.address().port().to_string();
+    let db = TestServer::open();
+    let port = db.server.address().port().to_string();
     assert_eq!(run(python("influxdb").args(["-", &port]), PYTHON.as_bytes()), "done\n");
 }
 
-/// As its output `influxdb` begins, and goes on when the database is not there.
+/// How its output `influxdb` starts, and continues when the database does not exist.
 #[test]
 fn telegraf() {
-    let door = Door::open();
+    let db = TestServer::open();
     let metrics = "cpu,cpu=cpu0,host=plc usage_idle=98.7654321098765,usage_user=1.2 1700000000000000000\n\
                    system,host=plc load1=0.05,n_cpus=4i,uptime_format=\"1 day,  2:03\" 1700000000000000000\n";
     let write = || {
-        let url = door.url("/write?consistency=any&db=telegraf");
+        let url = db.url("/write?consistency=any&db=telegraf");
         let header = "Content-Type: text/plain; charset=utf-8";
         curl(
             &["-H", header, "-H", "Transfer-Encoding: chunked", "--data-binary", "@-", &url],
@@ -104,7 +104,7 @@ fn telegraf() {
     assert_eq!(answer.status, 404);
     assert!(answer.error().contains("database not found"), "it looks for these words");
     let create =
-        curl(&["--data-urlencode", "q=CREATE DATABASE \"telegraf\"", &door.url("/query")], b"");
+        curl(&["--data-urlencode", "q=CREATE DATABASE \"telegraf\"", &db.url("/query")], b"");
     assert_eq!(
         (create.status, create.body.as_str()),
         (200, "{\"results\":[{\"statement_id\":0}]}\n")
@@ -115,7 +115,7 @@ fn telegraf() {
             "-G",
             "--data-urlencode",
             "q=SELECT * FROM \"system\"",
-            &door.url("/query?db=telegraf&epoch=s"),
+            &db.url("/query?db=telegraf&epoch=s"),
         ],
         b"",
     );
@@ -125,11 +125,11 @@ fn telegraf() {
 
 #[test]
 fn grafana() {
-    let door = Door::open();
+    let db = TestServer::open();
     let health = "q=SHOW measurements";
-    let get = |question: &str| {
-        let url = door.url("/query?db=tidewire&epoch=ms");
-        let answer = curl(&["-G", "--compressed", "--data-urlencode", question, &url], b"");
+    let get = |query: &str| {
+        let url = db.url("/query?db=tidewire&epoch=ms");
+        let answer = curl(&["-G", "--compressed", "--data-urlencode", query, &url], b"");
         assert_eq!(answer.status, 200, "{answer:?}");
         answer.json()["results"][0].clone()
     };
@@ -137,7 +137,7 @@ fn grafana() {
     let lines: String = (0..600)
         .map(|i| format!("m,host={} value={i} {}\n", ["a", "b"][i % 2], 1_700_000_000 + i))
         .collect();
-    assert_eq!(door.post("/write?precision=s", lines).status, 204);
+    assert_eq!(db.post("/write?precision=s", lines).status, 204);
     let panel = "q=SELECT mean(\"value\") FROM \"autogen\".\"m\" WHERE \"host\"::tag = 'a' AND \
                  time >= 1700000000000ms and time <= 1700003600000ms GROUP BY time(10s), \"host\"::tag \
                  fill(null) ORDER BY time ASC limit 5 slimit 5 tz('Europe/Berlin')";
@@ -145,19 +145,19 @@ fn grafana() {
     assert_eq!(series["tags"]["host"], "a");
     assert_eq!(series["values"].as_array().unwrap().len(), 5);
     assert_eq!(series["values"][0].to_string(), "[1700000000000,4]");
-    for (question, columns) in [
+    for (query, columns) in [
         ("SHOW RETENTION POLICIES on \"tidewire\"", "name"),
         ("SHOW MEASUREMENTS WITH MEASUREMENT =~ /(?i)M/ LIMIT 100", "name"),
         ("SHOW TAG KEYS FROM \"m\"", "tagKey"),
         ("SHOW FIELD KEYS FROM \"m\"", "fieldKey"),
         ("SHOW TAG VALUES FROM \"m\" WITH KEY = \"host\" WHERE time > 1699999999s", "key"),
     ] {
-        let answer = get(&format!("q={question}"));
-        assert_eq!(answer["series"][0]["columns"][0], columns, "{question}");
-        assert!(!answer["series"][0]["values"].as_array().unwrap().is_empty(), "{question}");
+        let answer = get(&format!("q={query}"));
+        assert_eq!(answer["series"][0]["columns"][0], columns, "{query}");
+        assert!(!answer["series"][0]["values"].as_array().unwrap().is_empty(), "{query}");
     }
-    // In its POST mode the question alone is in a form.
-    let url = door.url("/query?db=tidewire&epoch=ms");
+    // In its POST mode only the query is in a form.
+    let url = db.url("/query?db=tidewire&epoch=ms");
     let answer = curl(&["--data-urlencode", "q=SELECT last(value) FROM m", &url], b"");
     assert_eq!(answer.json()["results"][0]["series"][0]["values"][0][1], 599);
     let change = curl(&["-G", "--data-urlencode", "q=DROP MEASUREMENT m", &url], b"");

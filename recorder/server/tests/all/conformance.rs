@@ -1,4 +1,4 @@
-//! Everything that was recorded of InfluxDB 1.6, asked over HTTP: also what only a server can answer.
+//! All cases recorded from InfluxDB 1.6, sent over HTTP, including those that need a server.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::recorded::cases::written_out;
 use crate::recorded::compare::{difference, tidy};
-use crate::support::{Answer, Door, curl};
+use crate::support::{HttpResponse, TestServer, curl};
 use flate2::{Compression, write::GzEncoder};
 use serde_json::Value as Json;
 
@@ -19,7 +19,7 @@ fn text(json: &Json) -> &str {
 }
 
 /// Sends a request as a case describes it.
-fn send(door: &Door, step: &Json, database: &str) -> Answer {
+fn send(db: &TestServer, step: &Json, database: &str) -> HttpResponse {
     let fill = |text: &str| written_out(&text.replace("{db}", database));
     let (mut url, mut form) = (form_urlencoded::Serializer::new(String::new()), None);
     let packed = step["gzip"] == true;
@@ -38,7 +38,7 @@ fn send(door: &Door, step: &Json, database: &str) -> Answer {
         }
     }
     let path = step["path"].as_str().unwrap_or("/query");
-    let url = door.url(&format!("{path}?{}", url.finish()));
+    let url = db.url(&format!("{path}?{}", url.finish()));
     let mut arguments = Vec::new();
     if packed {
         arguments.push("--compressed");
@@ -62,8 +62,8 @@ fn send(door: &Door, step: &Json, database: &str) -> Answer {
     curl(&arguments, &body)
 }
 
-/// The documents of an answer: one, or a list if they are chunked.
-fn documents(answer: &Answer, step: &Json) -> Json {
+/// The documents of a response: one, or a list if they are chunked.
+fn documents(answer: &HttpResponse, step: &Json) -> Json {
     let mut lines = answer.body.lines().map(|line| serde_json::from_str(line).unwrap());
     match step["params"].get("chunked") {
         Some(_) => lines.collect(),
@@ -79,7 +79,7 @@ fn lacks(wanted: &Json, got: &Json) -> Option<String> {
 }
 
 fn check(file: &str) {
-    let door = Door::open();
+    let db = TestServer::open();
     let (mut made, mut passed, mut wrong) = (HashSet::new(), 0, Vec::new());
     for line in std::fs::read_to_string(folder().join(file)).unwrap().lines() {
         let case: Json = serde_json::from_str(line).unwrap();
@@ -88,23 +88,23 @@ fn check(file: &str) {
         let database = if before.is_some() { format!("own_{name}") } else { format!("of_{setup}") };
         if made.insert(database.clone()) {
             let create = format!("q=CREATE DATABASE \"{database}\"");
-            assert_eq!(curl(&["--data-urlencode", &create, &door.url("/query")], b"").status, 200);
+            assert_eq!(curl(&["--data-urlencode", &create, &db.url("/query")], b"").status, 200);
             if !setup.is_empty() {
                 let lines = std::fs::read(folder().join(format!("data/{setup}.lp"))).unwrap();
-                let answer = door.post(&format!("/write?db={database}"), lines);
+                let answer = db.post(&format!("/write?db={database}"), lines);
                 assert_eq!(answer.status, 204, "{answer:?}");
             }
         }
         for step in before.into_iter().flatten().chain([&case]) {
-            let answer = send(&door, step, &database);
+            let answer = send(&db, step, &database);
             let (mut wanted, mut got) = (step["answer"].clone(), documents(&answer, step));
-            // These InfluxDB does not tell.
+            // InfluxDB does not report these.
             if let Some(got) = got.as_object_mut() {
                 let _ = ["stored", "refused", "mistakes"].map(|ours| got.remove(ours));
             }
-            let question = text(&step["params"]["q"]);
+            let query = text(&step["params"]["q"]);
             for one in [&mut wanted, &mut got] {
-                let tidy = |one: &mut Json| tidy(one, question, step["untimed"] == true);
+                let tidy = |one: &mut Json| tidy(one, query, step["untimed"] == true);
                 match one.as_array_mut() {
                     Some(all) => all.iter_mut().for_each(tidy),
                     None => tidy(one),
@@ -124,11 +124,11 @@ fn check(file: &str) {
 }
 
 #[test]
-fn the_server_answers_as_influxdb_does() {
+fn responses_match_influxdb() {
     check("cases.jsonl");
 }
 
 #[test]
-fn it_does_so_with_generated_questions() {
+fn responses_to_generated_queries_match_influxdb() {
     check("more.jsonl");
 }

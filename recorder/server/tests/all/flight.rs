@@ -1,6 +1,6 @@
-//! Arrow Flight SQL with ADBC, and InfluxDB 3's client, which asks over Flight, too.
+//! Arrow Flight SQL with ADBC, and InfluxDB 3's client, which also queries over Flight.
 
-use crate::support::{Door, python, run};
+use crate::support::{TestServer, python, run};
 
 const ADBC: &str = r#"
 import sys, warnings
@@ -33,11 +33,11 @@ print("done")
 
 #[test]
 fn adbc() {
-    let door = Door::open();
+    let db = TestServer::open();
     let lines: String =
         (0..100).map(|i| format!("cpu,host={} v={i} {i}\n", ["a", "b"][i % 2])).collect();
-    assert_eq!(door.write(lines).status, 204);
-    let server = format!("grpc://{}", door.server.address());
+    assert_eq!(db.write(lines).status, 204);
+    let server = format!("grpc://{}", db.server.address());
     assert_eq!(
         run(python("adbc_driver_flightsql").args(["-", &server]), ADBC.as_bytes()),
         "done\n"
@@ -60,8 +60,8 @@ print("done")
 
 #[test]
 fn influxdb_3() {
-    let door = Door::open();
-    let server = format!("http://{}", door.server.address());
+    let db = TestServer::open();
+    let server = format!("http://{}", db.server.address());
     assert_eq!(
         run(python("influxdb_client_3").args(["-", &server]), INFLUXDB_3.as_bytes()),
         "done\n"

@@ -1,6 +1,6 @@
-//! Programs made for InfluxDB 2: they write line protocol and ask in Flux.
+//! InfluxDB 2 clients, which write line protocol and query in Flux.
 
-use crate::support::{Door, curl, python, run};
+use crate::support::{TestServer, curl, python, run};
 
 const CLIENT: &str = r#"
 import sys
@@ -68,27 +68,27 @@ print("done")
 #[test]
 fn the_python_client_reads_what_it_wrote() {
     for packing in ["plain", "gzip"] {
-        let door = Door::open();
-        let port = door.server.address().port().to_string();
+        let db = TestServer::open();
+        let port = db.server.address().port().to_string();
         let answer = run(python("influxdb_client").args(["-", &port, packing]), CLIENT.as_bytes());
         assert!(answer.starts_with("done"), "{answer}");
     }
 }
 
-/// As Grafana's data source asks in its Flux mode.
+/// As Grafana's data source queries in its Flux mode.
 #[test]
 fn a_dashboard() {
-    let door = Door::open();
+    let db = TestServer::open();
     let lines: String = (0..60_000)
         .map(|i| format!("m,host={} value={i} {}\n", ["a", "b"][i % 2], 1_777_636_800 + i))
         .collect();
-    assert_eq!(door.post("/api/v2/write?org=o&bucket=plant&precision=s", lines).status, 204);
+    assert_eq!(db.post("/api/v2/write?org=o&bucket=plant&precision=s", lines).status, 204);
     let ask = |text: &str, more: &[&str]| {
         let dialect = serde_json::json!({
             "annotations": ["datatype", "group", "default"], "delimiter": ",", "header": true,
         });
         let body = serde_json::json!({"query": text, "type": "flux", "dialect": dialect});
-        let url = door.url("/api/v2/query?org=o");
+        let url = db.url("/api/v2/query?org=o");
         let json = ["-H", "Content-Type: application/json", "--data-binary", "@-", &url];
         curl(&[more, &json].concat(), body.to_string().as_bytes())
     };
@@ -105,7 +105,7 @@ fn a_dashboard() {
     );
     assert!(answer.body.contains("\r\n#default,max,,,,,,,,\r\n"), "{}", answer.body);
     assert!(answer.body.contains(",2026-05-01T13:00:00Z,3598,value,m,a\r\n"), "{}", answer.body);
-    // A long answer goes out while it is written, packed or not.
+    // A large result is streamed, compressed or not.
     let plain = ask(range, &[]);
     assert_eq!(plain.body.matches(",value,m,").count(), 60_000);
     assert_eq!(plain.header("Transfer-Encoding"), Some("chunked"));
@@ -118,11 +118,11 @@ fn a_dashboard() {
 
 #[test]
 fn a_text_alone() {
-    let door = Door::open();
-    assert_eq!(door.write("pump,site=oslo flow=1.5 1777636800000000000").status, 204);
+    let db = TestServer::open();
+    assert_eq!(db.write("pump,site=oslo flow=1.5 1777636800000000000").status, 204);
     let ask = |text: &str| {
         let flux = ["-H", "Content-Type: application/vnd.flux", "--data-binary", "@-"];
-        curl(&[&flux[..], &[&door.url("/api/v2/query")]].concat(), text.as_bytes())
+        curl(&[&flux[..], &[&db.url("/api/v2/query")]].concat(), text.as_bytes())
     };
     let answer = ask(
         "from(bucket: \"tidewire/autogen\") |> range(start: 0) |> first() |> keep(columns: [\"site\", \"_value\"])",
@@ -138,11 +138,11 @@ fn a_text_alone() {
 #[test]
 fn a_result_of_flux_or_of_a_subquery_over_expired_rows_has_a_note() {
     use tidewire_query::rollup::{Maker, Wanted};
-    let door = Door::open();
-    assert_eq!(door.write("m v=1 1\nm v=3 2").status, 204);
+    let db = TestServer::open();
+    assert_eq!(db.write("m v=1 1\nm v=3 2").status, 204);
     let wanted =
         Wanted { tables: "m".into(), every: std::time::Duration::from_secs(60), keep: None };
-    let mut maker = Maker::new(door.store.clone(), vec![wanted]);
+    let mut maker = Maker::new(db.store.clone(), vec![wanted]);
     assert_eq!([maker.turn().unwrap(), maker.turn().unwrap()], [1, 0]);
     let ask = |function: &str| {
         let flux = &*format!(
@@ -154,20 +154,20 @@ fn a_result_of_flux_or_of_a_subquery_over_expired_rows_has_a_note() {
                 "content-type: application/vnd.flux",
                 "--data-binary",
                 flux,
-                &door.url("/api/v2/query"),
+                &db.url("/api/v2/query"),
             ],
             b"",
         )
     };
     assert_eq!(ask("median").header("tidewire-notes"), None);
     assert_eq!(ask("stddev").header("tidewire-notes"), None);
-    door.ask(r#"DELETE FROM "autogen"."m""#);
+    db.ask(r#"DELETE FROM "autogen"."m""#);
     let lacking = ask("stddev");
     assert!(
         lacking.header("tidewire-notes").is_some_and(|it| it.contains("cannot answer")),
         "{lacking:?}"
     );
-    let outer = door.ask("SELECT sum(v) FROM (SELECT v FROM m)");
+    let outer = db.ask("SELECT sum(v) FROM (SELECT v FROM m)");
     assert!(format!("{outer:?}").contains("cannot answer"), "{outer:?}");
     let answer = ask("median");
     assert!(

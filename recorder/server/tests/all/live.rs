@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{Door, curl, python, run};
+use crate::support::{TestServer, curl, python, run};
 
 const PAGE: &str = r#"
 import asyncio, json, sys, urllib.request
@@ -53,13 +53,13 @@ print("done")
 "#;
 
 #[test]
-fn a_page_follows_tables_and_answers() {
-    let door = Door::open();
-    let server = door.server.address().to_string();
+fn a_page_subscribes_to_tables_and_queries() {
+    let db = TestServer::open();
+    let server = db.server.address().to_string();
     assert_eq!(run(python("websockets").args(["-", &server]), PAGE.as_bytes()), "done\n");
-    let plain = curl(&[&door.url("/api/v1/subscribe?tables=cpu")], b"");
+    let plain = curl(&[&db.url("/api/v1/subscribe?tables=cpu")], b"");
     assert_eq!(plain.status, 426);
-    assert_eq!(curl(&[&door.url("/api/v1/subscribe")], b"").status, 400);
+    assert_eq!(curl(&[&db.url("/api/v1/subscribe")], b"").status, 400);
 }
 
 const GRPC: &str = r#"
@@ -115,11 +115,11 @@ print("done")
 "#;
 
 /// Runs Python with code that is made of the published files, as any user would.
-pub fn with_generated_code(door: &Door, program: &str) -> String {
+pub fn with_generated_code(db: &TestServer, program: &str) -> String {
     let made = tempfile::tempdir().unwrap();
     let out = made.path().to_str().unwrap();
     for file in ["tidewire.proto", "points.proto"] {
-        let text = curl(&[&door.url(&format!("/{file}"))], b"").body;
+        let text = curl(&[&db.url(&format!("/{file}"))], b"").body;
         std::fs::write(made.path().join(file), text).unwrap();
     }
     let mut protoc: Command = python("grpc_tools");
@@ -134,11 +134,11 @@ pub fn with_generated_code(door: &Door, program: &str) -> String {
         out,
     ]);
     run(protoc.current_dir(made.path()).args(["tidewire.proto", "points.proto"]), b"");
-    let server = door.server.address().to_string();
+    let server = db.server.address().to_string();
     run(python("grpc").args(["-", &server, out]), program.as_bytes())
 }
 
 #[test]
 fn a_program_with_generated_code() {
-    assert_eq!(with_generated_code(&Door::open(), GRPC), "done\n");
+    assert_eq!(with_generated_code(&TestServer::open(), GRPC), "done\n");
 }

@@ -1,22 +1,22 @@
-//! The server as its users meet it. One program, since each would be linked with all that answers SQL.
+//! The server's integration tests. They are one binary, since each would link the whole SQL engine.
 
 #[path = "../../../influxql/tests/support/mod.rs"]
 mod recorded;
 mod support;
 
 mod access;
-mod calls;
 mod clients;
 mod conformance;
 mod flight;
+mod idempotency;
 mod influxdb2;
+mod json;
 mod limits;
 mod live;
 mod openapi;
 mod oracle;
 mod page;
 mod programs;
-mod repeats;
 mod rules;
 mod server;
 mod sql;

@@ -1,12 +1,12 @@
-//! The description of all paths, tried by a program that knows nothing else of them.
+//! The OpenAPI document, exercised by a tool that knows nothing else of the routes.
 
-use crate::support::{Door, curl, python, run};
+use crate::support::{TestServer, curl, python, run};
 
 #[test]
 fn the_server_does_what_it_says_of_itself() {
-    let door = Door::open();
-    assert_eq!(door.write("cpu,host=a v=1").status, 204);
-    let described = curl(&[&door.url("/openapi.json")], b"").json();
+    let db = TestServer::open();
+    assert_eq!(db.write("cpu,host=a v=1").status, 204);
+    let described = curl(&[&db.url("/openapi.json")], b"").json();
     let mut names: Vec<&str> = described["paths"]
         .as_object()
         .unwrap()
@@ -20,12 +20,12 @@ fn the_server_does_what_it_says_of_itself() {
     assert_eq!(names.len(), all, "each has a name of its own");
     let dir = tempfile::tempdir().unwrap();
     let mut schemathesis = python("schemathesis");
-    // No schema says which texts are SQL, and it cannot write Protobuf.
+    // No schema says which strings are SQL, and the tool cannot write Protobuf.
     schemathesis.current_dir(dir.path()).args([
         "-c",
         "import sys; from schemathesis.cli import schemathesis; sys.exit(schemathesis())",
         "run",
-        &door.url("/openapi.json"),
+        &db.url("/openapi.json"),
         "--max-examples=25",
         "--seed=1",
         "--exclude-checks=positive_data_acceptance,negative_data_rejection",

@@ -9,7 +9,7 @@ from browser import browser, tab
 
 
 async def check(here, axe):
-    """Whether everybody can use what is shown."""
+    """Whether what is shown is accessible."""
     await here.js(axe)
     found = await here.js("axe.run(document, {resultTypes: ['violations']}).then(it => JSON.stringify(it.violations))")
     serious = [(it["id"], [node["html"] for node in it["nodes"]]) for it in json.loads(found) if it["impact"] in ("serious", "critical")]
@@ -53,7 +53,7 @@ async def main(port, page, axe):
     await here.click("Vibration of all")
     await here.until(f"/vibration x/.test({label})")
 
-    # By keyboard alone: a name is completed, a mistake is pointed at.
+    # By keyboard alone: a name is completed, an error is pointed at.
     await here.call("Page.bringToFront")
     await here.click("Ask")
     await here.until("!!document.querySelector('textarea')")
@@ -76,7 +76,7 @@ async def main(port, page, axe):
     await here.until("/seal/.test(document.querySelector('.problem').innerText)")
 
     # It says that the server is away, and goes on when it is back.
-    # A wrong question, and a server that brings no Rerun.
+    # An invalid query, and a server that brings no Rerun.
     errors = [error for error in map(json.dumps, here.errors) if "api/v1/sql" not in error and "rerun/" not in error]
     assert not errors, errors
     await here.click("Now")

@@ -1,4 +1,4 @@
-//! The page, in a browser as people use it.
+//! The dashboard, in a browser.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -9,7 +9,7 @@ use tidewire_query::rollup::{Maker, Wanted};
 use tidewire_server::{Server, ServerOptions};
 use tidewire_store::StoreOptions;
 
-use crate::support::{Door, curl, program, python};
+use crate::support::{TestServer, curl, program, python};
 
 #[test]
 fn people_use_the_page() {
@@ -28,8 +28,8 @@ fn people_use_the_page() {
     std::fs::write(boards.path().join("all.yaml"), board).unwrap();
     let options =
         || ServerOptions { boards: Some(boards.path().into()), ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options());
-    let http = door.server.address();
+    let db = TestServer::with(StoreOptions::default(), options());
+    let http = db.server.address();
     let mut lines: String = (0..100)
         .map(|n| format!("plant/vibration,point=pump1 x={} {}\n", n % 8, time(n)))
         .collect();
@@ -45,12 +45,12 @@ fn people_use_the_page() {
         time(1)
     );
     lines += &format!("<b> quote\"=7 {}\n", time(1));
-    assert_eq!(door.write(lines).status, 204);
-    door.ask(r#"CREATE DATABASE "Werk Süd""#);
+    assert_eq!(db.write(lines).status, 204);
+    db.ask(r#"CREATE DATABASE "Werk Süd""#);
     let other = format!("Füllstand\\ Tank level=5 {}\n", time(1));
-    assert_eq!(door.post("/write?db=Werk%20S%C3%BCd", other).status, 204);
+    assert_eq!(db.post("/write?db=Werk%20S%C3%BCd", other).status, 204);
     let hours = Wanted { tables: "*".into(), every: Duration::from_secs(3600), keep: None };
-    assert!(Maker::new(door.store.clone(), vec![hours]).turn().unwrap() > 0);
+    assert!(Maker::new(db.store.clone(), vec![hours]).turn().unwrap() > 0);
 
     let mut browser = python("websockets")
         .env("PYTHONPATH", here.join("../../deploy"))
@@ -60,7 +60,7 @@ fn people_use_the_page() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let Door { dir, store, server } = door;
+    let TestServer { dir, store, server } = db;
     let mut server = Some(server);
     let mut said = Vec::new();
     for line in BufReader::new(browser.stdout.take().unwrap()).lines().map(Result::unwrap) {
@@ -86,52 +86,52 @@ fn time(at: i64) -> i64 {
 
 #[test]
 fn its_files_need_no_token_are_small_and_run_nothing_of_others() {
-    let door = Door::open();
+    let db = TestServer::open();
     let mut size = 0;
     for (path, kind) in
         [("/", "text/html"), ("/page/app.js", "text/javascript"), ("/page/style.css", "text/css")]
     {
-        let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &door.url(path)], b"");
+        let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url(path)], b"");
         assert_eq!(answer.status, 200, "{path}");
         assert!(answer.header("content-type").unwrap().starts_with(kind));
         assert!(answer.header("content-security-policy").unwrap().contains("script-src 'self';"));
         size += answer.body.len();
         let tag = format!("If-None-Match: {}", answer.header("etag").unwrap());
-        assert_eq!(curl(&["-H", &tag, &door.url(path)], b"").status, 304, "{path}");
+        assert_eq!(curl(&["-H", &tag, &db.url(path)], b"").status, 304, "{path}");
     }
-    let wrong = door.post("/", "x=1");
+    let wrong = db.post("/", "x=1");
     assert_eq!((wrong.status, wrong.header("allow")), (405, Some("GET, HEAD")));
     assert!(size < 500_000, "{size}");
-    let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &door.url("/metrics")], b"");
+    let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url("/metrics")], b"");
     assert_eq!(answer.status, 401);
 }
 
 #[test]
-fn boards_are_read_and_mistakes_in_them_told() {
+fn boards_are_read_and_their_errors_reported() {
     let boards = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(boards.path().join(name), text).unwrap();
     write("b.yaml", "titel: x\n");
     write("a.yml", "charts: [{table: cpu, fields: [user, system]}]\n");
     write("notes.txt", "no board");
     let options = ServerOptions { boards: Some(boards.path().into()), ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
-    let all = curl(&[&door.url("/api/v1/boards")], b"").json();
+    let db = TestServer::with(StoreOptions::default(), options);
+    let all = curl(&[&db.url("/api/v1/boards")], b"").json();
     assert_eq!(all.as_array().unwrap().len(), 2, "{all}");
     assert_eq!(
         (&all[0]["name"], &all[0]["board"]["charts"][0][1]["field"]),
         (&"a".into(), &"system".into())
     );
     assert!(all[1]["error"].as_str().unwrap().contains("did you mean `title`"), "{all}");
-    let wrong = door.post("/api/v1/boards", "charts: [{table: cpu}]");
+    let wrong = db.post("/api/v1/boards", "charts: [{table: cpu}]");
     assert_eq!(wrong.status, 400);
     assert!(wrong.error().starts_with("board.yaml:1:"), "{}", wrong.error());
-    // All on one line, as programs write it: it is read quickly, and the first mistakes are told briefly.
+    // All on one line, as programs write it: it is parsed quickly, and the first errors are reported briefly.
     let line = format!("charts: [{}]", "{table: cpu, feilds: [user]}, ".repeat(8_000));
-    let wrong = door.post("/api/v1/boards", &*line);
+    let wrong = db.post("/api/v1/boards", &*line);
     assert_eq!(wrong.status, 400);
     assert!(wrong.body.len() < 50_000, "{}", wrong.body.len());
-    assert_eq!(door.post("/api/v1/boards", "#".repeat(300_000)).status, 413);
-    let none = Door::open();
+    assert_eq!(db.post("/api/v1/boards", "#".repeat(300_000)).status, 413);
+    let none = TestServer::open();
     assert_eq!(curl(&[&none.url("/api/v1/boards")], b"").body, "[]\n");
     assert_eq!(curl(&[&none.url("/api/v1/recording.rrd")], b"").status, 404);
 }

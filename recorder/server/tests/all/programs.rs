@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::support::{Door, curl, program};
+use crate::support::{TestServer, curl, program};
 
 /// A program that ends with its test.
 struct Running(Child);
@@ -48,10 +48,10 @@ fn prometheus(program: &Path, dir: &Path, port: u16, config: &str) -> Running {
 }
 
 #[test]
-fn prometheus_reads_our_figures_and_keeps_its_data_here() {
+fn prometheus_scrapes_our_metrics_and_keeps_its_data_here() {
     let Some(program) = program("prometheus") else { return };
-    let door = Door::open();
-    let server = door.server.address();
+    let db = TestServer::open();
+    let server = db.server.address();
     let dir = tempfile::tempdir().unwrap();
     let first = format!(
         "global: {{scrape_interval: 1s}}\n\
@@ -61,9 +61,9 @@ fn prometheus_reads_our_figures_and_keeps_its_data_here() {
     );
     let port = tidewire_skip::free_port();
     let running = prometheus(&program, &dir.path().join("first"), port, &first);
-    let kept = |question: &str| {
-        let data = format!("q={question}");
-        let url = door.url("/query?db=prometheus&epoch=ms");
+    let kept = |statement: &str| {
+        let data = format!("q={statement}");
+        let url = db.url("/query?db=prometheus&epoch=ms");
         let answer = curl(&["--data-urlencode", &data, &url], b"").json();
         answer["results"][0]["series"][0]["values"].as_array().cloned()
     };
@@ -98,7 +98,7 @@ fn prometheus_reads_our_figures_and_keeps_its_data_here() {
 #[test]
 fn collectd() {
     let Some(program) = program("collectd") else { return };
-    let door = Door::open();
+    let db = TestServer::open();
     let dir = tempfile::tempdir().unwrap();
     let root = program.parent().and_then(Path::parent).unwrap();
     let config = format!(
@@ -107,15 +107,16 @@ fn collectd() {
          <Plugin write_http>\n<Node \"tidewire\">\nURL \"{url}\"\nFormat \"JSON\"\nBufferSize 200\n</Node>\n</Plugin>\n",
         dir = dir.path().display(),
         root = root.display(),
-        url = door.url("/api/v1/collectd?db=collectd"),
+        url = db.url("/api/v1/collectd?db=collectd"),
     );
     std::fs::write(dir.path().join("collectd.conf"), config).unwrap();
     let mut command = Command::new(&program);
     let _running =
         Running::new(command.current_dir(dir.path()).args(["-f", "-C", "collectd.conf"]));
     let row = until("a load", || {
-        let question = "q=SELECT shortterm, midterm, longterm FROM load WHERE host = 'plc' LIMIT 1";
-        let answer = curl(&["--data-urlencode", question, &door.url("/query?db=collectd")], b"");
+        let statement =
+            "q=SELECT shortterm, midterm, longterm FROM load WHERE host = 'plc' LIMIT 1";
+        let answer = curl(&["--data-urlencode", statement, &db.url("/query?db=collectd")], b"");
         answer.json()["results"][0]["series"][0]["values"][0].as_array().cloned()
     });
     assert!(row[1..].iter().all(|load| load.as_f64().is_some_and(|load| load >= 0.0)), "{row:?}");

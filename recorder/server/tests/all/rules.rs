@@ -1,11 +1,11 @@
-//! Rules are the same for every way in.
+//! Rules apply to every write route.
 
 use std::sync::Arc;
 
 use tidewire_rules::{RuleEngine, Rules};
 
 use crate::live::with_generated_code;
-use crate::support::Door;
+use crate::support::TestServer;
 
 const GRPC: &str = r#"
 import sys
@@ -26,10 +26,10 @@ assert (reply.stored, reply.refused) == (2, 0), reply
 
 #[test]
 fn rows_of_all_formats_are_looked_at() {
-    let door = Door::open();
+    let db = TestServer::open();
     let rules = "rules: [{table: tank, field: level, range: {max: 9}}]";
     let rules = Rules::parse("rules.yaml", rules, ".".as_ref()).unwrap();
-    door.store.guard(Arc::new(RuleEngine::new(&rules)));
+    db.store.guard(Arc::new(RuleEngine::new(&rules)));
     let json = |level| {
         format!(
             r#"{{"measurement": "tank", "tags": {{"way": "json"}}, "timestamp": {level}, "fields": {{"level": {level}}}}}"#
@@ -43,12 +43,12 @@ fn rows_of_all_formats_are_looked_at() {
             "time,way,level\n2026-01-01T00:00:05Z,csv,5\n2026-01-01T00:00:50Z,csv,50\n".into(),
         ),
     ] {
-        assert_eq!(door.post(path, body).status, 204, "{path}");
+        assert_eq!(db.post(path, body).status, 204, "{path}");
     }
-    with_generated_code(&door, GRPC);
+    with_generated_code(&db, GRPC);
     let ways = ["csv", "grpc", "json", "lines"];
     let answer = |sql: &str| {
-        let all: serde_json::Value = serde_json::from_str(&door.values(sql)).unwrap();
+        let all: serde_json::Value = serde_json::from_str(&db.values(sql)).unwrap();
         let mut all: Vec<String> =
             all.as_array().unwrap().iter().map(|row| row[1].as_str().unwrap().to_owned()).collect();
         all.sort();

@@ -1,11 +1,11 @@
-//! Starting, stopping, and what a server does with more than it can take.
+//! Start-up, shutdown and overload.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Door, curl};
+use crate::support::{TestServer, curl};
 use tidewire_server::{Listener, Server, ServerError, ServerOptions};
 use tidewire_store::StoreOptions;
 
@@ -14,24 +14,24 @@ fn at(address: SocketAddr) -> ServerOptions {
 }
 
 #[test]
-fn an_address_that_cannot_be_had_is_told_with_a_way_out() {
-    let door = Door::open();
-    let error = Server::start(door.store.clone(), at(door.server.address())).unwrap_err();
+fn a_bind_error_names_a_remedy() {
+    let db = TestServer::open();
+    let error = Server::start(db.store.clone(), at(db.server.address())).unwrap_err();
     assert!(matches!(error, ServerError::InUse(_)));
     assert!(error.to_string().contains("choose another port"), "{error}");
     let elsewhere = "192.0.2.1:0".parse().unwrap();
-    let error = Server::start(door.store.clone(), at(elsewhere)).unwrap_err();
+    let error = Server::start(db.store.clone(), at(elsewhere)).unwrap_err();
     assert!(error.to_string().contains("`ip address` lists"), "{error}");
 }
 
 #[test]
-fn stopping_answers_what_has_begun() {
-    let Door { dir: _dir, store, server } = Door::open();
+fn shutdown_finishes_open_requests() {
+    let TestServer { dir: _dir, store, server } = TestServer::open();
     let address = server.address();
     let mut idle = TcpStream::connect(address).unwrap();
     let mut begun = TcpStream::connect(address).unwrap();
     begun.write_all(b"POST /write HTTP/1.1\r\nHost: x\r\nContent-Length: 8\r\n\r\nt v=").unwrap();
-    // Both are accepted when this one is answered.
+    // Both are accepted once this one has its response.
     assert_eq!(curl(&[&format!("http://{address}/ping")], b"").status, 204);
     let stopped = thread::spawn(move || server.stop());
     let mut nothing = Vec::new();
@@ -50,13 +50,13 @@ fn stopping_answers_what_has_begun() {
 
 #[test]
 fn stopping_gives_up_clients_that_send_no_more() {
-    let Door { dir: _dir, store: _store, server } = Door::open();
+    let TestServer { dir: _dir, store: _store, server } = TestServer::open();
     let address = server.address();
     let mut head = TcpStream::connect(address).unwrap();
     head.write_all(b"POST /write HTTP/1.1\r\nHo").unwrap();
     let mut body = TcpStream::connect(address).unwrap();
     body.write_all(b"POST /write HTTP/1.1\r\nHost: x\r\nContent-Length: 8\r\n\r\nt v=").unwrap();
-    // Both are accepted when this one is answered.
+    // Both are accepted once this one has its response.
     assert_eq!(curl(&[&format!("http://{address}/ping")], b"").status, 204);
     server.stop();
     let mut answer = String::new();
@@ -71,7 +71,7 @@ fn stopping_gives_up_clients_that_send_no_more() {
 #[test]
 fn an_address_can_be_taken_before_there_is_a_recording() {
     let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let Door { dir: _dir, store, server } = Door::open();
+    let TestServer { dir: _dir, store, server } = TestServer::open();
     server.stop();
     let server = listener.serve(store.clone(), ServerOptions::default()).unwrap();
     let error = Listener::bind(server.address()).unwrap_err();
@@ -82,28 +82,28 @@ fn an_address_can_be_taken_before_there_is_a_recording() {
 #[test]
 fn many_clients_write_at_once() {
     let options = ServerOptions { max_writes: 2, max_connections: 4, ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
+    let db = TestServer::with(StoreOptions::default(), options);
     thread::scope(|scope| {
         for client in 0..16 {
-            let door = &door;
+            let db = &db;
             scope.spawn(move || {
                 for i in 0..10 {
                     let lines: String =
                         (0..100).map(|n| format!("t,c={client} v={n} {i}{n:03}\n")).collect();
-                    assert_eq!(door.write(lines).status, 204);
+                    assert_eq!(db.write(lines).status, 204);
                 }
             });
         }
     });
-    assert_eq!(door.values("SELECT count(v) FROM t"), "[[0,16000]]");
+    assert_eq!(db.values("SELECT count(v) FROM t"), "[[0,16000]]");
 }
 
 #[test]
-fn answers_are_bounded() {
+fn results_are_bounded() {
     let options = ServerOptions { max_answer_rows: 100, ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
+    let db = TestServer::with(StoreOptions::default(), options);
     let lines: String = (0..101).map(|i| format!("t v={i} {i}\n")).collect();
-    assert_eq!(door.write(lines).status, 204);
-    assert!(door.ask("SELECT v FROM t").contains("more than 100 rows"));
-    assert_eq!(door.values("SELECT count(v) FROM t"), "[[0,101]]");
+    assert_eq!(db.write(lines).status, 204);
+    assert!(db.ask("SELECT v FROM t").contains("more than 100 rows"));
+    assert_eq!(db.values("SELECT count(v) FROM t"), "[[0,101]]");
 }

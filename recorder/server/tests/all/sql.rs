@@ -1,45 +1,45 @@
-//! SQL over HTTP: forms of answers, mistakes, limits, and clients that go.
+//! SQL over HTTP: result formats, errors, limits, and clients that disconnect.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{Answer, Door, curl, python, run};
+use crate::support::{HttpResponse, TestServer, curl, python, run};
 use tidewire_server::ServerOptions;
 use tidewire_store::StoreOptions;
 
-fn ask(door: &Door, sql: &str, more: &[&str]) -> Answer {
-    let question = format!("q={sql}");
-    curl(&[&["-G", "--data-urlencode", &question], more, &[&door.url("/api/v1/sql")]].concat(), b"")
+fn ask(db: &TestServer, sql: &str, more: &[&str]) -> HttpResponse {
+    let query = format!("q={sql}");
+    curl(&[&["-G", "--data-urlencode", &query], more, &[&db.url("/api/v1/sql")]].concat(), b"")
 }
 
 #[test]
-fn answers_have_the_form_that_is_wanted() {
-    let door = Door::open();
+fn results_have_the_requested_format() {
+    let db = TestServer::open();
     let lines = "cpu,host=a v=1.5,n=2i,note=\"=1+1\" 1700000000000000001\ncpu,host=b v=2 1700000000000000002";
-    assert_eq!(door.write(lines).status, 204);
+    assert_eq!(db.write(lines).status, 204);
     let sql = "SELECT * FROM cpu ORDER BY time";
-    let json = ask(&door, sql, &[]);
+    let json = ask(&db, sql, &[]);
     assert_eq!(json.header("Content-Type"), Some("application/json"));
     assert_eq!(
         json.json()[0].to_string(),
         r#"{"time":"2023-11-14T22:13:20.000000001Z","host":"a","n":2,"note":"=1+1","v":1.5}"#
     );
-    let csv = ask(&door, sql, &["-H", "Accept: text/csv"]);
+    let csv = ask(&db, sql, &["-H", "Accept: text/csv"]);
     assert_eq!(
         csv.body,
         "time,host,n,note,v\n2023-11-14T22:13:20.000000001Z,a,2,'=1+1,1.5\n2023-11-14T22:13:20.000000002Z,b,,,2\n",
         "a spreadsheet takes nothing for a formula"
     );
     let lines =
-        ask(&door, "SELECT host FROM cpu ORDER BY host", &["--data-urlencode", "format=jsonl"]);
+        ask(&db, "SELECT host FROM cpu ORDER BY host", &["--data-urlencode", "format=jsonl"]);
     assert_eq!(lines.body, "{\"host\":\"a\"}\n{\"host\":\"b\"}\n");
     for body in [r#"{"query": "SELECT 1 AS one"}"#, "SELECT 1 AS one"] {
         let kind = if body.starts_with('{') { "application/json" } else { "text/plain" };
         let kind = format!("Content-Type: {kind}");
         let answer =
-            curl(&["-H", &kind, "--data-binary", "@-", &door.url("/api/v1/sql")], body.as_bytes());
+            curl(&["-H", &kind, "--data-binary", "@-", &db.url("/api/v1/sql")], body.as_bytes());
         assert_eq!(answer.body, "[\n{\"one\":1}\n]\n", "{body}");
     }
     let read = r#"
@@ -52,7 +52,7 @@ assert parquet.equals(arrow), (parquet, arrow)
 assert arrow.column("v").to_pylist() == [1.5, 2] and arrow.column("n").to_pylist() == [2, None]
 print(arrow.schema.field("time").type, arrow.schema.field("host").type)
 "#;
-    let url = door.url("/api/v1/sql");
+    let url = db.url("/api/v1/sql");
     assert_eq!(
         run(python("pyarrow").args(["-", &url]), read.as_bytes()),
         "timestamp[ns, tz=UTC] string\n"
@@ -60,55 +60,55 @@ print(arrow.schema.field("time").type, arrow.schema.field("host").type)
 }
 
 #[test]
-fn mistakes_are_told() {
-    let door = Door::open();
-    assert_eq!(door.write("cpu v=1").status, 204);
+fn errors_are_reported() {
+    let db = TestServer::open();
+    assert_eq!(db.write("cpu v=1").status, 204);
     for (sql, status, text) in [
         ("SELECT * FROM cup", 400, "did you mean \"cpu\"?"),
         ("SELEC 1", 400, "SQL syntax error at line 1"),
         ("DROP TABLE cpu", 405, "a recording is only read"),
         ("", 400, "the query is missing"),
     ] {
-        let answer = ask(&door, sql, &[]);
+        let answer = ask(&db, sql, &[]);
         assert_eq!(answer.status, status, "{sql}");
         assert!(answer.error().contains(text), "{answer:?}");
     }
-    let answer = ask(&door, "SELECT * FROM cpu", &["--data-urlencode", "db=plnt"]);
+    let answer = ask(&db, "SELECT * FROM cpu", &["--data-urlencode", "db=plnt"]);
     assert_eq!((answer.status, &*answer.error()), (404, "database not found: \"plnt\""));
-    let answer = ask(&door, "SELECT 1", &["--data-urlencode", "format=xml"]);
+    let answer = ask(&db, "SELECT 1", &["--data-urlencode", "format=xml"]);
     assert!(answer.error().contains("write json, jsonl, csv, arrow or parquet"), "{answer:?}");
 }
 
 const ENDLESS: &str = "SELECT count(*) FROM generate_series(1, 300000) a, generate_series(1, 300000) b WHERE a.value > b.value";
 
 #[test]
-fn a_question_ends_when_its_time_is_up() {
+fn a_query_ends_at_its_deadline() {
     let options =
         ServerOptions { max_query_time: Duration::from_millis(300), ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
-    let answer = ask(&door, ENDLESS, &[]);
+    let db = TestServer::with(StoreOptions::default(), options);
+    let answer = ask(&db, ENDLESS, &[]);
     assert_eq!(answer.status, 408, "{answer:?}");
     assert!(answer.error().contains("took too long"), "{answer:?}");
 }
 
 #[test]
-fn a_question_ends_when_its_client_goes() {
+fn a_query_ends_when_its_client_disconnects() {
     let options = ServerOptions { max_queries: 1, ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
-    let mut client = TcpStream::connect(door.server.address()).unwrap();
-    let (head, question) =
+    let db = TestServer::with(StoreOptions::default(), options);
+    let mut client = TcpStream::connect(db.server.address()).unwrap();
+    let (head, query) =
         ("POST /api/v1/sql HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain", ENDLESS);
-    write!(client, "{head}\r\nContent-Length: {}\r\n\r\n{question}", question.len()).unwrap();
+    write!(client, "{head}\r\nContent-Length: {}\r\n\r\n{query}", query.len()).unwrap();
     std::thread::sleep(Duration::from_secs(1));
     drop(client);
-    // There is room for one: this one waits until the other has gone. That may still be computing.
-    assert_eq!(ask(&door, "SELECT 1 AS one", &[]).body, "[\n{\"one\":1}\n]\n");
+    // There is one permit: this query waits until the other has ended. That may still be computing.
+    assert_eq!(ask(&db, "SELECT 1 AS one", &[]).body, "[\n{\"one\":1}\n]\n");
 }
 
 #[test]
-fn long_answers_go_out_while_they_are_made() {
-    let door = Door::open();
-    let url = door.url("/api/v1/sql?format=csv&q=SELECT+value+FROM+generate_series(1,3000000)");
+fn large_results_are_streamed() {
+    let db = TestServer::open();
+    let url = db.url("/api/v1/sql?format=csv&q=SELECT+value+FROM+generate_series(1,3000000)");
     let curl = Command::new("curl").args(["-s", &url]).stdout(std::process::Stdio::piped()).spawn();
     let mut curl = curl.unwrap();
     let mut text = String::new();

@@ -5,15 +5,15 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::support::{Door, curl};
+use crate::support::{TestServer, curl};
 use flate2::{Compression, write::GzEncoder};
 use tidewire_server::ServerOptions;
 use tidewire_store::{Store, StoreOptions};
 
 #[test]
-fn what_is_right_is_stored_and_the_rest_told() {
-    let door = Door::open();
-    let answer = door.write("t v=1i 1\nt v=2.5 2\nt,x v=3i 3\nt v=4i 4\n");
+fn valid_points_are_stored_and_the_others_reported() {
+    let db = TestServer::open();
+    let answer = db.write("t v=1i 1\nt v=2.5 2\nt,x v=3i 3\nt v=4i 4\n");
     assert_eq!(answer.status, 400);
     assert_eq!(
         answer.error(),
@@ -21,55 +21,55 @@ fn what_is_right_is_stored_and_the_rest_told() {
          exists as type integer\nunable to parse 't,x v=3i 3': line 3, column 4: expected `=` and the tag's value \
          dropped=2"
     );
-    assert_eq!(door.values("SELECT v FROM t"), "[[1,1],[4,4]]");
-    let answer = door.write("t\n");
+    assert_eq!(db.values("SELECT v FROM t"), "[[1,1],[4,4]]");
+    let answer = db.write("t\n");
     assert!(answer.error().starts_with("unable to parse 't'"), "nothing was written: {answer:?}");
 }
 
 #[test]
 fn a_field_may_change_its_type_by_another_way_in() {
-    let door = Door::open();
-    assert_eq!(door.write("t value=1 1\n").status, 204);
-    let answer = door.write("t value=\"warm\" 2\n");
+    let db = TestServer::open();
+    assert_eq!(db.write("t value=1 1\n").status, 204);
+    let answer = db.write("t value=\"warm\" 2\n");
     assert!(answer.status == 400 && answer.error().contains("field type conflict"), "{answer:?}");
-    assert_eq!(door.post("/ingest", r#"{"measurement": "t", "value": "warm"}"#).status, 204);
+    assert_eq!(db.post("/ingest", r#"{"measurement": "t", "value": "warm"}"#).status, 204);
     let keys = r#"[["value","float"],["value_string","string"]]"#;
-    assert_eq!(door.values("SHOW FIELD KEYS"), keys);
+    assert_eq!(db.values("SHOW FIELD KEYS"), keys);
 }
 
 #[test]
 fn the_name_of_the_time_is_refused_by_itself() {
-    let door = Door::open();
-    let answer = door.write("t v=1 1\nt,time=noon v=2 2\nt v=3,time=5i 3\n");
+    let db = TestServer::open();
+    let answer = db.write("t v=1 1\nt,time=noon v=2 2\nt v=3,time=5i 3\n");
     assert_eq!(answer.status, 400);
-    let told = answer.error();
+    let report = answer.error();
     assert!(
-        told.starts_with("partial write: invalid tag key: line 2: input tag \"time\""),
-        "{told}"
+        report.starts_with("partial write: invalid tag key: line 2: input tag \"time\""),
+        "{report}"
     );
-    assert!(told.ends_with("dropped=2"), "{told}");
+    assert!(report.ends_with("dropped=2"), "{report}");
     let answer =
-        door.post("/ingest", r#"{"measurement": "t", "value": 1, "tags": {"time": "noon"}}"#);
+        db.post("/ingest", r#"{"measurement": "t", "value": 1, "tags": {"time": "noon"}}"#);
     assert!(answer.status == 400 && answer.error().contains("`tags.time`"), "{answer:?}");
     assert_eq!(
-        door.ask("SELECT * FROM t"),
+        db.ask("SELECT * FROM t"),
         r#"{"statement_id":0,"series":[{"name":"t","columns":["time","v"],"values":[[1,1]]}]}"#
     );
 }
 
 #[test]
 fn bodies_come_in_many_ways() {
-    let door = Door::open();
-    assert_eq!(door.write("t v=1 1\r\nt v=2 2\r\n").status, 204);
+    let db = TestServer::open();
+    assert_eq!(db.write("t v=1 1\r\nt v=2 2\r\n").status, 204);
     let mut packer = GzEncoder::new(Vec::new(), Compression::default());
     packer.write_all(b"t v=3 3\nt v=4 4").unwrap();
     let packed = packer.finish().unwrap();
-    let url = door.url("/write");
+    let url = db.url("/write");
     let gzip = ["--header", "Content-Encoding: gzip", "--data-binary", "@-", &url];
     assert_eq!(curl(&gzip, &packed).status, 204);
     let chunked = ["--header", "Transfer-Encoding: chunked", "--data-binary", "@-", &url];
     assert_eq!(curl(&chunked, b"t v=5 5\n").status, 204);
-    assert_eq!(door.values("SELECT v FROM t"), "[[1,1],[2,2],[3,3],[4,4],[5,5]]");
+    assert_eq!(db.values("SELECT v FROM t"), "[[1,1],[2,2],[3,3],[4,4],[5,5]]");
     let broken = curl(&gzip, b"t v=6 6");
     assert_eq!(broken.status, 400);
     assert!(broken.error().contains("cannot be decompressed"), "{broken:?}");
@@ -79,7 +79,7 @@ fn bodies_come_in_many_ways() {
 
 #[test]
 fn a_large_body_is_cut_anywhere_and_stays_whole() {
-    let door = Door::open();
+    let db = TestServer::open();
     let note = "a note\nof \\\"two\\\" lines ".repeat(50);
     let lines: String = (0..20_000)
         .map(|i| match i % 100 {
@@ -87,16 +87,16 @@ fn a_large_body_is_cut_anywhere_and_stays_whole() {
             _ => format!("log,host=h{} n={i}i {i}\n", i % 7),
         })
         .collect();
-    assert_eq!(door.write(&lines).status, 204);
-    let questions = "SELECT count(n), sum(n), count(text) FROM log";
-    assert_eq!(door.values(questions), "[[0,20000,199990000,200]]");
-    let last = door.values("SELECT last(text) FROM log");
+    assert_eq!(db.write(&lines).status, 204);
+    let queries = "SELECT count(n), sum(n), count(text) FROM log";
+    assert_eq!(db.values(queries), "[[0,20000,199990000,200]]");
+    let last = db.values("SELECT last(text) FROM log");
     assert!(last.contains("of \\\"two\\\" lines 19900\""), "{last}");
 }
 
 #[test]
 fn parameters_are_checked() {
-    let door = Door::open();
+    let db = TestServer::open();
     for (parameters, status, text) in [
         ("precision=us", 204, ""),
         ("precision=µs", 204, ""),
@@ -115,18 +115,18 @@ fn parameters_are_checked() {
         ),
         ("db=&rp=", 204, ""),
     ] {
-        let answer = door.post(&format!("/write?{parameters}"), "t v=1 5");
+        let answer = db.post(&format!("/write?{parameters}"), "t v=1 5");
         assert_eq!(answer.status, status, "{parameters}: {answer:?}");
         assert!(answer.body.contains(&text.replace('"', "\\\"")), "{parameters}: {answer:?}");
     }
-    assert_eq!(door.values("SELECT v FROM t"), "[[5,1],[5000,1]]");
+    assert_eq!(db.values("SELECT v FROM t"), "[[5,1],[5000,1]]");
 }
 
 #[test]
 fn points_older_than_their_policy_are_refused() {
-    let door = Door::open();
-    door.ask("CREATE DATABASE plant WITH DURATION 1d NAME day");
-    let answer = door.post("/write?db=plant", "t v=1 5\nt v=2\n");
+    let db = TestServer::open();
+    db.ask("CREATE DATABASE plant WITH DURATION 1d NAME day");
+    let answer = db.post("/write?db=plant", "t v=1 5\nt v=2\n");
     assert_eq!(answer.status, 400);
     assert!(
         answer.error().starts_with("partial write: points beyond retention policy"),
@@ -137,10 +137,10 @@ fn points_older_than_their_policy_are_refused() {
 
 #[test]
 fn status_204_means_on_disk() {
-    let door = Door::open();
-    assert_eq!(door.write("t v=1 1\n").status, 204);
-    assert_eq!(door.post("/ingest", r#"{"measurement": "t", "value": 2}"#).status, 204);
-    let Door { dir, store, server } = door;
+    let db = TestServer::open();
+    assert_eq!(db.write("t v=1 1\n").status, 204);
+    assert_eq!(db.post("/ingest", r#"{"measurement": "t", "value": 2}"#).status, 204);
+    let TestServer { dir, store, server } = db;
     server.stop();
     // As if it had been killed.
     Arc::try_unwrap(store).unwrap().abandon();
@@ -149,12 +149,12 @@ fn status_204_means_on_disk() {
 }
 
 #[test]
-fn a_full_disk_is_told_and_nothing_is_lost() {
+fn a_full_disk_is_reported_and_nothing_is_lost() {
     let full = StoreOptions { min_free_bytes: u64::MAX, ..StoreOptions::default() };
-    let door = Door::with(full, ServerOptions::default());
+    let db = TestServer::with(full, ServerOptions::default());
     // The disk is looked at in the background.
     let refused = (0..1000).find_map(|i| {
-        let answer = door.write(format!("t v=1 {i}"));
+        let answer = db.write(format!("t v=1 {i}"));
         (answer.status != 204).then_some(answer)
     });
     let refused = refused.expect("it never found out");
@@ -165,12 +165,12 @@ fn a_full_disk_is_told_and_nothing_is_lost() {
 #[test]
 fn too_much_is_refused() {
     let options = ServerOptions { max_request_bytes: 1000, ..ServerOptions::default() };
-    let door = Door::with(StoreOptions::default(), options);
+    let db = TestServer::with(StoreOptions::default(), options);
     let long = "t v=1 1\n".repeat(200_000);
-    let answer = door.write(&long);
+    let answer = db.write(&long);
     assert_eq!(answer.status, 413);
     assert!(answer.error().contains("1000 bytes"), "{answer:?}");
-    let url = door.url("/write");
+    let url = db.url("/write");
     let chunked = ["--header", "Transfer-Encoding: chunked", "--data-binary", "@-", &url];
     assert_eq!(curl(&chunked, long.as_bytes()).status, 413);
     let mut packer = GzEncoder::new(Vec::new(), Compression::default());
@@ -179,13 +179,13 @@ fn too_much_is_refused() {
     assert!(packed.len() < 1000);
     let gzip = ["--header", "Content-Encoding: gzip", "--data-binary", "@-", &url];
     assert_eq!(curl(&gzip, &packed).status, 413);
-    assert_eq!(door.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
 fn what_a_stream_brings_has_the_time_at_which_it_comes() {
-    let door = Door::open();
-    let mut stream = TcpStream::connect(door.server.address()).unwrap();
+    let db = TestServer::open();
+    let mut stream = TcpStream::connect(db.server.address()).unwrap();
     let head =
         "POST /write?stream=true HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
@@ -193,7 +193,7 @@ fn what_a_stream_brings_has_the_time_at_which_it_comes() {
         stream.write_all(b"8\r\ncpu v=1\n\r\n").unwrap();
         let expected = format!("[[0,{count}]]");
         let until = Instant::now() + Duration::from_secs(30);
-        while !door.ask("SELECT count(v) FROM cpu").contains(&expected) {
+        while !db.ask("SELECT count(v) FROM cpu").contains(&expected) {
             assert!(Instant::now() < until, "point {count} is not there");
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -202,39 +202,39 @@ fn what_a_stream_brings_has_the_time_at_which_it_comes() {
 }
 
 #[test]
-fn what_is_told_as_stored_is_stored() {
-    let door = Door::open();
+fn acknowledged_points_are_stored() {
+    let db = TestServer::open();
     let lines: String = (0..5000).map(|n| format!("cpu v={n} {n}\n")).collect();
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
     packed.write_all(lines.as_bytes()).unwrap();
     let packed = packed.finish().unwrap();
-    let url = door.url("/write");
+    let url = db.url("/write");
     let torn = &packed[..packed.len() / 2];
     let answer = curl(&["-H", "Content-Encoding: gzip", "--data-binary", "@-", &url], torn);
     assert_eq!((answer.status, &answer.json()["stored"]), (400, &0.into()), "{answer:?}");
-    assert_eq!(door.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
-fn formats_and_parameters_that_were_not_meant_are_told() {
-    let door = Door::open();
+fn wrong_formats_and_parameters_are_reported() {
+    let db = TestServer::open();
     let csv = "time,site,flow\n1,oslo,2.5\n";
-    let answer = door.post("/ingest?format=csv&measurement=pump&tag=site", csv);
+    let answer = db.post("/ingest?format=csv&measurement=pump&tag=site", csv);
     assert!(answer.status == 400 && answer.error().contains("did you mean tags?"), "{answer:?}");
-    let answer = door.post("/ingest?format=csv&measurement=pump&tags=site,flow", csv);
+    let answer = db.post("/ingest?format=csv&measurement=pump&tags=site,flow", csv);
     assert!(answer.status == 400 && answer.error().contains("no column is left"), "{answer:?}");
-    let answer = curl(&["-d", "@-", &door.url("/ingest")], b"pump flow=1");
+    let answer = curl(&["-d", "@-", &db.url("/ingest")], b"pump flow=1");
     assert!(answer.status == 400 && answer.error().contains("?format=csv, lines"), "{answer:?}");
 }
 
 #[test]
-fn the_size_of_a_time_tells_its_unit_to_influxdb_3() {
-    let door = Door::open();
+fn influxdb_3_writes_infer_the_unit_of_timestamps() {
+    let db = TestServer::open();
     let lines = "cpu v=1 1777636800\ncpu v=2 1777636801000\ncpu v=3 1777636802000000\ncpu v=4 1777636803000000000";
     for path in ["/api/v3/write_lp", "/api/v3/write_lp?precision=auto"] {
-        assert_eq!(door.post(path, lines).status, 204);
+        assert_eq!(db.post(path, lines).status, 204);
         let times =
             [0, 1, 2, 3].map(|more| format!("[{}000000000,{}]", 1_777_636_800 + more, more + 1));
-        assert_eq!(door.values("SELECT v FROM cpu"), format!("[{}]", times.join(",")));
+        assert_eq!(db.values("SELECT v FROM cpu"), format!("[{}]", times.join(",")));
     }
 }

@@ -62,7 +62,6 @@ impl Fingerprint {
         }
     }
 
-    /// Rows so far.
     pub fn rows(&self) -> u64 {
         self.rows.0
     }

@@ -27,14 +27,12 @@ const ALL: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
 /// Rows encoded as an object.
 pub struct Encoded {
-    /// The object.
     pub bytes: Bytes,
     /// The first and the last time.
     pub times: (i64, i64),
     pub sum: Fingerprint,
 }
 
-/// Why rows cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
     #[error(transparent)]
@@ -215,15 +213,15 @@ pub fn decode(object: Bytes, table: &TableName, seq: u64) -> Result<Vec<u8>, Par
 }
 
 fn put(all: &mut Batch, table: &TableName, batch: &RecordBatch) -> Result<(), ParquetError> {
-    let wrong = |what: &str| ParquetError::General(what.to_owned());
+    let invalid = |what: &str| ParquetError::General(what.to_owned());
     let (rows, schema) = (all.rows(table), batch.schema());
     let times = batch.column(0).as_primitive_opt::<TimestampNanosecondType>();
-    let times = times.ok_or_else(|| wrong("its first column is not a timestamp"))?;
+    let times = times.ok_or_else(|| invalid("its first column is not a timestamp"))?;
     let (mut tags, mut columns) = (Vec::new(), Vec::new());
     for (field, array) in schema.fields().iter().zip(batch.columns()).skip(1) {
         if let Some(tag) = array.as_dictionary_opt::<Int32Type>() {
             let values = tag.values().as_string_opt::<i32>();
-            let values = values.ok_or_else(|| wrong("a tag column is not a string column"))?;
+            let values = values.ok_or_else(|| invalid("a tag column is not a string column"))?;
             tags.push((name(field), tag.keys(), values));
             continue;
         }
@@ -233,7 +231,7 @@ fn put(all: &mut Batch, table: &TableName, batch: &RecordBatch) -> Result<(), Pa
             DataType::UInt64 => Kind::Unsigned,
             DataType::Boolean => Kind::Boolean,
             DataType::Utf8 => Kind::Text,
-            other => return Err(wrong(&format!("a column has {other}"))),
+            other => return Err(invalid(&format!("a column has {other}"))),
         };
         if array.null_count() < array.len() {
             columns.push((rows.column(name(field), kind), kind, array));

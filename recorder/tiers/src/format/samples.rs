@@ -1,5 +1,4 @@
-//! Samples of a topic as Parquet: a column for each field of its type, and those needed to restore each sample byte for
-//! byte.
+//! Samples of a topic as Parquet: a column for each field, and those needed to restore each sample byte for byte.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -36,7 +35,6 @@ const INFO_COLUMNS: [&str; 7] =
 
 /// Samples encoded as an object.
 pub struct Encoded {
-    /// The object.
     pub bytes: Bytes,
     /// The first and the last source time.
     pub times: (i64, i64),
@@ -72,7 +70,6 @@ impl Fingerprint {
     }
 }
 
-/// Why samples cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum SamplesError {
     #[error(transparent)]
@@ -179,20 +176,20 @@ impl Encoder {
         samples: &[Sample],
         take: &mut dyn FnMut(Encoded) -> Result<(), E>,
     ) -> Result<(), E> {
-        let wrong = |error: ParquetError| E::from(SamplesError::from(error));
+        let invalid = |error: ParquetError| E::from(SamplesError::from(error));
         if self.open.is_none() {
             let own = self.layout.as_ref().map(|layout| layout.schema.clone());
             let note = serde_json::to_string(&self.meta).expect("plain data with string keys");
             let note = KeyValue::new(TOPIC_KEY.to_owned(), note);
-            let writer = begin(&own.unwrap_or_else(|| schema(&[])), Some(note)).map_err(wrong)?;
+            let writer = begin(&own.unwrap_or_else(|| schema(&[])), Some(note)).map_err(invalid)?;
             let times = (i64::MAX, i64::MIN);
             self.open =
                 Some(OpenObject { writer, times, series: Vec::new(), sum: Fingerprint::default() });
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         samples.iter().for_each(|sample| open.note(sample));
-        let batch = batch(self.layout.as_ref(), samples).map_err(wrong)?;
-        open.writer.write(&batch).map_err(wrong)?;
+        let batch = batch(self.layout.as_ref(), samples).map_err(invalid)?;
+        open.writer.write(&batch).map_err(invalid)?;
         let bytes = open.writer.bytes_written() + open.writer.in_progress_size();
         if open.sum.0 >= MAX_OBJECT_ROWS || bytes >= MAX_OBJECT_BYTES {
             self.end(take)
@@ -382,12 +379,12 @@ pub fn decode(
     object: Bytes,
     take: &mut dyn FnMut(&TopicMeta, Sample),
 ) -> Result<TopicMeta, ParquetError> {
-    let wrong = |what: &str| ParquetError::General(what.to_owned());
+    let invalid = |what: &str| ParquetError::General(what.to_owned());
     let (batches, intent_log) = open(object)?;
     let note =
         intent_log.iter().find(|note| note.key == TOPIC_KEY).and_then(|note| note.value.as_deref());
     let meta = note.and_then(|note| serde_json::from_str::<TopicMeta>(note).ok());
-    let meta = meta.ok_or_else(|| wrong("it names no topic"))?;
+    let meta = meta.ok_or_else(|| invalid("it names no topic"))?;
     let layout = Layout::new(&meta);
     let columns = layout.as_ref().map(|layout| layout.columns.columns()).unwrap_or_default();
     let steps = layout.as_ref().and_then(|layout| layout.steps.as_ref());
@@ -400,7 +397,7 @@ pub fn decode(
             schema.fields().iter().map(|field| field.data_type().clone()).collect()
         };
         if types(&batch.schema()) != types(&expected) {
-            return Err(wrong("it has other columns than its topic"));
+            return Err(invalid("it has other columns than its topic"));
         }
         let column = |at: usize| batch.column(at);
         let own = |at: usize| batch.column(batch.num_columns() - INFO_COLUMNS.len() + at);
@@ -428,12 +425,13 @@ pub fn decode(
                     let mut out = Vec::new();
                     let head = head.value(row).to_be_bytes();
                     let encoded = steps.and_then(|steps| steps.write(head, &cells, &mut out));
-                    encoded.ok_or_else(|| wrong("a sample lacks its payload"))?;
+                    encoded.ok_or_else(|| invalid("a sample lacks its payload"))?;
                     out.into()
                 }
             };
-            let id =
-                |bytes: &[u8]| bytes.try_into().map_err(|_| wrong("an identifier is not 16 bytes"));
+            let id = |bytes: &[u8]| {
+                bytes.try_into().map_err(|_| invalid("an identifier is not 16 bytes"))
+            };
             let info = SampleInfo {
                 source_time: time.value(row),
                 reception_time: received.value(row),
@@ -441,7 +439,7 @@ pub fn decode(
                 sequence: sequence.value(row),
                 key: KeyHash(id(key.value(row))?),
                 state: InstanceState::from_u8(state.value(row))
-                    .ok_or_else(|| wrong("a state is out of range"))?,
+                    .ok_or_else(|| invalid("a state is out of range"))?,
                 point: last.clone(),
             };
             take(&meta, Sample { info, payload });

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_looks_for_credentials_in_the_network() {
+    fn no_credentials_are_sought_in_the_network() {
         use AmazonS3ConfigKey as Key;
         // Settings that would make the library contact a credentials server.
         for settings in [

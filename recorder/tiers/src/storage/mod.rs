@@ -20,13 +20,13 @@ pub(crate) const NOT_FOUND: &str = "it is not there";
 /// A folder or a bucket for objects.
 ///
 /// ```
-/// use tidewire_tiers::Place;
+/// use tidewire_tiers::ObjectStorage;
 ///
 /// let dir = tempfile::tempdir()?;
-/// let place = Place::open(dir.path().to_str().expect("it is UTF-8"))?;
-/// place.put("a=1/b.txt", b"tide".as_slice().into())?;
-/// assert_eq!(place.get("a=1/b.txt")?, "tide");
-/// assert!(Place::open("ftp://old/place").is_err());
+/// let storage = ObjectStorage::open(dir.path().to_str().expect("it is UTF-8"))?;
+/// storage.put("a=1/b.txt", b"tide".as_slice().into())?;
+/// assert_eq!(storage.get("a=1/b.txt")?, "tide");
+/// assert!(ObjectStorage::open("ftp://old/place").is_err());
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
@@ -49,46 +49,46 @@ impl ObjectStorage {
     /// # Errors
     /// The address is of another kind, or the environment has no credentials.
     pub fn open(address: &str) -> Result<Self, TierError> {
-        let wrong = |address: &str, what: &str| TierError::Address {
+        let invalid = |address: &str, what: &str| TierError::Address {
             address: address.to_owned(),
             what: format!("{what}; write s3://bucket/prefix or a folder"),
         };
         let Some((scheme, _)) = address.split_once("://") else {
             if address.trim().is_empty() {
-                return Err(wrong(address, "it is empty"));
+                return Err(invalid(address, "it is empty"));
             }
             if address.starts_with("s3:") {
-                return Err(wrong(address, "a slash is missing"));
+                return Err(invalid(address, "a slash is missing"));
             }
-            let path =
-                std::path::absolute(address).map_err(|error| wrong(address, &error.to_string()))?;
+            let path = std::path::absolute(address)
+                .map_err(|error| invalid(address, &error.to_string()))?;
             if path.ancestors().any(|part| part.is_file()) {
-                return Err(wrong(address, "it is a file"));
+                return Err(invalid(address, "it is a file"));
             }
             return Ok(Self::folder(path));
         };
-        let url = Url::parse(address).map_err(|error| wrong(scheme, &error.to_string()))?;
+        let url = Url::parse(address).map_err(|error| invalid(scheme, &error.to_string()))?;
         if !url.username().is_empty() || url.password().is_some() {
             // IMPORTANT: they would appear in files, process lists and logs.
             let what =
                 "credentials do not belong there: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-            return Err(wrong(&format!("{scheme}://…"), what));
+            return Err(invalid(&format!("{scheme}://…"), what));
         }
         match url.scheme() {
             "file" => {
                 let path =
-                    url.to_file_path().map_err(|()| wrong(address, "it names no folder here"))?;
+                    url.to_file_path().map_err(|()| invalid(address, "it names no folder here"))?;
                 Ok(Self::folder(path))
             }
             "s3" => {
                 let bucket = url.host_str().filter(|host| !host.is_empty());
-                let bucket = bucket.ok_or_else(|| wrong(address, "it names no bucket"))?;
+                let bucket = bucket.ok_or_else(|| invalid(address, "it names no bucket"))?;
                 let address = address.trim_end_matches('/').to_owned();
                 let prefix = address.splitn(4, '/').nth(3).unwrap_or_default().to_owned();
                 let bucket = Bucket::open(bucket, prefix, &address)?;
                 Ok(Self { address, kind: Kind::Bucket(bucket) })
             }
-            other => Err(wrong(address, &format!("the scheme `{other}` is not supported"))),
+            other => Err(invalid(address, &format!("the scheme `{other}` is not supported"))),
         }
     }
 
@@ -101,7 +101,6 @@ impl ObjectStorage {
         &self.address
     }
 
-    /// The address of an object.
     pub fn of(&self, name: &str) -> String {
         format!("{}/{name}", self.address)
     }

@@ -1,5 +1,4 @@
-//! Validates the lengths in Arrow files: the reader allocates as much as they say, and a failed allocation aborts the
-//! process.
+//! Validates the lengths in Arrow files: the reader allocates as much as they say, and a failure aborts the process.
 
 use std::io::{Read, Seek, SeekFrom};
 
@@ -11,7 +10,7 @@ const MAX_BUFFER_BYTES: u64 = 4 << 30;
 
 const CONTINUATION_MARKER: [u8; 4] = [0xff; 4];
 
-fn wrong() -> ArrowError {
+fn invalid() -> ArrowError {
     ArrowError::ParseError("a length in it is damaged".to_owned())
 }
 
@@ -20,14 +19,14 @@ pub fn check_file(file: &mut (impl Read + Seek)) -> Result<(), ArrowError> {
     let (end, mut length) = (file.seek(SeekFrom::End(-10))?, [0; 4]);
     file.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
-    file.seek(SeekFrom::Start(end.checked_sub(length.into()).ok_or_else(wrong)?))?;
+    file.seek(SeekFrom::Start(end.checked_sub(length.into()).ok_or_else(invalid)?))?;
     let mut footer = vec![0; length as usize];
     file.read_exact(&mut footer)?;
-    let footer = arrow_ipc::root_as_footer(&footer).map_err(|_| wrong())?;
+    let footer = arrow_ipc::root_as_footer(&footer).map_err(|_| invalid())?;
     for block in footer.recordBatches().into_iter().chain(footer.dictionaries()).flatten() {
         let lengths = [block.offset(), block.metaDataLength().into(), block.bodyLength()];
         if lengths.into_iter().any(|length| length as u64 > end) {
-            return Err(wrong());
+            return Err(invalid());
         }
         // Like the reader, this tolerates a message that runs on into its body.
         let (at, about, mut bytes) = (lengths[0] as u64, lengths[1] as u64, Vec::new());
@@ -59,16 +58,16 @@ pub fn check(file: &mut (impl Read + Seek), mut at: u64) -> Result<(), ArrowErro
         }
         at = file.seek(SeekFrom::Start(at + head as u64))?;
         if length > end {
-            return Err(wrong());
+            return Err(invalid());
         }
         let mut about = vec![0; length as usize];
         if file.read_exact(&mut about).is_err() {
             break;
         }
         let Ok(message) = arrow_ipc::root_as_message(&about) else { break };
-        let body = u64::try_from(message.bodyLength()).map_err(|_| wrong())?;
+        let body = u64::try_from(message.bodyLength()).map_err(|_| invalid())?;
         if body > end {
-            return Err(wrong());
+            return Err(invalid());
         }
         at += length;
         check_parts(file, &message, at)?;
@@ -87,13 +86,13 @@ fn check_parts(
     let mut word = [0; 8];
     let batch = message.header_as_record_batch();
     let batch = batch.or_else(|| message.header_as_dictionary_batch()?.data());
-    let packed = batch.filter(|it| it.compression().is_some()).and_then(|it| it.buffers());
-    for part in packed.into_iter().flatten().filter(|part| part.length() > 0) {
-        let offset = u64::try_from(part.offset()).map_err(|_| wrong())?;
+    let compressed = batch.filter(|it| it.compression().is_some()).and_then(|it| it.buffers());
+    for part in compressed.into_iter().flatten().filter(|part| part.length() > 0) {
+        let offset = u64::try_from(part.offset()).map_err(|_| invalid())?;
         file.seek(SeekFrom::Start(at.saturating_add(offset)))?;
         if file.read_exact(&mut word).is_ok() && i64::from_le_bytes(word) > MAX_BUFFER_BYTES as i64
         {
-            return Err(wrong());
+            return Err(invalid());
         }
     }
     Ok(())

@@ -30,7 +30,7 @@ const INFLUX_TAG_METADATA: (&str, &str) = ("iox::column::type", "iox::column_typ
 type Batches = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>>>;
 
 pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
-    let wrong = |error: &dyn std::fmt::Display| {
+    let invalid = |error: &dyn std::fmt::Display| {
         RowsError::file(path, format!("it cannot be read: {error}"))
     };
     let (schema, mut batches) = open(path, kind)?;
@@ -38,8 +38,8 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     let Some(first) = batches.next() else {
         return Err(RowsError::file(path, "it has no rows").into());
     };
-    let first = first.map_err(|error| wrong(&error))?;
-    let all = columns(&first).map_err(|error| wrong(&error))?;
+    let first = first.map_err(|error| invalid(&error))?;
+    let all = columns(&first).map_err(|error| invalid(&error))?;
     let names: Vec<&str> = all.iter().map(|(name, _)| &**name).collect();
     if let Some(missing) = options.tags.iter().find(|tag| !names.contains(&&***tag)) {
         return Err(common::no_column(path, "tag", missing, names.into_iter()).into());
@@ -103,15 +103,15 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
                 break;
             }
         };
-        let all = columns(&batch).map_err(|error| wrong(&error))?;
-        let instants = times.read(&all).map_err(|error| wrong(&error))?;
+        let all = columns(&batch).map_err(|error| invalid(&error))?;
+        let instants = times.read(&all).map_err(|error| invalid(&error))?;
         let plain =
             all.iter().enumerate().map(|(at, (_, array))| match times.columns().contains(&at) {
                 true => Ok(None),
                 false => Plain::new(array).map(Some),
             });
         let plain =
-            plain.collect::<Result<Vec<Option<Plain>>, _>>().map_err(|error| wrong(&error))?;
+            plain.collect::<Result<Vec<Option<Plain>>, _>>().map_err(|error| invalid(&error))?;
         for (at, time) in instants.into_iter().enumerate() {
             row += 1;
             match time {

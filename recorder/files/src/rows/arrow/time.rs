@@ -125,10 +125,10 @@ impl Times {
         named: Option<&String>,
     ) -> Result<Self, Abort> {
         let names: Vec<String> = all.iter().map(|(name, _)| name.clone()).collect();
-        let wrong = |error: ArrowError| RowsError::file(path, error.to_string());
+        let invalid = |error: ArrowError| RowsError::file(path, error.to_string());
         let texts =
             all.iter().map(|(_, array)| shown(&array.slice(0, array.len().min(DETECTION_ROWS))));
-        let texts = texts.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
+        let texts = texts.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         let cell = |column: &StringArray, row: usize| {
             if column.is_valid(row) { column.value(row).to_owned() } else { String::new() }
         };
@@ -164,12 +164,10 @@ impl Times {
         self.facts.iter().cloned()
     }
 
-    /// Ambiguities.
     pub fn notes(&self) -> impl Iterator<Item = String> {
         self.notes.iter().cloned()
     }
 
-    /// The times of a batch.
     pub fn read(&mut self, all: &[(String, ArrayRef)]) -> Result<Vec<Instant>, ArrowError> {
         let none = || "no time in this row".to_owned();
         match &mut self.source {

@@ -27,7 +27,7 @@ const MAX_MEMBERS: usize = 10_000;
 #[derive(Default)]
 struct Object {
     names: Vec<String>,
-    places: HashMap<String, usize>,
+    indices: HashMap<String, usize>,
     cells: Vec<Option<Json>>,
 }
 
@@ -58,7 +58,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), A
     let facts = reading.facts().iter().filter(|(name, _)| matches!(*name, "time" | "zone"));
     sink.about.facts.extend(facts.cloned());
     sink.about.notes.extend(reading.guesses().iter().filter(|it| it.contains("time")).cloned());
-    if let Some(missing) = options.tags.iter().find(|tag| !object.places.contains_key(*tag)) {
+    if let Some(missing) = options.tags.iter().find(|tag| !object.indices.contains_key(*tag)) {
         let there = object.names.iter().map(String::as_str);
         return Err(common::no_column(path, "tag", missing, there).into());
     }
@@ -144,7 +144,7 @@ impl Object {
         let members = match value {
             Json::Object(members) => members,
             value => {
-                let at = match self.places.get(&name) {
+                let at = match self.indices.get(&name) {
                     Some(at) => *at,
                     None if self.names.len() >= MAX_MEMBERS => {
                         return Err(format!(
@@ -153,7 +153,7 @@ impl Object {
                     }
                     None => {
                         self.names.push(name.clone());
-                        self.places.insert(name, self.names.len() - 1);
+                        self.indices.insert(name, self.names.len() - 1);
                         self.cells.push(None);
                         self.names.len() - 1
                     }

@@ -17,8 +17,7 @@ pub struct Numbers {
 }
 
 impl Numbers {
-    /// `columns` are those of the first rows; `has_numbers` are those that had numbers, not only strings such as
-    /// `00123`.
+    /// `columns` are those of the first rows; `has_numbers` had numbers, not only strings such as `00123`.
     pub fn new(columns: &[Column], has_numbers: &HashSet<usize>) -> Self {
         let columns = columns.iter().filter(|column| column.kind == Kind::Number);
         let columns = columns.filter(|it| has_numbers.contains(&it.place()) || it.is_measured());

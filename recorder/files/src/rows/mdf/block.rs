@@ -24,7 +24,6 @@ impl From<std::io::Error> for FormatError {
     }
 }
 
-/// A file's blocks.
 pub struct Blocks {
     pub file: File,
     pub len: u64,
@@ -32,7 +31,6 @@ pub struct Blocks {
     seen: RefCell<BTreeSet<u64>>,
 }
 
-/// A block's header.
 #[derive(Clone, Copy)]
 pub struct Head {
     pub kind: [u8; 2],

@@ -7,7 +7,6 @@ use super::block::{Block, Blocks, FormatError, number};
 use super::conversion::{Cell, Conversion, Conversions};
 
 const MAX_DEPTH: usize = 16;
-
 const MAX_ARRAY_COLUMNS: u64 = 1024;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,7 +52,6 @@ pub struct Channel {
     invalid: Option<usize>,
 }
 
-/// The channels of a group.
 pub struct Channels<'a> {
     pub blocks: &'a Blocks,
     pub conversions: &'a mut Conversions,
@@ -164,14 +162,14 @@ fn elements(
     }
     let (is_by_column, invalid_step) = (flags & 1 << 6 != 0, array.number(12, 4)? as usize);
     let element = |at: usize| {
-        let (mut rest, mut places) = (at as u64, vec![0; sizes.len()]);
+        let (mut rest, mut indices) = (at as u64, vec![0; sizes.len()]);
         for turn in 0..sizes.len() {
             let dimension = if is_by_column { turn } else { sizes.len() - 1 - turn };
-            (places[dimension], rest) = (rest % sizes[dimension], rest / sizes[dimension]);
+            (indices[dimension], rest) = (rest % sizes[dimension], rest / sizes[dimension]);
         }
-        let places: String = places.iter().map(|place| format!("[{place}]")).collect();
+        let indices: String = indices.iter().map(|place| format!("[{place}]")).collect();
         Channel {
-            name: format!("{}{places}", first.name),
+            name: format!("{}{indices}", first.name),
             byte: first.byte + at * step,
             invalid: first.invalid.map(|bit| bit + at * invalid_step),
             ..first.clone()

@@ -88,9 +88,9 @@ impl Conversions {
     }
 
     fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, FormatError> {
-        let wrong = || FormatError(format!("the conversion at byte {at} makes no sense"));
+        let invalid = || FormatError(format!("the conversion at byte {at} makes no sense"));
         if depth > MAX_DEPTH {
-            return Err(wrong());
+            return Err(invalid());
         }
         let block = blocks.block(at, b"CC")?;
         let value = |index| block.number(24 + 8 * index as usize, 8).map(f64::from_bits);
@@ -112,7 +112,7 @@ impl Conversions {
             (0, _) => Rule::Same,
             (1, &[offset, factor, ..]) if (offset, factor) == (0.0, 1.0) => Rule::Same,
             (1, &[offset, factor, ..]) => Rule::Linear { offset, factor },
-            (2, _) => Rule::Rational(*values.first_chunk().ok_or_else(wrong)?),
+            (2, _) => Rule::Rational(*values.first_chunk().ok_or_else(invalid)?),
             (3, _) => {
                 let text = blocks.text(block.link(4))?;
                 let unknown = || Rule::Unknown(format!("the formula `{text}`"));
@@ -125,7 +125,7 @@ impl Conversions {
             (9, [keys @ .., _]) => Rule::TextToNumber(meanings(keys.len())?, values.clone()),
             (10, _) => Rule::TextToText(meanings(block.number(4, 2)? as usize)?),
             (11, _) => Rule::Unknown("names for its bits".to_owned()),
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         Ok(Conversion { rule, unit: blocks.text(block.link(1))? })
     }
@@ -154,7 +154,7 @@ impl Conversion {
         let Some(x) = cell.number() else { return self.apply_to_text(cell) };
         // A range of integers includes its upper end; one of floats does not.
         let is_whole = !matches!(cell, Cell::Float(_));
-        let within = |least: f64, most: f64| least <= x && (x < most || is_whole && x == most);
+        let within = |least: f64, max: f64| least <= x && (x < max || is_whole && x == max);
         let mean = |meanings: &[Meaning], at: Option<usize>| match at
             .map_or(meanings.last(), |at| meanings.get(at))
         {
@@ -197,8 +197,7 @@ impl Conversion {
     }
 }
 
-/// Beyond the ends of the table their values apply. Without interpolation the nearer key wins, and in a tie the lower
-/// one.
+/// Beyond the ends of the table their values apply. Without interpolation the nearer key wins, in a tie the lower.
 fn look_up(pairs: &[[f64; 2]], x: f64, interpolates: bool) -> f64 {
     let above = pairs.partition_point(|[key, _]| *key <= x);
     let ([x0, y0], [x1, y1]) = (pairs[above.saturating_sub(1)], pairs[above.min(pairs.len() - 1)]);

@@ -230,13 +230,13 @@ impl Piece {
         let (done, stride) = match self.compression {
             Compression::Plain => return Ok(read(self.len)?),
             Compression::Deflate { stored, stride } => {
-                let packed = read(stored)?;
-                let unpacked = flate2::read::ZlibDecoder::new(&packed[..]);
+                let compressed = read(stored)?;
+                let unpacked = flate2::read::ZlibDecoder::new(&compressed[..]);
                 (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
             }
             Compression::Zstd { stored, stride } => {
-                let packed = read(stored)?;
-                let unpacked = zstd::Decoder::with_buffer(&packed[..])?;
+                let compressed = read(stored)?;
+                let unpacked = zstd::Decoder::with_buffer(&compressed[..])?;
                 (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
             }
         };

@@ -107,14 +107,15 @@ pub fn groups(
                     }
                 });
             }
-            let (there, said) = (records.len().checked_div(len).unwrap_or(0), block.number(8, 8)?);
-            let is_short = len > 0 && there < said && !unfinished.counts();
-            let short = || FormatError(format!("it has {there} of its {said} records"));
+            let (there, declared) =
+                (records.len().checked_div(len).unwrap_or(0), block.number(8, 8)?);
+            let is_short = len > 0 && there < declared && !unfinished.counts();
+            let short = || FormatError(format!("it has {there} of its {declared} records"));
             all.push(Group {
                 name: blocks.text(block.link(2))?,
                 channels,
                 left_out,
-                count: if unfinished.counts() { there } else { there.min(said) },
+                count: if unfinished.counts() { there } else { there.min(declared) },
                 cut: cut.take().or_else(|| is_short.then(short)),
                 values: block.number(24, 4)? as usize,
                 len,

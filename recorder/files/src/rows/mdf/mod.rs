@@ -40,14 +40,14 @@ struct Clock {
 }
 
 pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
-    let wrong = |format_error: FormatError| {
+    let invalid = |format_error: FormatError| {
         RowsError::file(path, format!("this MDF file cannot be read: {format_error}"))
     };
     let file = File::open(path).map_err(RowsError::io("open", path))?;
-    let blocks = Blocks::new(file).map_err(wrong)?;
-    let first = blocks.bytes(0, 64).map_err(wrong)?;
+    let blocks = Blocks::new(file).map_err(invalid)?;
+    let first = blocks.bytes(0, 64).map_err(invalid)?;
     if number(&first[28..30]) < 400 {
-        return Err(wrong(FormatError(format!("it is older than MDF 4{CONVERT_HINT}"))).into());
+        return Err(invalid(FormatError(format!("it is older than MDF 4{CONVERT_HINT}"))).into());
     }
     let is_finished = first.starts_with(b"MDF");
     let unfinished = if is_finished {
@@ -55,10 +55,10 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), A
     } else {
         UnfinishedSteps(number(&first[60..62]))
     };
-    let header = blocks.block(64, b"HD").map_err(wrong)?;
+    let header = blocks.block(64, b"HD").map_err(invalid)?;
     let clock = Clock::of(path, &header, options, sink)?;
     sink.counts_from_start = true;
-    let mut groups = group::groups(&blocks, &header, unfinished).map_err(wrong)?;
+    let mut groups = group::groups(&blocks, &header, unfinished).map_err(invalid)?;
     let names = || groups.iter().flat_map(|group| &group.channels).map(|it| &*it.name);
     if let Some(missing) = options.tags.iter().find(|tag| !names().any(|name| name == *tag)) {
         return Err(common::no_column(path, "tag", missing, names()).into());
@@ -224,27 +224,29 @@ impl Clock {
         options: &Options,
         sink: &mut Sink<'_>,
     ) -> Result<Self, Abort> {
-        let wrong = |what: &dyn std::fmt::Display| RowsError::file(path, what.to_string());
+        let invalid = |what: &dyn std::fmt::Display| RowsError::file(path, what.to_string());
         if !options.reading.time.is_empty() {
-            return Err(
-                wrong(&"an MDF file says itself where its times are: leave out `--time`").into()
-            );
+            return Err(invalid(
+                &"an MDF file says itself where its times are: leave out `--time`",
+            )
+            .into());
         }
         let (name, unit) = match &*options.reading.time_format {
             "" | "s" => ("s", 1e9),
             "ms" => ("ms", 1e6),
             "us" => ("us", 1e3),
             "ns" => ("ns", 1.0),
-            _ => return Err(wrong(&"for an MDF file `--time-format` is s, ms, us or ns").into()),
+            _ => return Err(invalid(&"for an MDF file `--time-format` is s, ms, us or ns").into()),
         };
-        let read = |at, len| header.number(at, len).map_err(|format_error| wrong(&format_error));
-        let mut start = Timestamp::from_nanosecond(read(0, 8)?.into()).map_err(|it| wrong(&it))?;
+        let read = |at, len| header.number(at, len).map_err(|format_error| invalid(&format_error));
+        let mut start =
+            Timestamp::from_nanosecond(read(0, 8)?.into()).map_err(|it| invalid(&it))?;
         let is_local = read(12, 1)? & 1 != 0;
         let zone = match options.reading.time_zone()? {
             _ if !is_local => "as the file says",
             Some(zone) => {
                 let civil = TimeZone::UTC.to_datetime(start);
-                start = zone.to_timestamp(civil).map_err(|error| wrong(&error))?;
+                start = zone.to_timestamp(civil).map_err(|error| invalid(&error))?;
                 &options.reading.zone
             }
             None => {
@@ -257,7 +259,7 @@ impl Clock {
             .facts
             .extend([("time", format!("{name} since {start}")), ("zone", zone.to_owned())]);
         let start = i64::try_from(start.as_nanosecond());
-        Ok(Self { start: start.map_err(|_| wrong(&"it begins after the year 2262"))?, unit })
+        Ok(Self { start: start.map_err(|_| invalid(&"it begins after the year 2262"))?, unit })
     }
 
     /// Rejects implausible times.

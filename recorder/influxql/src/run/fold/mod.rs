@@ -53,17 +53,14 @@ impl Part<'_> {
         self.range.clone().filter(move |row| self.has(*row))
     }
 
-    /// How many there are.
     fn count(&self) -> usize {
         self.column.count(self.range.clone())
     }
 
-    /// Whether there is one.
     pub fn any(&self) -> bool {
         self.present().next().is_some()
     }
 
-    /// A selected row.
     fn pick(&self, row: usize) -> Point {
         Point {
             time: self.rows.times[row],

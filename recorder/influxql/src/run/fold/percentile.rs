@@ -72,15 +72,15 @@ impl<T: Number> Accumulator for Sorted<T> {
 
     fn points(&mut self, window: usize, start: i64, out: &mut Vec<Point>) {
         let Some(all) = self.windows.get_mut(window).map(std::mem::take) else { return };
-        let place = |count: u64, percent: f64| {
-            let place = (count as f64 * percent / 100.0 + 0.5).floor() - 1.0;
-            (0.0..count as f64).contains(&place).then_some(place as usize)
+        let index = |count: u64, percent: f64| {
+            let index = (count as f64 * percent / 100.0 + 0.5).floor() - 1.0;
+            (0.0..count as f64).contains(&index).then_some(index as usize)
         };
         if let Some(mut sketch) = all.expired {
             sketch.extend(all.values.iter().map(|value| value.as_f64()));
             let value = match self.fold {
-                Aggregate::Percentile(percent) => place(sketch.count(), percent)
-                    .and_then(|place| sketch.at(place as u64))
+                Aggregate::Percentile(percent) => index(sketch.count(), percent)
+                    .and_then(|index| sketch.at(index as u64))
                     .map(|value| T::near(value).value()),
                 _ => sketch.percentile(0.5).map(Value::Float),
             };
@@ -88,8 +88,8 @@ impl<T: Number> Accumulator for Sorted<T> {
             return;
         }
         if let Aggregate::Percentile(percent) = self.fold {
-            let Some(place) = place(all.values.len() as u64, percent) else { return };
-            let row = ranked(&all.values, &all.times, place);
+            let Some(index) = index(all.values.len() as u64, percent) else { return };
+            let row = ranked(&all.values, &all.times, index);
             let beside = all.beside.get(row).cloned().unwrap_or_default();
             out.push(Point { time: all.times[row], value: all.values[row].value(), beside });
         } else if let Some(median) = median(all.values) {
@@ -99,13 +99,13 @@ impl<T: Number> Accumulator for Sorted<T> {
 }
 
 /// The row of a rank; of equal values the earlier comes first.
-fn ranked<T: Number>(values: &[T], times: &[i64], place: usize) -> usize {
+fn ranked<T: Number>(values: &[T], times: &[i64], index: usize) -> usize {
     let mut rows: Vec<(T, i64, usize)> =
         values.iter().zip(times).enumerate().map(|(row, (v, time))| (*v, *time, row)).collect();
     let order = |a: &(T, i64, usize), b: &(T, i64, usize)| {
         a.0.order(&b.0).then_with(|| (a.1, a.2).cmp(&(b.1, b.2)))
     };
-    rows.select_nth_unstable_by(place, order).1.2
+    rows.select_nth_unstable_by(index, order).1.2
 }
 
 fn median<T: Number>(mut values: Vec<T>) -> Option<f64> {

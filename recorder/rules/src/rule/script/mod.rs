@@ -21,7 +21,7 @@ const FIELDS: &str = "fields";
 const TAGS: &str = "tags";
 const MEMO: &str = "memo";
 
-/// Values that a script may keep for the next row of a series. A text counts as one for each 16 bytes.
+/// Values that a script may keep for the next row of a series. A string counts as one for each 16 bytes.
 const MAX_MEMO_VALUES: usize = 256;
 
 /// After this many consecutive rows that exceed a limit, the script is suspended.
@@ -35,7 +35,7 @@ type SpanOf<'a> = Box<dyn Fn(usize, usize) -> Span + 'a>;
 
 pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let (source, file);
-    let (script, place): (&str, SpanOf<'_>) = match &given.node.value {
+    let (script, span_of): (&str, SpanOf<'_>) = match &given.node.value {
         Value::Scalar(scalar) => {
             let node: &Node = given.node;
             (&scalar.text, Box::new(|line, column| node.place(line, column, 1)))
@@ -64,13 +64,13 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
         }
     };
     let is_fixed = |name: &str| name == TABLE || given.of_topic && name != MEMO;
-    match Program::new(script, is_fixed, |line| place(line, 1).line).map(Arc::new) {
+    match Program::new(script, is_fixed, |line| span_of(line, 1).line).map(Arc::new) {
         Ok(program) if given.of_topic => {
             Some(Action::Samples(Box::new(samples::Script::new(program))))
         }
         Ok(program) => other(rows::Script::new(program)),
-        Err(mistake) => {
-            problems.add(&place(mistake.line, mistake.column), mistake.what, mistake.remedy);
+        Err(failure) => {
+            problems.add(&span_of(failure.line, failure.column), failure.what, failure.remedy);
             None
         }
     }

@@ -5,7 +5,6 @@ use rhai::{AST, Engine, EvalAltResult, ParseError, ParseErrorType, Scope};
 use super::engine::{MAX_CALL_DEPTH, MAX_COLLECTION_LEN, MAX_OPERATIONS, MAX_STRING_BYTES, engine};
 use super::scan::Code;
 
-/// A compiled script.
 #[derive(Debug)]
 pub(crate) struct Program {
     engine: Engine,

@@ -66,12 +66,12 @@ impl Step for Script {
                 rows.fail(at, row, None, why);
                 continue;
             }
-            let place = rows.series[row] as usize;
+            let index = rows.series[row] as usize;
             for ((name, bindings), before) in program.names.iter().zip(&bindings).zip(&mut before) {
                 let Some(value) = scope.get_mut(name) else { continue };
                 if let Binding::Memo = bindings {
-                    memos.resize(memos.len().max(place + 1), Map::new());
-                    *value = std::mem::take(&mut memos[place]).into();
+                    memos.resize(memos.len().max(index + 1), Map::new());
+                    *value = std::mem::take(&mut memos[index]).into();
                     continue;
                 }
                 *value = bindings.value(rows, row, &series);
@@ -80,9 +80,9 @@ impl Step for Script {
             let mut end = program.run(&mut scope);
             // The script's own declarations may shadow the variables.
             scope.rewind(bindings.len());
-            if let Some(memo) = scope.get_mut(MEMO).filter(|_| memos.len() > place) {
+            if let Some(memo) = scope.get_mut(MEMO).filter(|_| memos.len() > index) {
                 match std::mem::take(memo).try_cast().map_or_else(no_map, kept) {
-                    Ok(memo) => memos[place] = memo,
+                    Ok(memo) => memos[index] = memo,
                     Err(stop) => end = end.and(Err(stop)),
                 }
             }
@@ -227,7 +227,6 @@ impl Changes {
         Ok(())
     }
 
-    /// Applies the changes.
     fn put(self, at: RuleRef, rows: &mut Rows) {
         if !self.times.is_empty() {
             let times = Arc::make_mut(&mut rows.times);
@@ -235,12 +234,12 @@ impl Changes {
         }
         let mut cleared = Vec::new();
         for (name, values) in self.fields {
-            let (mut made, mut taken) = (MixedColumn::default(), Vec::new());
+            let (mut output, mut taken) = (MixedColumn::default(), Vec::new());
             for (row, value) in values {
                 taken.push(row);
-                let _ = scalar(&name, &value, &mut |value| made.put(row, value));
+                let _ = scalar(&name, &value, &mut |value| output.put(row, value));
             }
-            rows.overwrite(&name, made.end(rows.len()), &taken);
+            rows.overwrite(&name, output.end(rows.len()), &taken);
             cleared.extend(taken);
         }
         for row in cleared {

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comments_and_texts_are_no_code() {
+    fn comments_and_strings_are_not_code() {
         let text = "// sqr(1) / 2\nfn twice(x) { x * 2 } /* nope() / 2 */ if (a > 1) { b = twice (`no(1)`) / \"/(\\\"2)\".len(); }";
         let code = Code::of(text);
         assert_eq!(code.unknown(), None);

@@ -32,12 +32,12 @@ impl Budget {
     }
 
     /// Counts a result, unless it does not fit. Strings count as often as they are sent.
-    pub fn spend(&mut self, answer: QueryResult) -> Result<QueryResult, QueryError> {
+    pub fn spend(&mut self, result: QueryResult) -> Result<QueryResult, QueryError> {
         let size = |value: &Value| match value {
             Value::Text(text) => size_of::<Value>() + text.len(),
             _ => size_of::<Value>(),
         };
-        let all = answer.series.iter().flat_map(|series| series.rows());
+        let all = result.series.iter().flat_map(|series| series.rows());
         let (rows, bytes) = all.fold((0, 0), |(rows, bytes), row| {
             (rows + 1, bytes + row.iter().map(size).sum::<usize>())
         });
@@ -48,6 +48,6 @@ impl Budget {
             ));
         }
         (self.rows, self.bytes) = (self.rows - rows, self.bytes - bytes);
-        Ok(answer)
+        Ok(result)
     }
 }

@@ -59,7 +59,7 @@ pub async fn get(
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    answer(shared, caller, parameters, request).await
+    result(shared, caller, parameters, request).await
 }
 
 /// Runs InfluxQL statements, including those that change databases and tables.
@@ -77,11 +77,11 @@ pub async fn post(
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    answer(shared, caller, parameters, request).await
+    result(shared, caller, parameters, request).await
 }
 
 /// Runs all statements of a request.
-async fn answer(
+async fn result(
     shared: Arc<Shared>,
     caller: Caller,
     mut parameters: Parameters,
@@ -133,28 +133,28 @@ async fn answer(
         runs.push(authorize(&shared, &caller, statement.effect())?);
     }
     let output = Output::new(&parameters, compressed)?;
-    let turn = shared.queries.acquire().await?;
+    let permit = shared.queries.acquire().await?;
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
-    let (here, cancellation, sight) =
-        (shared.clone(), cancel_on_drop.cancellation(), caller.sight());
-    let sight = sight.deleting_in(parameters.get("rp"));
+    let (here, cancellation, scope) =
+        (shared.clone(), cancel_on_drop.cancellation(), caller.read_scope());
+    let scope = scope.deleting_in(parameters.get("rp"));
     let is_chunked = output.chunk.is_some();
     let ask = move |take: &mut ResultSink<'_>| {
         let mut budget = Budget::new(&here.options);
         for (statement, runs) in statements.iter().zip(runs) {
             let stop = || cancellation.is_cancelled();
-            let answer = match runs {
+            let result = match runs {
                 false => Ok(QueryResult::default()),
                 true if stop() => Err(QueryError::Read(Stopped.into())),
                 true => here.influx.run_for(
                     statement,
                     parameters.get("db"),
                     &budget.options(),
-                    &sight,
+                    &scope,
                     &stop,
                 ),
             };
-            if !take(answer.and_then(|answer| budget.spend(answer))) {
+            if !take(result.and_then(|result| budget.spend(result))) {
                 break;
             }
             // Results that are already sent take no memory.
@@ -165,10 +165,10 @@ async fn answer(
     };
     if let Some(rows) = output.chunk {
         let (reply, documents) = output.stream(rows, cancel_on_drop);
-        drop(turn.work(move || documents.send(ask)));
+        drop(permit.work(move || documents.send(ask)));
         return Ok(reply);
     }
-    let reply = turn.work(move || output.whole(ask)).await?;
+    let reply = permit.work(move || output.whole(ask)).await?;
     drop(cancel_on_drop);
     reply
 }
@@ -185,7 +185,7 @@ fn authorize(shared: &Shared, caller: &Caller, effect: Effect<'_>) -> Result<boo
                 let catalog = shared.store.catalog();
                 let writes = caller.authorize(Permission::WriteInto(name)).is_ok();
                 let knows = writes && catalog.databases.contains_key(name)
-                    || caller.sight().sees_database(&catalog, name);
+                    || caller.read_scope().sees_database(&catalog, name);
                 return if knows { Ok(false) } else { Err(refusal) };
             }
         },
@@ -200,9 +200,9 @@ fn read(parameters: &Parameters) -> Result<Vec<Statement>, ApiError> {
                     q=SELECT mean(value) FROM cpu_usage";
         return Err(ApiError::new(400, text));
     };
-    let wrong = |error| ApiError::new(400, format!("error parsing query: {error}"));
-    let values = parameters.get("params").unwrap_or("{}").parse().map_err(wrong)?;
-    let mut statements = parse_with(text, &values).map_err(wrong)?;
+    let invalid = |error| ApiError::new(400, format!("error parsing query: {error}"));
+    let values = parameters.get("params").unwrap_or("{}").parse().map_err(invalid)?;
+    let mut statements = parse_with(text, &values).map_err(invalid)?;
     if let Some(policy) = parameters.get("rp") {
         statements.iter_mut().for_each(|statement| policy::set(statement, policy));
     }

@@ -11,11 +11,8 @@ use tidewire_influxql::result::{Epoch, QueryResult, chunks, json};
 use tokio::sync::mpsc::{Sender, channel};
 
 use crate::request::Parameters;
-use crate::response::{self, ApiError, Body};
+use crate::response::{self, ApiError, Body, MIN_COMPRESSED_BYTES};
 use crate::running_queries::CancelOnDrop;
-
-/// Smaller results fit into one packet anyway.
-const MIN_COMPRESSED_BYTES: usize = 1400;
 
 /// Longer documents are not indented: that takes ten times their memory.
 const MAX_PRETTY_BYTES: usize = 16 << 20;
@@ -38,15 +35,15 @@ pub struct Output {
 impl Output {
     /// From the parameters; `compressed` if the client accepts gzip.
     pub fn new(parameters: &Parameters, compressed: bool) -> Result<Self, ApiError> {
-        let wrong = |text: String| ApiError::new(400, text);
+        let invalid = |text: String| ApiError::new(400, text);
         let size = parameters.get("chunk_size").map(|size| {
             let rows = size.parse().ok().filter(|rows| *rows > 0);
-            rows.ok_or_else(|| wrong(format!("chunk_size is {size:?}: write 1 or more rows")))
+            rows.ok_or_else(|| invalid(format!("chunk_size is {size:?}: write 1 or more rows")))
         });
         let size = size.transpose()?.unwrap_or(DEFAULT_CHUNK_ROWS);
         let epoch = parameters.get("epoch").unwrap_or_default().parse();
         Ok(Self {
-            epoch: epoch.map_err(|error: QueryError| wrong(error.to_string()))?,
+            epoch: epoch.map_err(|error: QueryError| invalid(error.to_string()))?,
             chunk: parameters.is_on("chunked").then_some(size),
             pretty: parameters.is_on("pretty"),
             compressed,
@@ -55,12 +52,12 @@ impl Output {
 
     /// All results in one document.
     pub fn whole(&self, execute: impl FnOnce(&mut ResultSink<'_>)) -> Result<Response, ApiError> {
-        let mut answers = Vec::new();
-        execute(&mut |answer| {
-            answers.push(answer);
+        let mut results = Vec::new();
+        execute(&mut |result| {
+            results.push(result);
             true
         });
-        let mut text = self.text(json(&answers, self.epoch));
+        let mut text = self.text(json(&results, self.epoch));
         let compressed = self.compressed && text.len() > MIN_COMPRESSED_BYTES;
         if compressed {
             let mut compressor = compressor();
@@ -72,10 +69,10 @@ impl Output {
 
     /// A streamed response, whose documents are written by [`Documents::send`].
     pub fn stream(&self, limit: usize, query: CancelOnDrop) -> (Response, Documents) {
-        let (pieces, body) = channel(4);
+        let (sender, body) = channel(4);
         let reply =
-            response::json(Body::Chunks { pieces: body, _query: Some(query) }, self.compressed);
-        (reply, Documents { output: self.clone(), limit, pieces })
+            response::json(Body::Chunks { chunks: body, _query: Some(query) }, self.compressed);
+        (reply, Documents { output: self.clone(), limit, sender })
     }
 
     /// The final bytes of a document, with a line feed.
@@ -100,17 +97,17 @@ pub struct Documents {
     output: Output,
     /// Rows per document.
     limit: usize,
-    pieces: Sender<std::io::Result<Bytes>>,
+    sender: Sender<std::io::Result<Bytes>>,
 }
 
 impl Documents {
     /// Sends each document as it is written. Stops early if the client disconnects.
     pub fn send(self, execute: impl FnOnce(&mut ResultSink<'_>)) {
-        let Self { output, limit, pieces } = self;
+        let Self { output, limit, sender } = self;
         let mut compressor = output.compressed.then(compressor);
         let mut number = 0;
-        execute(&mut |answer| {
-            let mut documents = chunks(number, &answer, output.epoch, limit);
+        execute(&mut |result| {
+            let mut documents = chunks(number, &result, output.epoch, limit);
             number += 1;
             documents.all(|document| {
                 let mut text = output.text(document);
@@ -119,11 +116,11 @@ impl Documents {
                     let _ = compressor.write_all(&text).and_then(|()| compressor.flush());
                     text = std::mem::take(compressor.get_mut());
                 }
-                pieces.blocking_send(Ok(text.into())).is_ok()
+                sender.blocking_send(Ok(text.into())).is_ok()
             })
         });
         if let Some(Ok(end)) = compressor.map(GzEncoder::finish) {
-            let _ = pieces.blocking_send(Ok(end.into()));
+            let _ = sender.blocking_send(Ok(end.into()));
         }
     }
 }

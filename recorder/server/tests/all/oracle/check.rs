@@ -10,7 +10,7 @@ use super::model::{Groups, Model, is_in};
 use super::node::Node;
 use super::script::{DAY, HOUR, MINUTE, TABLES, TOPIC};
 
-/// The tag that tells series apart, and the field `x`.
+/// The tag that distinguishes series, and the field `x`.
 pub fn names(table: usize) -> (&'static str, &'static str) {
     if table == TOPIC { ("point", "size") } else { ("host", "x") }
 }
@@ -50,7 +50,7 @@ pub fn rows(node: &Node, model: &mut Model) -> Result<(), String> {
     Ok(())
 }
 
-/// Asks for groups around some row. Where rows have expired, the range is of whole hours.
+/// Queries groups around some row. Where rows have expired, the range is of whole hours.
 pub fn groups(node: &Node, model: &Model, random: &mut StdRng) -> Result<(), String> {
     let keys: Vec<_> =
         model.rows.iter().filter(|(_, [x, _])| x.is_some()).map(|(key, _)| *key).collect();

@@ -1,6 +1,6 @@
 //! A model-based test of the whole recorder (`docs/testing.md`).
 //!
-//! `TIDEWIRE_ORACLE_SEED` is the first seed. `TIDEWIRE_ORACLE_FOR`, such as `30m`, has it go on with further ones.
+//! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it continues with further ones.
 
 mod check;
 mod model;
@@ -227,7 +227,13 @@ impl World {
                 // Files are cut at the end of a volume by compaction, which is not in the background here.
                 std::thread::scope(|scope| {
                     let sending = scope.spawn(|| {
-                        tidewire_tiers::send(store, &place, now - 2 * DAY, &|| false, &mut |_| {})
+                        tidewire_tiers::offload(
+                            store,
+                            &place,
+                            now - 2 * DAY,
+                            &|| false,
+                            &mut |_| {},
+                        )
                     });
                     until("the rows are in the tier", || {
                         store.compact_once().is_err() || sending.is_finished()
@@ -236,13 +242,13 @@ impl World {
                 })?;
             }
             Step::FromTier if is_alone => {
-                drop(tidewire_tiers::bring_back(&self.nodes[0].store, &mut |_| {}).map_err(text)?)
+                drop(tidewire_tiers::recall(&self.nodes[0].store, &mut |_| {}).map_err(text)?)
             }
             Step::Restore if is_alone => {
                 let repository =
                     Repository::open(&self.root.path().join("backups").display().to_string())
                         .map_err(text)?;
-                let lender = tidewire_tiers::lender(&self.dirs[0]);
+                let lender = tidewire_tiers::remote_volumes(&self.dirs[0]);
                 let made = repository
                     .back_up(&self.dirs[0], lender.as_deref(), &mut |_| {})
                     .map_err(text)?;

@@ -1,4 +1,4 @@
-//! What the recorder has to answer: a map of rows.
+//! The model of the recorder: a map of rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

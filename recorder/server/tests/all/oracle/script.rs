@@ -17,7 +17,7 @@ pub const TOPIC: usize = 2;
 
 /// Table, series and time.
 pub type Key = (usize, u8, i64);
-/// The fields `x` and `y`. Whole numbers are written as integers.
+/// The fields `x` and `y`. Integral values are written as integers.
 pub type Fields = [Option<f64>; 2];
 
 #[derive(Clone, Debug)]

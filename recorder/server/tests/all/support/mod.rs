@@ -1,4 +1,4 @@
-//! A server on a free port, and `curl` to ask it.
+//! A server on a free port, and `curl` as its client.
 
 #![allow(dead_code)]
 
@@ -12,14 +12,14 @@ use tempfile::TempDir;
 use tidewire_server::{Server, ServerOptions};
 use tidewire_store::{Store, StoreOptions};
 
-/// A recording with its door.
-pub struct Door {
+/// A recording with its server.
+pub struct TestServer {
     pub dir: TempDir,
     pub store: Arc<Store>,
     pub server: Server,
 }
 
-impl Door {
+impl TestServer {
     pub fn open() -> Self {
         Self::with(StoreOptions::default(), ServerOptions::default())
     }
@@ -37,38 +37,38 @@ impl Door {
     }
 
     /// Sends a body with POST.
-    pub fn post(&self, path: &str, body: impl AsRef<[u8]>) -> Answer {
+    pub fn post(&self, path: &str, body: impl AsRef<[u8]>) -> HttpResponse {
         curl(&["--data-binary", "@-", &self.url(path)], body.as_ref())
     }
 
-    pub fn write(&self, lines: impl AsRef<[u8]>) -> Answer {
+    pub fn write(&self, lines: impl AsRef<[u8]>) -> HttpResponse {
         self.post("/write", lines)
     }
 
-    /// The answer to a question, as compact JSON.
-    pub fn ask(&self, question: &str) -> String {
-        let question = format!("q={question}");
+    /// The result of a query, as compact JSON.
+    pub fn ask(&self, query: &str) -> String {
+        let query = format!("q={query}");
         let url = self.url("/query?epoch=ns");
-        let answer = curl(&["--data-urlencode", &question, &url], b"");
-        assert_eq!(answer.status, 200, "{question}: {}", answer.body);
+        let answer = curl(&["--data-urlencode", &query, &url], b"");
+        assert_eq!(answer.status, 200, "{query}: {}", answer.body);
         answer.json()["results"][0].to_string()
     }
 
-    /// The values of the first series in an answer.
-    pub fn values(&self, question: &str) -> String {
-        let answer: Json = serde_json::from_str(&self.ask(question)).unwrap();
+    /// The values of the first series in a result.
+    pub fn values(&self, query: &str) -> String {
+        let answer: Json = serde_json::from_str(&self.ask(query)).unwrap();
         answer["series"][0]["values"].to_string()
     }
 }
 
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     pub head: String,
     pub body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     pub fn json(&self) -> Json {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
@@ -88,7 +88,7 @@ impl Answer {
 }
 
 /// Runs `curl` with these arguments.
-pub fn curl(arguments: &[&str], input: &[u8]) -> Answer {
+pub fn curl(arguments: &[&str], input: &[u8]) -> HttpResponse {
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--include", "--max-time", "60"]).args(arguments);
     let output = run(&mut command, input);
@@ -98,7 +98,7 @@ pub fn curl(arguments: &[&str], input: &[u8]) -> Answer {
     }
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     let status = status.unwrap_or_else(|| panic!("{arguments:?}: {output}"));
-    Answer { status, head: head.to_owned(), body: body.to_owned() }
+    HttpResponse { status, head: head.to_owned(), body: body.to_owned() }
 }
 
 fn split(text: &str) -> (&str, &str) {

@@ -21,11 +21,11 @@ use crate::routes::Shared;
     )
 )]
 pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response, ApiError> {
-    let Some(others) = shared.store.others() else {
+    let Some(peers) = shared.store.others() else {
         return Ok(response::value(&json!({ "recorders": [] })));
     };
     let (members, shares) =
-        call_cluster(others, |others| (others.members_with_damage(), others.shares())).await?;
+        call_cluster(peers, |peers| (peers.members_with_damage(), peers.shares())).await?;
     let recorder = |(member, damaged): (Member, u64)| {
         let mut member = json!(member);
         member["damaged_files"] = damaged.into();
@@ -61,16 +61,16 @@ pub async fn post(
     Authorized { shared, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let others = cluster(&shared)?;
+    let peers = cluster(&shared)?;
     let change = arrange(&parameters).map_err(|what| ApiError::new(400, what))?;
-    settle(call_cluster(others, move |others| others.arrange(change)).await?)
+    settle(call_cluster(peers, move |peers| peers.arrange(change)).await?)
 }
 
 fn arrange(parameters: &Parameters) -> Result<Arrange, String> {
     let text = |name: &str| parameters.get(name).map(str::to_owned);
     let number = |name: &str| {
-        let wrong = |value: &str| format!("{name}={value} is not an integer");
-        text(name).map(|value| value.parse::<u64>().map_err(|_| wrong(&value))).transpose()
+        let invalid = |value: &str| format!("{name}={value} is not an integer");
+        text(name).map(|value| value.parse::<u64>().map_err(|_| invalid(&value))).transpose()
     };
     let (copies, after_s) = (number("copies")?.map(|copies| copies as usize), number("after")?);
     if let Some(volume) = number("lost")? {
@@ -101,11 +101,11 @@ pub async fn delete(
     Authorized { shared, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let others = cluster(&shared)?;
+    let peers = cluster(&shared)?;
     let Some(address) = parameters.get("address").map(str::to_owned) else {
         return Err(ApiError::new(400, "say which recorder: ?address=127.0.0.1:9003"));
     };
-    settle(call_cluster(others, move |others| others.remove(&address)).await?)
+    settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
 }
 
 fn cluster(shared: &Shared) -> Result<Arc<dyn Agree>, ApiError> {
@@ -128,9 +128,9 @@ fn settle(changed: Result<(), StaysError>) -> Result<Response, ApiError> {
 
 /// Runs on a blocking thread: the peers may be slow to respond.
 async fn call_cluster<T: Send + 'static>(
-    others: Arc<dyn Agree>,
+    peers: Arc<dyn Agree>,
     ask: impl FnOnce(&dyn Agree) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    let asked = tokio::task::spawn_blocking(move || ask(&*others));
+    let asked = tokio::task::spawn_blocking(move || ask(&*peers));
     asked.await.map_err(|error| ApiError::new(500, error.to_string()))
 }

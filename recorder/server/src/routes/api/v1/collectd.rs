@@ -55,13 +55,13 @@ pub async fn post(
         let text = format!("`[{at}].time`: expected seconds since 1970, within 292 years of it");
         return Err(ApiError::new(400, text));
     }
-    let place = move |store: &Store, caller: &Caller| {
+    let dest = move |store: &Store, caller: &Caller| {
         Destination::bucket(store, caller, parameters.get("db"))
     };
-    let fill = move |batch: &mut Batch, place: &Destination| {
-        lists.iter().map(|list| list.add(batch, place)).sum()
+    let fill = move |batch: &mut Batch, dest: &Destination| {
+        lists.iter().map(|list| list.add(batch, dest)).sum()
     };
-    intake.write_rows(&shared, place, fill).await?.reply()
+    intake.write_rows(&shared, dest, fill).await?.reply()
 }
 
 impl ValueList {
@@ -72,14 +72,14 @@ impl ValueList {
     }
 
     /// Adds the rows to a batch, and returns their number.
-    fn add(&self, batch: &mut Batch, place: &Destination) -> u64 {
+    fn add(&self, batch: &mut Batch, dest: &Destination) -> u64 {
         let named = self.dsnames.iter().zip(&self.values);
         let known: Vec<(&str, f64)> =
             named.filter_map(|(name, value)| Some((name.as_str(), (*value)?))).collect();
         if known.is_empty() || self.plugin.is_empty() {
             return 0;
         }
-        let rows = batch.rows(&place.table(&self.plugin));
+        let rows = batch.rows(&dest.table(&self.plugin));
         for (name, value) in known {
             let column = rows.column(if name == "time" { "time_" } else { name }, Kind::Float);
             rows.set(column, Value::Float(value));

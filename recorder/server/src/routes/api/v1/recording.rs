@@ -42,8 +42,8 @@ pub async fn get(
     if times.is_empty() {
         return Err(ApiError::new(400, "`to` comes before `from`"));
     }
-    let patience = CancelOnDrop::new(shared.options.max_query_time);
-    let (here, wanted) = (shared.clone(), patience.cancellation());
+    let cancel = CancelOnDrop::new(shared.options.max_query_time);
+    let (here, wanted) = (shared.clone(), cancel.cancellation());
     let draw = move || {
         let memory = here.options.max_answer_bytes / POINT_BYTES;
         let should_continue = |points| points <= memory && !wanted.is_cancelled();

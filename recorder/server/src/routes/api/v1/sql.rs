@@ -12,13 +12,10 @@ use tidewire_query::{Encoder, Encoding};
 
 use crate::auth::{Authorized, Caller, Read};
 use crate::request::Parameters;
-use crate::response::{self, ApiError, Body};
+use crate::response::{self, ApiError, Body, MAX_BUFFERED_BYTES};
 use crate::routes::Shared;
 use crate::routes::query::content_type;
 use crate::running_queries::Rows;
-
-/// Smaller results are buffered, so that an error during the query still gets its own status.
-const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 /// The query as a JSON object.
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -98,8 +95,8 @@ async fn execute(
         Some(format) => format.parse().map_err(|error: String| ApiError::new(400, error))?,
         None => accepted.unwrap_or(Encoding::Json),
     };
-    let sight = shared.sight(&caller, parameters.get("db"))?;
-    let rows = shared.start(sql, &sight).await?;
+    let scope = shared.read_scope(&caller, parameters.get("db"))?;
+    let rows = shared.start(sql, &scope).await?;
     let notes = rows.notes().to_vec();
     let mut reply = write(rows, encoding).await?;
     response::add_notes(&mut reply, &notes);
@@ -152,11 +149,11 @@ async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, ApiError>
             }
         }
     }
-    let (pieces, body) = tokio::sync::mpsc::channel(2);
+    let (chunks, body) = tokio::sync::mpsc::channel(2);
     tokio::spawn(async move {
         let send = async |bytes: Vec<u8>| match bytes.is_empty() {
             true => true,
-            false => pieces.send(Ok(Bytes::from(bytes))).await.is_ok(),
+            false => chunks.send(Ok(Bytes::from(bytes))).await.is_ok(),
         };
         let problem = async {
             if !send(bytes).await {
@@ -172,15 +169,15 @@ async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, ApiError>
         };
         let ended = tokio::select! {
             ended = problem => ended,
-            () = pieces.closed() => Ok(()),
+            () = chunks.closed() => Ok(()),
         };
         // Releases the permit before the client has read the rest.
         drop(rows);
         if let Err(problem) = ended {
             // The status is already sent, so only an aborted body can signal the error.
             tracing::warn!(error = problem.text(), "a query result was truncated");
-            let _ = pieces.send(Err(std::io::Error::other(problem.text().to_owned()))).await;
+            let _ = chunks.send(Err(std::io::Error::other(problem.text().to_owned()))).await;
         }
     });
-    Ok(response::typed(Body::Chunks { pieces: body, _query: None }, encoding.media_type()))
+    Ok(response::typed(Body::Chunks { chunks: body, _query: None }, encoding.media_type()))
 }

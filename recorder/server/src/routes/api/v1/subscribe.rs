@@ -34,8 +34,7 @@ enum Subscription {
 
 /// Subscribes to topics and tables, or to the result of a query.
 ///
-/// This is a WebSocket. Its messages are JSON: an array with an object for each table, or an object with the rows of
-/// the result.
+/// This is a WebSocket. Its messages are JSON: an array with an object for each table, or an object with result rows.
 #[utoipa::path(
     get, path = "/api/v1/subscribe", tag = "ask", operation_id = "subscribe",
     params(
@@ -76,9 +75,9 @@ fn subscription(parameters: &Parameters) -> Result<Subscription, ApiError> {
         (None, Some(sql)) => {
             let every = parameters.get("every").unwrap_or("1");
             let seconds = every.parse().ok().filter(|seconds| (0.0..=86_400.0).contains(seconds));
-            let wrong =
+            let invalid =
                 || ApiError::new(400, format!("every is {every:?}: write seconds, such as 0.5"));
-            let every = Duration::from_secs_f64(seconds.ok_or_else(wrong)?);
+            let every = Duration::from_secs_f64(seconds.ok_or_else(invalid)?);
             Ok(Subscription::Query(sql.to_owned(), every))
         }
         _ => Err(ApiError::new(400, "say what to follow: either tables=cpu*,disk or sql=SELECT …")),
@@ -117,7 +116,8 @@ async fn relay(
     let mut ping = interval(PING_INTERVAL);
     match subscription {
         Subscription::Tables(tables) => {
-            let mut messages = shared.hub.subscribe(tables, caller.sight(), MessageFormat::Json);
+            let mut messages =
+                shared.hub.subscribe(tables, caller.read_scope(), MessageFormat::Json);
             loop {
                 let frame = tokio::select! {
                     message = messages.recv() => match message? {
@@ -135,8 +135,8 @@ async fn relay(
             }
         }
         Subscription::Query(sql, every) => {
-            let mut changes = LiveQuery::new(shared, sql, caller.sight(), every);
-            let (sender, mut answers) = channel(1);
+            let mut changes = LiveQuery::new(shared, sql, caller.read_scope(), every);
+            let (sender, mut results) = channel(1);
             // In its own task, so that a message from the client does not cancel the query.
             tokio::spawn(async move {
                 let ask = async {
@@ -155,7 +155,7 @@ async fn relay(
             });
             loop {
                 let frame = tokio::select! {
-                    result = answers.recv() => match result?.and_then(|result| rows(&result)) {
+                    result = results.recv() => match result?.and_then(|result| rows(&result)) {
                         Ok(json) => Frame::text(json),
                         Err(problem) => return Some(problem),
                     },

@@ -17,16 +17,10 @@ use tidewire_query::influx::{DAMAGE, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::auth::{Authorized, Caller, Read};
-use crate::response::{ApiError, Body, add_notes, typed};
+use crate::response::{ApiError, Body, MAX_BUFFERED_BYTES, MIN_COMPRESSED_BYTES, add_notes, typed};
 use crate::routes::Shared;
 use crate::routes::query::{accepts_gzip, content_type};
 use crate::running_queries::CancelOnDrop;
-
-/// Smaller results are buffered, so that an error during the query still gets its own status.
-const MAX_BUFFERED_BYTES: usize = 1 << 20;
-
-/// Smaller results fit into one packet anyway.
-const MIN_COMPRESSED_BYTES: usize = 1400;
 
 /// Maximum number of distinct notes in the response header.
 const MAX_NOTES: usize = 16;
@@ -66,16 +60,16 @@ async fn execute(
         "application/vnd.flux" => FluxRequest::new(String::from_utf8_lossy(&body)),
         _ => FluxRequest::read(&body)?,
     };
-    let turn = shared.queries.acquire().await?;
+    let permit = shared.queries.acquire().await?;
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
-    let (cancellation, sight) = (cancel_on_drop.cancellation(), caller.sight());
-    let (pieces, body) = mpsc::channel(4);
+    let (cancellation, scope) = (cancel_on_drop.cancellation(), caller.read_scope());
+    let (chunks, body) = mpsc::channel(4);
     let (long, is_long) = oneshot::channel();
     let mut out =
-        ResultWriter { bytes: Vec::new(), long: Some(long), pieces, compressor: None, compressed };
+        ResultWriter { bytes: Vec::new(), long: Some(long), chunks, compressor: None, compressed };
     let notes = Arc::new(Mutex::new(Vec::new()));
     let found = notes.clone();
-    let mut done = Box::pin(turn.work(move || {
+    let mut done = Box::pin(permit.work(move || {
         let options = Options {
             most_rows: shared.options.max_answer_rows,
             most_bytes: shared.options.max_answer_bytes,
@@ -85,17 +79,17 @@ async fn execute(
         let stop = || cancellation.is_cancelled();
         let mut ask = |statement: &Statement, database: &str| {
             let database = Some(database).filter(|database| !database.is_empty());
-            let answer = shared.influx.run_for(statement, database, &options, &sight, &stop)?;
-            if let Some(damage) = answer.warnings.iter().find(|it| it.starts_with(DAMAGE)) {
+            let result = shared.influx.run_for(statement, database, &options, &scope, &stop)?;
+            if let Some(damage) = result.warnings.iter().find(|it| it.starts_with(DAMAGE)) {
                 return Err(QueryError::Read(damage.as_str().into()));
             }
             let mut notes = found.lock();
-            for warning in &answer.warnings {
+            for warning in &result.warnings {
                 if notes.len() < MAX_NOTES && !notes.contains(warning) {
                     notes.push(warning.clone());
                 }
             }
-            Ok(answer)
+            Ok(result)
         };
         tidewire_flux::execute(&flux_request, &options, &mut ask, &mut out)?;
         out.end().map_err(FluxError::from)
@@ -109,7 +103,7 @@ async fn execute(
                     tracing::info!(%error, "a Flux result was truncated");
                 }
             });
-            reply(Body::Chunks { pieces: body, _query: Some(cancel_on_drop) }, compressed)
+            reply(Body::Chunks { chunks: body, _query: Some(cancel_on_drop) }, compressed)
         }
     };
     add_notes(&mut reply, &notes.lock());
@@ -132,7 +126,7 @@ fn reply(body: Body, compressed: bool) -> Response {
 struct ResultWriter {
     bytes: Vec<u8>,
     long: Option<oneshot::Sender<()>>,
-    pieces: mpsc::Sender<io::Result<Bytes>>,
+    chunks: mpsc::Sender<io::Result<Bytes>>,
     compressor: Option<GzEncoder<Vec<u8>>>,
     compressed: bool,
 }
@@ -144,8 +138,8 @@ impl Write for ResultWriter {
             if let Some(long) = self.long.take() {
                 let _ = long.send(());
             }
-            let piece = self.compress(false)?;
-            self.send(piece)?;
+            let chunk = self.compress(false)?;
+            self.send(chunk)?;
         }
         Ok(bytes.len())
     }
@@ -169,14 +163,14 @@ impl ResultWriter {
             return compressor.finish();
         }
         compressor.flush()?;
-        let piece = std::mem::take(compressor.get_mut());
+        let chunk = std::mem::take(compressor.get_mut());
         self.compressor = Some(compressor);
-        Ok(piece)
+        Ok(chunk)
     }
 
-    fn send(&self, piece: Vec<u8>) -> io::Result<()> {
+    fn send(&self, chunk: Vec<u8>) -> io::Result<()> {
         let gone = |_| io::Error::from(io::ErrorKind::BrokenPipe);
-        self.pieces.blocking_send(Ok(piece.into())).map_err(gone)
+        self.chunks.blocking_send(Ok(chunk.into())).map_err(gone)
     }
 
     /// Sends the last chunk, or returns the whole of a small result.

@@ -35,10 +35,10 @@ pub async fn post(
     let take = async {
         let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
         let intake = WriteContext::new(caller, &parameters, &request)?;
-        let place = move |store: &Store, caller: &Caller| {
+        let dest = move |store: &Store, caller: &Caller| {
             Destination::bucket(store, caller, parameters.get("bucket"))
         };
-        intake.take(&shared, request, place, Format::Lines, unit).await?.reply_to_influxdb_2()
+        intake.take(&shared, request, dest, Format::Lines, unit).await?.reply_to_influxdb_2()
     };
     take.await.map_err(ApiError::for_influxdb_2)
 }

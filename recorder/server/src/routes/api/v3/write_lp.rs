@@ -43,10 +43,10 @@ pub async fn post(
         {
             intake = intake.atomic()?;
         }
-        let place = move |store: &Store, caller: &Caller| {
+        let dest = move |store: &Store, caller: &Caller| {
             Destination::bucket(store, caller, parameters.get("db"))
         };
-        intake.take(&shared, request, place, Format::Lines, unit).await?.reply_to_influxdb_2()
+        intake.take(&shared, request, dest, Format::Lines, unit).await?.reply_to_influxdb_2()
     };
     take.await.map_err(ApiError::for_influxdb_2)
 }

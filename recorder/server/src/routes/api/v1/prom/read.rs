@@ -56,12 +56,12 @@ pub async fn post(
         ));
     }
     let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
-    let turn = shared.queries.acquire().await?;
-    let patience = CancelOnDrop::new(shared.options.max_query_time);
-    let (here, cancellation) = (shared.clone(), patience.cancellation());
+    let permit = shared.queries.acquire().await?;
+    let cancel = CancelOnDrop::new(shared.options.max_query_time);
+    let (here, cancellation) = (shared.clone(), cancel.cancellation());
     let job = move || {
         let database = parameters.get("db").unwrap_or(DATABASE);
-        let mut answer = RemoteRead {
+        let mut result = RemoteRead {
             shared: &here,
             caller: &caller,
             cancellation: &cancellation,
@@ -69,14 +69,14 @@ pub async fn post(
             response: ReadResponse::default(),
             left: here.options.max_answer_rows,
         };
-        queries.iter().try_for_each(|query| answer.add(database, query))?;
-        let bytes = answer.response.into_bytes();
+        queries.iter().try_for_each(|query| result.add(database, query))?;
+        let bytes = result.response.into_bytes();
         snap::raw::Encoder::new()
             .compress_vec(&bytes)
             .map_err(|error| ApiError::new(413, format!("the result is too large: {error}")))
     };
-    let bytes = turn.work(job).await??;
-    drop(patience);
+    let bytes = permit.work(job).await??;
+    drop(cancel);
     let mut reply = typed(Body::Whole(Some(bytes.into())), "application/x-protobuf");
     reply.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));
     Ok(reply)
@@ -196,15 +196,15 @@ impl RemoteRead<'_> {
             }
         };
         let mut over = None;
-        view.read(&want, &mut |series, piece| {
+        view.read(&want, &mut |series, chunk| {
             if over.is_some() {
                 return ControlFlow::Break(());
             }
             if latest != Some(series) {
                 end(latest.replace(series), &mut samples);
             }
-            for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-                let cell = |at: usize| piece.cells[at].and_then(|cells| cells.get(row));
+            for (time, row) in chunk.times.iter().zip(chunk.rows.clone()) {
+                let cell = |at: usize| chunk.cells[at].and_then(|cells| cells.get(row));
                 let value = match cell(0).filter(|_| has_value) {
                     Some(Value::Float(value)) => value,
                     Some(Value::Integer(value)) => value as f64,
@@ -224,7 +224,7 @@ impl RemoteRead<'_> {
                     _ => samples.push((time, value)),
                 }
             }
-            *left = left.saturating_sub(piece.times.len());
+            *left = left.saturating_sub(chunk.times.len());
             if *left == 0 {
                 over = Some(ApiError::new(413, "too many samples: select a shorter time range"));
             } else if cancellation.is_cancelled() {

@@ -42,12 +42,12 @@ pub async fn post(
     request: Request,
 ) -> Result<Response, ApiError> {
     let intake = WriteContext::new(caller, &parameters, &request)?;
-    let place = move |store: &Store, caller: &Caller| {
+    let dest = move |store: &Store, caller: &Caller| {
         Destination::bucket(store, caller, parameters.get("db"))
     };
     if !is_version_2(request.headers())? {
         return intake
-            .take(&shared, compressed(request), place, Format::Prometheus, 1)
+            .take(&shared, compressed(request), dest, Format::Prometheus, 1)
             .await?
             .reply();
     }
@@ -64,7 +64,7 @@ pub async fn post(
         })
     };
     let body = shared.writes.acquire().await?.work(expand).await??;
-    let outcome = intake.write_batch(&shared, body.into(), place, Format::Prometheus).await?;
+    let outcome = intake.write_batch(&shared, body.into(), dest, Format::Prometheus).await?;
     let (stored, _) = outcome.counts();
     let mut reply = outcome.reply().into_response();
     for (name, count) in WRITTEN_HEADERS.into_iter().zip([stored, 0, 0]) {

@@ -1,10 +1,10 @@
-//! What people see when a statement is wrong.
+//! The messages of invalid statements.
 
 use crate::support::{Database, Server};
 use tidewire_influxql::{Options, Parameters, parse, parse_with, run};
 
 #[test]
-fn mistakes_in_the_grammar_name_place_and_remedy() {
+fn syntax_errors_name_position_and_remedy() {
     for (text, message) in [
         ("", "line 1, column 1: there is no statement; write one, such as SHOW MEASUREMENTS"),
         (
@@ -141,7 +141,7 @@ fn a_statement_that_fails_leaves_the_others_alone() {
 }
 
 #[test]
-fn answers_that_outgrow_the_limit_are_refused() {
+fn results_beyond_the_limit_are_refused() {
     let view = server().store.view(7, false);
     let options = Options { most_rows: 50, ..Options::default() };
     for (text, fits) in [

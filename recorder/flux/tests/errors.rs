@@ -1,10 +1,10 @@
-//! What is refused, and with which words.
+//! Invalid queries and their messages.
 
 use crate::support::{NOW, Plant, options};
 use tidewire_flux::{Options, Request};
 
 #[test]
-fn errors_tell_the_place_and_what_to_do() {
+fn errors_name_the_position_and_a_remedy() {
     let plant = Plant::new();
     let all = "from(bucket: \"plant\") |> range(start: -1h)";
     for (text, message) in [
@@ -115,7 +115,7 @@ fn requests_are_json_with_a_text() {
 }
 
 #[test]
-fn an_answer_that_has_begun_ends_with_its_error() {
+fn a_result_that_has_begun_ends_with_its_error() {
     let text =
         "from(bucket: \"plant\") |> range(start: -1h) |> filter(fn: (r) => r._field == \"level\")
         from(bucket: \"none\") |> range(start: -1h) |> yield(name: \"none\")";

@@ -1,4 +1,4 @@
-//! A running replay does what it is asked, by its own program and over a topic, and tells where it is.
+//! A running replay executes commands, from its own program and over a topic, and reports its position.
 
 use std::sync::atomic::AtomicBool;
 
@@ -18,10 +18,10 @@ fn recording() -> tempfile::TempDir {
 
 /// Waits until the clock says so many ms since the beginning.
 fn clock_says(clock: &RawReader, ms: i64) {
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     let mut last = None;
     while std::time::Instant::now() < deadline {
-        if let Some(sample) = clock.recv_timeout(PATIENCE).unwrap() {
+        if let Some(sample) = clock.recv_timeout(TIMEOUT).unwrap() {
             let word = |at| u32::from_le_bytes(sample.payload[at..at + 4].try_into().unwrap());
             last = Some(i64::from(word(4)) * 1_000 * MS + i64::from(word(8)) - START);
             if last == Some(ms * MS) {
@@ -40,7 +40,7 @@ fn a_topic_steers_a_replay() {
     let clock = RawTopic::new("rt/clock", "rosgraph_msgs::msg::dds_::Clock_", false);
     let clock = desk.raw_reader(&clock, &Qos::sensor_data()).unwrap();
     let status = desk.reader::<Status>("wish/status", &Qos::event()).unwrap();
-    let wish = desk.writer::<Control>("wish", &Qos::reliable()).unwrap();
+    let commands = desk.writer::<Control>("wish", &Qos::reliable()).unwrap();
     let options = ReplayOptions {
         start_paused: true,
         control: Some("wish".into()),
@@ -53,8 +53,8 @@ fn a_topic_steers_a_replay() {
         let replay = || tidewire_replay::run(&player, &options, &stop, &mut |_| ()).unwrap();
         let replay = scope.spawn(replay);
         let _end = End(&stop);
-        wish.wait_for_readers(1, PATIENCE).unwrap();
-        let ask = |wanted| wish.write(&wanted).unwrap();
+        commands.wait_for_readers(1, TIMEOUT).unwrap();
+        let ask = |wanted| commands.write(&wanted).unwrap();
         let nothing = Control::default();
         clock_says(&clock, 0);
         // The first tick, the mounts and the second tick.
@@ -74,14 +74,14 @@ fn a_topic_steers_a_replay() {
         let summary = replay.join().unwrap();
         assert_eq!((summary.samples, summary.rounds), (2 + 1 + 1 + 1 + 49 + 1, 1));
     });
-    let mut told = Vec::new();
+    let mut statuses = Vec::new();
     while let Some(now) = status.recv_timeout(std::time::Duration::from_millis(100)).unwrap() {
-        told.push(now.data);
+        statuses.push(now.data);
     }
-    let last = told.last().unwrap();
+    let last = statuses.last().unwrap();
     assert_eq!((last.state, last.samples, last.point.as_str()), (State::Ended, 55, "player"));
     assert_eq!((last.time_ns, last.end_seconds), (START + 990 * MS, 0.99));
-    let paused = told.iter().find(|now| now.state == State::Paused).unwrap();
+    let paused = statuses.iter().find(|now| now.state == State::Paused).unwrap();
     assert_eq!(paused.rate, 1.0);
 }
 

@@ -1,4 +1,4 @@
-//! What InfluxDB 2 answers, by hand for a few rows.
+//! The results of InfluxDB 2, worked out for a few rows.
 
 use crate::support::{Plant, options};
 use tidewire_flux::Request;
@@ -358,7 +358,7 @@ fn rows_are_calculated_sorted_and_cut() {
 }
 
 #[test]
-fn texts_have_variables_functions_and_several_results() {
+fn queries_have_variables_functions_and_several_results() {
     let plant = Plant::new();
     same(
         &plant.short(
@@ -458,7 +458,7 @@ fn what_there_is() {
 }
 
 #[test]
-fn an_answer_without_rows_is_empty() {
+fn a_result_without_rows_is_empty() {
     let plant = Plant::new();
     let none = "from(bucket: \"plant\") |> range(start: -1m)";
     assert_eq!(plant.annotated(none), "\r\n");

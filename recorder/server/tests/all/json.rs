@@ -1,8 +1,8 @@
-//! The calls of JSON, and what is said of wrong ones.
+//! The JSON routes, and their errors.
 
 use std::process::Command;
 
-use crate::support::{Door, curl, run};
+use crate::support::{TestServer, curl, run};
 
 /// As a user types them.
 const INGEST: &str = r#"curl -X POST -H "Content-Type: application/json" -d '{"timestamp": 1678886400, "measurement": "cpu_usage", "value": 0.75, "tags": {"host": "server1", "region": "us-east"}}' http://localhost:8080/ingest"#;
@@ -10,8 +10,8 @@ const QUERY: &str = r#"curl -X POST -H "Content-Type: application/json" -d '{"qu
 
 #[test]
 fn the_two_calls_work_as_typed() {
-    let door = Door::open();
-    let port = door.server.address().port();
+    let db = TestServer::open();
+    let port = db.server.address().port();
     let shell = |call: &str| {
         let call = call.replace(":8080", &format!(":{port}"));
         run(Command::new("sh").args(["-c", &call]), b"")
@@ -23,42 +23,41 @@ fn the_two_calls_work_as_typed() {
     let answer = shell(QUERY);
     assert!(answer.ends_with(",0.75]]}]}]}\n"), "{answer}");
     assert_eq!(
-        door.ask("SELECT * FROM cpu_usage WHERE time < '2024-01-01'"),
+        db.ask("SELECT * FROM cpu_usage WHERE time < '2024-01-01'"),
         r#"{"statement_id":0,"series":[{"name":"cpu_usage","columns":["time","host","region","value"],"values":[[1678886400000000000,"server1","us-east",0.75]]}]}"#
     );
 }
 
 #[test]
 fn a_field_may_change_its_type() {
-    let door = Door::open();
+    let db = TestServer::open();
     for value in ["1", "2.5", "\"high\"", "true"] {
         let point = format!(r#"{{"measurement": "level", "value": {value}}}"#);
-        assert_eq!(door.post("/ingest", point).status, 204, "{value}");
+        assert_eq!(db.post("/ingest", point).status, 204, "{value}");
     }
     assert_eq!(
-        door.values("SHOW FIELD KEYS FROM level"),
+        db.values("SHOW FIELD KEYS FROM level"),
         r#"[["value","float"],["value_boolean","boolean"],["value_string","string"]]"#
     );
 }
 
 #[test]
 fn a_wrong_point_costs_itself() {
-    let door = Door::open();
+    let db = TestServer::open();
     let points = r#"[{"measurement": "m", "value": 1}, {"measurement": "m", "value": [2]}]"#;
-    let answer = door.post("/ingest", points);
+    let answer = db.post("/ingest", points);
     assert_eq!(answer.status, 400);
     assert_eq!(
         answer.error(),
         "line 1, column 66, point 1, `value`: expected a number, a string, true or false, found an array"
     );
-    let told = answer.json();
-    assert_eq!((&told["stored"], &told["refused"]), (&1.into(), &1.into()));
-    assert_eq!(told["mistakes"][0]["member"], "value");
+    let report = answer.json();
+    assert_eq!((&report["stored"], &report["refused"]), (&1.into(), &1.into()));
+    assert_eq!(report["mistakes"][0]["member"], "value");
     assert_eq!(answer.header("Content-Type"), Some("application/json"));
-    assert_eq!(door.values("SELECT count(value) FROM m"), "[[0,1]]");
+    assert_eq!(db.values("SELECT count(value) FROM m"), "[[0,1]]");
     let json = ["--header", "Content-Type: application/json; charset=utf-8", "--data-binary", "@-"];
-    let ask =
-        |question: &str| curl(&[&json[..], &[&door.url("/query")]].concat(), question.as_bytes());
+    let ask = |query: &str| curl(&[&json[..], &[&db.url("/query")]].concat(), query.as_bytes());
     let answer = ask(r#"{"q": "SELECT 1"}"#);
     assert_eq!(answer.status, 400);
     assert!(
@@ -74,21 +73,21 @@ fn a_wrong_point_costs_itself() {
 
 #[test]
 fn web_pages_of_other_sites_change_nothing() {
-    let door = Door::open();
-    let url = door.url("/query");
+    let db = TestServer::open();
+    let url = db.url("/query");
     let form = |site: &str| {
         let site = format!("Sec-Fetch-Site: {site}");
         curl(&["-H", &site, "--data-urlencode", "q=CREATE DATABASE theirs", &url], b"").status
     };
     assert_eq!(form("cross-site"), 403);
-    assert_eq!(door.values("SHOW DATABASES"), r#"[["tidewire"]]"#);
+    assert_eq!(db.values("SHOW DATABASES"), r#"[["tidewire"]]"#);
     assert_eq!(form("same-origin"), 200);
     let from = |origin: &str| {
         let origin = format!("Origin: {origin}");
         curl(&["-H", &origin, "--data-urlencode", "q=CREATE DATABASE more", &url], b"").status
     };
     assert_eq!((from("http://evil.example"), from("null")), (403, 403));
-    assert_eq!(from(&format!("http://{}", door.server.address())), 200);
+    assert_eq!(from(&format!("http://{}", db.server.address())), 200);
 }
 
 /// What shows that the points have arrived.
@@ -103,11 +102,11 @@ fn the_commands_of_the_documents_work() {
         std::fs::read_to_string(docs.to_owned() + name).unwrap()
     };
     let page = [page("server.md"), page("points.md"), ASK.to_owned()].concat();
-    let door = Door::open();
-    let address = door.server.address().to_string();
+    let db = TestServer::open();
+    let address = db.server.address().to_string();
     let examples = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut answers = String::new();
-    // Not everybody has protoc.
+    // protoc may not be installed.
     let typed = |example: &&str| example.contains("curl") && !example.contains("protoc --");
     for example in examples.filter(typed) {
         let script = example
@@ -122,14 +121,14 @@ fn the_commands_of_the_documents_work() {
 }
 
 #[test]
-fn who_asks_for_something_else_is_told_what_there_is() {
-    let door = Door::open();
-    let answer = curl(&[&door.url("/api/v3/write")], b"");
+fn an_unknown_path_lists_the_routes() {
+    let db = TestServer::open();
+    let answer = curl(&[&db.url("/api/v3/write")], b"");
     assert_eq!(answer.status, 404);
     for path in ["there is no path /api/v3/write", "/ingest", "/write", "/query", "/ping"] {
         assert!(answer.error().contains(path), "{answer:?}");
     }
-    let answer = curl(&["-X", "DELETE", &door.url("/write")], b"");
+    let answer = curl(&["-X", "DELETE", &db.url("/write")], b"");
     assert_eq!((answer.status, answer.header("Allow")), (405, Some("POST")));
     assert!(answer.error().starts_with("DELETE /write is not possible"), "{answer:?}");
 }

@@ -1,4 +1,4 @@
-//! Files that are wrong are told where and what to do.
+//! Errors in rules files name their position and a remedy.
 
 use tidewire_rules::Rules;
 
@@ -12,7 +12,7 @@ rules:
 ";
 
 #[test]
-fn mistakes_have_a_place_and_a_remedy() {
+fn errors_have_a_position_and_a_remedy() {
     for (rules, place, remedy) in [
         ("rules: [{field: a, rnage: {max: 1}}]", "1:20: a rule has no key `rnage`", "`range`?"),
         ("ruels: []", "1:1: a file of rules has no key `ruels`", "`rules`?"),

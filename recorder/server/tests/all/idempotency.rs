@@ -1,13 +1,13 @@
-//! A request that is sent again counts once.
+//! A retried request is stored once.
 
 use std::sync::Arc;
 use std::thread;
 
-use crate::support::{Answer, Door, curl};
+use crate::support::{HttpResponse, TestServer, curl};
 use tidewire_server::{Server, ServerOptions};
 use tidewire_store::{Store, StoreOptions};
 
-fn write(url: &str, key: &str, lines: &str) -> Answer {
+fn write(url: &str, key: &str, lines: &str) -> HttpResponse {
     let key = format!("Idempotency-Key: {key}");
     curl(&["-H", &key, "--data-binary", "@-", url], lines.as_bytes())
 }
@@ -17,13 +17,13 @@ const LINES: &str = "cpu,host=a v=1\ncpu,host=b v=2\n";
 
 #[test]
 fn a_repeated_key_counts_once_also_after_a_restart() {
-    let Door { dir, store, server } = Door::open();
+    let TestServer { dir, store, server } = TestServer::open();
     let url = |server: &Server| format!("http://{}/write", server.address());
     assert_eq!(write(&url(&server), "one", LINES).status, 204);
     assert_eq!(write(&url(&server), "one", LINES).status, 204);
     assert_eq!(write(&url(&server), "two", LINES).status, 204);
     server.stop();
-    // As a killed process leaves it: what was answered for is in the journal.
+    // As a killed process leaves it: what was acknowledged is in the journal.
     Arc::try_unwrap(store).unwrap().abandon();
 
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
@@ -33,47 +33,47 @@ fn a_repeated_key_counts_once_also_after_a_restart() {
     assert_eq!(write(&url(&server), "one", LINES).status, 204);
     assert_eq!(write(&url(&server), "two", LINES).status, 204);
     assert_eq!(write(&url(&server), "three", LINES).status, 204);
-    let door = Door { dir, store, server };
-    assert_eq!(door.values("SELECT count(v) FROM cpu"), "[[0,6]]");
+    let db = TestServer { dir, store, server };
+    assert_eq!(db.values("SELECT count(v) FROM cpu"), "[[0,6]]");
 }
 
 #[test]
-fn a_repeated_answer_says_the_same() {
-    let door = Door::open();
+fn a_retry_gets_the_same_response() {
+    let db = TestServer::open();
     let lines = "cpu v=1 1\ncpu v=\ncpu v=3 3";
     let (first, again) =
-        (write(&door.url("/write"), "k", lines), write(&door.url("/write"), "k", lines));
+        (write(&db.url("/write"), "k", lines), write(&db.url("/write"), "k", lines));
     assert_eq!((first.status, first.body), (400, again.body));
-    assert_eq!(door.values("SELECT count(v) FROM cpu"), "[[0,2]]");
+    assert_eq!(db.values("SELECT count(v) FROM cpu"), "[[0,2]]");
 }
 
 #[test]
 fn the_same_key_from_many_clients_at_once() {
-    let door = Door::open();
+    let db = TestServer::open();
     thread::scope(|scope| {
         for _ in 0..8 {
-            scope.spawn(|| assert_eq!(write(&door.url("/write"), "race", LINES).status, 204));
+            scope.spawn(|| assert_eq!(write(&db.url("/write"), "race", LINES).status, 204));
         }
     });
-    assert_eq!(door.values("SELECT count(v) FROM cpu"), "[[0,2]]");
+    assert_eq!(db.values("SELECT count(v) FROM cpu"), "[[0,2]]");
 }
 
 #[test]
 fn what_a_key_cannot_cover_is_refused() {
-    let door = Door::open();
-    assert_eq!(write(&door.url("/write?stream=true"), "k", LINES).status, 400);
-    assert_eq!(write(&door.url("/write"), &"x".repeat(300), LINES).status, 400);
-    assert_eq!(door.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    let db = TestServer::open();
+    assert_eq!(write(&db.url("/write?stream=true"), "k", LINES).status, 400);
+    assert_eq!(write(&db.url("/write"), &"x".repeat(300), LINES).status, 400);
+    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
 fn a_key_belongs_to_one_request() {
-    let door = Door::open();
-    let write = |lines| write(&door.url("/write"), "k", lines);
-    // Nothing was stored: the mended request may have the same key.
+    let db = TestServer::open();
+    let write = |lines| write(&db.url("/write"), "k", lines);
+    // Nothing was stored: the corrected request may reuse the key.
     assert_eq!(write("cpu v=").status, 400);
     assert_eq!(write("cpu v=1 1\ncpu v=").status, 400);
     let answer = write("cpu v=1 1\ncpu v=2 2");
     assert!(answer.status == 422 && answer.error().contains("a key of its own"), "{answer:?}");
-    assert_eq!(door.values("SELECT v FROM cpu"), "[[1,1]]");
+    assert_eq!(db.values("SELECT v FROM cpu"), "[[1,1]]");
 }
