@@ -55,7 +55,7 @@ fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
         "{found}"
     );
     assert!(found.contains("\"pump,pump=7 temperature=500 2000000000\""), "{found}");
-    assert!(found.contains("pump,type,\"temperature is a text here"), "{found}");
+    assert!(found.contains("pump,type,\"temperature is a string here"), "{found}");
     let (_, figures) = Web::client(&web.http).get("/metrics", &[("", ""); 0]).unwrap();
     let figures = String::from_utf8(figures).unwrap();
     assert!(

@@ -1,4 +1,4 @@
-//! What one backup consists of.
+//! The manifest of a backup.
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::volumes::Item;
@@ -9,7 +9,6 @@ pub const FORMAT: u32 = 1;
 /// Bytes of each chunk of a file but the last.
 pub const CHUNK_BYTES: u64 = 8 << 20;
 
-/// One backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     pub(crate) format: u32,
@@ -35,7 +34,7 @@ pub struct File {
     /// Its path inside the recording.
     pub name: String,
     pub bytes: u64,
-    /// What tells an immutable file from others of its name, so that the next backup need not read it. Empty for other files.
+    /// Identifies the version of an immutable file, so that the next backup need not read it. Empty for other files.
     pub version: String,
     /// The SHA-256 of each chunk, in hexadecimal.
     pub chunks: Vec<String>,

@@ -1,4 +1,4 @@
-//! What can stop a recording.
+//! Errors of the recorder.
 
 use tidewire_bus::{BusError, FilterError};
 use tidewire_store::StoreError;
@@ -7,37 +7,22 @@ use tidewire_store::StoreError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CaptureError {
-    /// A reader could not be made.
+    /// A reader could not be created.
     #[error("cannot read topic \"{topic}\" to record it: {source}")]
-    Reader {
-        /// The topic.
-        topic: String,
-        /// What the bus said.
-        source: BusError,
-    },
+    Reader { topic: String, source: BusError },
     /// A filter that does not fit the topic's type.
     #[error("the filter of topic \"{topic}\" cannot be used, so it is not recorded\n{source}")]
-    Filter {
-        /// The topic.
-        topic: String,
-        /// What is wrong with it.
-        source: FilterError,
-    },
+    Filter { topic: String, source: FilterError },
     /// A filter on a topic whose type is not known.
     #[error(
         "topic \"{topic}\" cannot be filtered, so it is not recorded: its type {type_name} is not \
          known here; add its IDL"
     )]
-    FilterType {
-        /// The topic.
-        topic: String,
-        /// Its type.
-        type_name: String,
-    },
+    FilterType { topic: String, type_name: String },
     /// The durability service could not start.
     #[error("cannot serve TRANSIENT and PERSISTENT topics: {0}")]
     Durable(BusError),
-    /// The store does not take samples any more.
+    /// The store no longer accepts samples.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The recorder's thread could not start.

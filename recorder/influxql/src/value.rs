@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// What a field holds, in the order of precedence when measurements differ.
+/// The type of a field, in the order of precedence when measurements differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldType {
     /// 64-bit floating point numbers.
@@ -12,7 +12,7 @@ pub enum FieldType {
     Integer,
     /// Unsigned 64-bit integers.
     Unsigned,
-    /// UTF-8 texts.
+    /// UTF-8 strings.
     String,
     /// `true` and `false`.
     Boolean,
@@ -30,7 +30,6 @@ impl FieldType {
         }
     }
 
-    /// Whether it can be calculated with.
     pub fn is_number(self) -> bool {
         matches!(self, Self::Float | Self::Integer | Self::Unsigned)
     }
@@ -42,23 +41,20 @@ impl fmt::Display for FieldType {
     }
 }
 
-/// One cell of an answer.
+/// One cell of a result.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value {
-    /// There is none.
+    /// No value.
     #[default]
     Null,
-    /// A floating point number.
     Float(f64),
-    /// A signed integer.
     Integer(i64),
-    /// An unsigned integer.
     Unsigned(u64),
     /// `true` or `false`.
     Boolean(bool),
-    /// A text: a string or the value of a tag.
+    /// A string, or the value of a tag.
     Text(Arc<str>),
-    /// Nanoseconds since 1970.
+    /// Nanoseconds since the Unix epoch.
     Time(i64),
 }
 
@@ -73,12 +69,11 @@ impl Value {
         }
     }
 
-    /// Whether there is none.
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
-    /// As another type, as `::integer` does it: numbers become other numbers, cut off towards zero.
+    /// Casts as `::integer` does: numbers become other numbers, truncated towards zero.
     pub(crate) fn cast(&self, to: FieldType) -> Option<Self> {
         Some(match (self, to) {
             (Self::Float(_), FieldType::Float)

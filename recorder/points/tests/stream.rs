@@ -1,5 +1,4 @@
-//! Points in JSON that come piece by piece: the quick way finds what `json::read` finds, and what is
-//! wrong costs itself.
+//! Points in JSON that arrive in chunks: the fast path agrees with `json::read`, and errors stay local.
 
 use std::sync::Arc;
 
@@ -150,7 +149,7 @@ fn the_quick_way_finds_what_a_whole_document_gives() {
     assert!(all > 8000 && wrong > 1500, "{all} taken, {wrong} refused");
 }
 
-/// What is taken in, and what is told of the rest.
+/// The accepted rows, and the report of the rest.
 fn outcome(text: &str) -> (u64, String) {
     let read = |piece: usize| {
         read_all(&Format::Json, &Arc::default(), &Heads::default(), text.as_bytes(), || piece)
@@ -164,43 +163,43 @@ fn outcome(text: &str) -> (u64, String) {
 }
 
 #[test]
-fn what_is_no_json_costs_itself() {
+fn malformed_json_does_not_affect_other_points() {
     let good =
         |value: u8| format!(r#"{{"measurement": "m", "timestamp": {value}, "value": {value}}}"#);
     let (a, b, c) = (good(1), good(2), good(3));
-    for (text, taken, told) in [
+    for (text, taken, message) in [
         // Lines.
         (
             format!("{a}\noops\n{b}\nno, no\n{c}"),
             3,
-            "line 2, column 1: this is no JSON: expected value\nline 4",
+            "line 2, column 1: this is not JSON: expected value\nline 4",
         ),
         (
             format!("{a}\n{{\"measurement\": \"m\n{b}\n{c}"),
             3,
-            "line 2, column 19: this is no JSON: control character",
+            "line 2, column 19: this is not JSON: control character",
         ),
         (
             format!("{a}\n{{\"measurement\": \"m\", \"value\": 1\n{b}"),
             2,
-            "line 3, column 1: this is no JSON: expected `,` or `}`",
+            "line 3, column 1: this is not JSON: expected `,` or `}`",
         ),
         (
             format!("{a}\n{}\n{b}", a.replace(": 1}", ": NaN}")),
             2,
-            "line 2, column 47: NaN and Infinity are no JSON",
+            "line 2, column 47: NaN and Infinity are not JSON",
         ),
         (
             format!("{{\n  \"measurement\": \"m\",\n  \"value\": -Infinity\n}}\n{b}"),
             1,
             "line 3, column 13: NaN and Infinity",
         ),
-        (format!("{a} x {b}\n{c}"), 2, "line 1, column 50: this is no JSON: expected value"),
+        (format!("{a} x {b}\n{c}"), 2, "line 1, column 50: this is not JSON: expected value"),
         // Arrays.
         (
             format!("[{a}, {{\"value\": oops}}, {b}]"),
             2,
-            "line 1, column 62, point 1: this is no JSON: expected",
+            "line 1, column 62, point 1: this is not JSON: expected",
         ),
         (
             format!("[{a}, 5, [{c}], {b}]"),
@@ -215,12 +214,16 @@ fn what_is_no_json_costs_itself() {
         (
             format!("[{a},\n{{\"measurement\": \"m\",\n{b}]"),
             2,
-            "line 3, column 1, point 1: this is no JSON: key must be a string",
+            "line 3, column 1, point 1: this is not JSON: key must be a string",
         ),
-        (format!("[{a}, {{\"value\": [}}, {b}, {c}"), 1, "this is no JSON: expected value\nline 1"),
+        (
+            format!("[{a}, {{\"value\": [}}, {b}, {c}"),
+            1,
+            "this is not JSON: expected value\nline 1",
+        ),
         (format!("[{a}, {b}"), 2, "point 2: the array has no end"),
-        (format!("[{a}, {b},]"), 2, "point 2: this is no JSON: expected value"),
-        (format!("[{a}, {b}, {{\"measu"), 2, "point 2: this is no JSON: EOF while parsing"),
+        (format!("[{a}, {b},]"), 2, "point 2: this is not JSON: expected value"),
+        (format!("[{a}, {b}, {{\"measu"), 2, "point 2: this is not JSON: EOF while parsing"),
         // What is right as it is.
         (format!("{a}{b}\n\n  {c}\r\n"), 3, ""),
         (format!("[]\n[{a}]\n[{b}, {c}]"), 3, ""),
@@ -228,16 +231,19 @@ fn what_is_no_json_costs_itself() {
     ] {
         let (found, words) = outcome(&text);
         assert_eq!(found, taken, "{text}\n{words}");
-        assert!(words.contains(told) && words.is_empty() == told.is_empty(), "{text}\n{words}");
+        assert!(
+            words.contains(message) && words.is_empty() == message.is_empty(),
+            "{text}\n{words}"
+        );
     }
 }
 
 #[test]
-fn a_mistake_has_the_place_of_its_member() {
-    for (text, told) in [
+fn an_error_has_the_position_of_its_member() {
+    for (text, message) in [
         (
             "{\"measurement\": \"größe\", \"fields\": {\"a\": 1, \"b.c\": []}}",
-            "line 1, column 52, `fields.b.c`: expected a number, a text, true or false, found an array",
+            "line 1, column 52, `fields.b.c`: expected a number, a string, true or false, found an array",
         ),
         (
             "[{\"measurement\": \"m\", \"value\": 1},\n {\"measurement\": \"m\",\n  \"value\": {}}]",
@@ -245,7 +251,7 @@ fn a_mistake_has_the_place_of_its_member() {
         ),
         (
             "\n{\"value\": 1}",
-            "line 2, column 1, `measurement`: expected a name as text, found nothing",
+            "line 2, column 1, `measurement`: expected a name as a string, found nothing",
         ),
         (
             "{\"measurement\": \"m\", \"value\": 1, \"timestamp\": -10}",
@@ -253,7 +259,7 @@ fn a_mistake_has_the_place_of_its_member() {
         ),
     ] {
         let (_, words) = outcome(text);
-        assert!(words.starts_with(told), "{text}\n{words}");
+        assert!(words.starts_with(message), "{text}\n{words}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Policies by topic, in the files that `ros2 bag play --qos-profile-overrides-path` takes.
+//! QoS overrides by topic, in the file format of `ros2 bag play --qos-profile-overrides-path`.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::plan::Track;
 pub(crate) struct Overrides(Vec<(String, Changes)>);
 
 impl Overrides {
-    /// The error says what is wrong, and where.
+    /// The error names the problem and its position.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let all = |problems: Vec<Problem>| {
             problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn errors_name_their_position() {
         let error = overrides("/a:\n  durabilty: volatile\n  depth: many\n").unwrap_err();
         assert!(error.contains("qos.yaml:2:3") && error.contains("durability"), "{error}");
         assert!(error.contains("qos.yaml:3:") && error.contains("`many`"), "{error}");

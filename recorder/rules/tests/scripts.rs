@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::support::{check, keeper, read};
+use crate::support::{check, engine, read};
 use tidewire_points::Heads;
 use tidewire_rules::Trial;
 use tidewire_store::Batch;
@@ -88,19 +88,19 @@ fn they_remember_something_of_each_series() {
 /// Rows with only a time, through a script: how many are stored, and why the others are not.
 fn stored(script: &str, rows: u64) -> (u64, Vec<String>) {
     let script = script.replace('\n', "\n    ");
-    let keeper = keeper(&format!("rules:\n- script: |\n    {script}\n"), ".".as_ref());
+    let engine = engine(&format!("rules:\n- script: |\n    {script}\n"), ".".as_ref());
     let mut lines = String::new();
     for time in 0..rows {
         let _ = writeln!(lines, "m x=1i {time}");
     }
-    let mut batch = read(Batch::new(keeper.registry()), &Heads::default(), &lines);
+    let mut batch = read(Batch::new(engine.registry()), &Heads::default(), &lines);
     let (mut stored, mut reasons) = (0, Vec::new());
-    let mut tell = |row: Trial| {
+    let mut on_trial = |row: Trial| {
         stored += u64::from(row.after.is_some());
         reasons.extend(row.failures.into_iter().map(|(_, reason)| reason));
     };
-    keeper.try_on(&mut batch, &mut tell).unwrap();
-    assert_eq!(keeper.counts()[0].failed, reasons.len() as u64);
+    engine.try_on(&mut batch, &mut on_trial).unwrap();
+    assert_eq!(engine.counts()[0].failed, reasons.len() as u64);
     (stored, reasons)
 }
 
@@ -109,10 +109,10 @@ fn too_much_work_stops_the_row() {
     for (script, why) in [
         ("loop { x += 1; }", "line 3: the script takes more than 10000 steps"),
         ("fn f(n) { f(n + 1) + 1 }\nf(1);", "functions call each other more than 16 deep"),
-        ("let t = \"0123456789\"; loop { t += t; }", "a text above 64 KiB"),
+        ("let t = \"0123456789\"; loop { t += t; }", "a string above 64 KiB"),
         ("let a = [1]; loop { a += a; }", "or more than 1000 values"),
         ("let a = []; a.pad(1_000_000_000, 1);", "or more than 1000 values"),
-        ("let t = \"\"; t.pad(1_000_000_000, \"x\");", "a text above 64 KiB"),
+        ("let t = \"\"; t.pad(1_000_000_000, \"x\");", "a string above 64 KiB"),
         ("memo.all = []; memo.all.pad(900, 1);", "keeps more than 256 values"),
     ] {
         let (stored, reasons) = stored(script, 20);

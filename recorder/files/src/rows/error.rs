@@ -1,35 +1,22 @@
-//! Why a table cannot be taken in.
+//! Errors in importing tabular files.
 
 use std::path::{Path, PathBuf};
 
 use tidewire_csv::CsvError;
 use tidewire_store::StoreError;
 
-/// Why a file's rows cannot be taken in.
+/// Why a file's rows cannot be imported.
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
-    /// The disk refuses.
+    /// An I/O error.
     #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        /// What was to be done.
-        doing: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: std::io::Error,
-    },
-    /// It is no table, or one that an option must explain.
+    Io { doing: &'static str, path: PathBuf, source: std::io::Error },
+    /// It is not a table, or needs an option to be read.
     #[error("{}: {what}", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong, and what helps.
-        what: String,
-    },
-    /// Its text is no table, or allows two readings.
+    File { path: PathBuf, what: String },
+    /// Its text is not a table, or is ambiguous.
     #[error(transparent)]
     Text(#[from] CsvError),
-    /// The recording refuses.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
@@ -46,13 +33,13 @@ impl RowsError {
 
 /// Why reading a file stops.
 #[derive(Debug)]
-pub(super) enum Halt {
-    /// Time goes back in a series: all times must be remembered.
+pub(super) enum Abort {
+    /// Time goes backwards in a series: the import must restart and track all times.
     Back,
     Failed(RowsError),
 }
 
-impl<E: Into<RowsError>> From<E> for Halt {
+impl<E: Into<RowsError>> From<E> for Abort {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }

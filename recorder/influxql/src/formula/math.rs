@@ -1,8 +1,7 @@
-//! Functions of one row.
+//! Scalar functions.
 
 use crate::value::Value;
 
-/// A function that looks at one row alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Math {
     Abs,
@@ -51,12 +50,11 @@ impl Math {
         Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, math)| *math)
     }
 
-    /// How many arguments it takes.
     pub fn arity(self) -> usize {
         if matches!(self, Self::Atan2 | Self::Log | Self::Pow) { 2 } else { 1 }
     }
 
-    /// Whether whole numbers stay whole.
+    /// Whether integers stay integers.
     pub fn keeps_type(self) -> bool {
         matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
     }

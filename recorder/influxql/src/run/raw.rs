@@ -1,37 +1,36 @@
-//! Rows as they are stored, for queries without functions.
+//! Raw rows, for queries without functions.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
 use crate::error::QueryError;
 use crate::plan::Query;
 use crate::plan::input::Kind;
-use crate::run::group::{Group, Opened};
-use crate::run::read::{Bound, Place, Rows};
+use crate::run::group::{Group, OpenTable};
+use crate::run::read::{Binding, BoundTable, Rows};
 use crate::run::rows::Writer;
-use crate::run::select::weight;
+use crate::run::select::memory_bytes;
 use crate::source::{Column, Scan};
 use crate::value::Value;
 
-/// What rows in memory may take.
-pub(super) struct Most {
+pub(super) struct MemoryLimits {
     pub rows: usize,
     pub bytes: usize,
 }
 
-/// The rows of a group in the order of the answer.
+/// The rows of a group in result order.
 pub(super) fn rows(
     query: &Query<'_>,
-    opened: &[Opened<'_>],
+    opened: &[OpenTable<'_>],
     group: &Group,
     range: RangeInclusive<i64>,
-    most: Most,
+    limits: MemoryLimits,
 ) -> Result<Vec<Value>, QueryError> {
     let wanted = match query.limit {
         0 => usize::MAX,
         limit => limit.saturating_add(query.offset),
     };
     let mut found =
-        Found { query, range, wanted, most, times: Vec::new(), cells: Vec::new(), bytes: 0 };
+        Collector { query, range, wanted, limits, times: Vec::new(), cells: Vec::new(), bytes: 0 };
     for member in &group.members {
         let bound = &opened[member.table].bound;
         // A limit lets each series narrow the range for the next one.
@@ -42,9 +41,9 @@ pub(super) fn rows(
     }
     let (order, width) = (found.order(), query.direct.len());
     if order.len().saturating_sub(query.offset) * query.columns.len() * size_of::<Value>()
-        > found.most.bytes
+        > found.limits.bytes
     {
-        return Err(QueryError::TooLong { most: found.most.bytes });
+        return Err(QueryError::TooLong { most: found.limits.bytes });
     }
     let mut writer = Writer::new(query);
     writer.reserve(order.len());
@@ -54,29 +53,34 @@ pub(super) fn rows(
     Ok(writer.cells)
 }
 
-struct Found<'a> {
+struct Collector<'a> {
     query: &'a Query<'a>,
     range: RangeInclusive<i64>,
-    /// As many rows as count in the end.
+    /// The number of rows that the result needs.
     wanted: usize,
-    most: Most,
+    limits: MemoryLimits,
     times: Vec<i64>,
     /// Rows of everything that is read directly.
     cells: Vec<Value>,
-    /// What `cells` weigh.
+    /// The memory of `cells`.
     bytes: usize,
 }
 
-impl Found<'_> {
+impl Collector<'_> {
     /// Reads series; `open` as in [`Member`](crate::run::group::Member).
-    fn read(&mut self, bound: &Bound<'_>, series: &[usize], open: bool) -> Result<(), QueryError> {
+    fn read(
+        &mut self,
+        bound: &BoundTable<'_>,
+        series: &[usize],
+        open: bool,
+    ) -> Result<(), QueryError> {
         let query = self.query;
         // Rows that only have a field of the condition do not count.
         let is_shown = |field: usize| {
             query
                 .direct
                 .iter()
-                .any(|read| matches!(bound.places[*read], Place::Field(at, _) if at == field))
+                .any(|read| matches!(bound.indices[*read], Binding::Field(at, _) if at == field))
         };
         let exact = !open && (0..bound.fields.len()).all(is_shown);
         let limited = self.wanted != usize::MAX;
@@ -103,22 +107,22 @@ impl Found<'_> {
                     present = (series, 0);
                 }
                 present.1 += bound.rows(series, chunk, |rows| self.take(rows, open, present.1));
-                too_many = self.times.len() > self.most.rows || self.bytes > self.most.bytes;
+                too_many = self.times.len() > self.limits.rows || self.bytes > self.limits.bytes;
                 match too_many || present.1 >= self.wanted {
                     true => ControlFlow::Break(()),
                     false => ControlFlow::Continue(()),
                 }
             })
             .map_err(QueryError::Read)?;
-        if self.times.len() > self.most.rows {
-            return Err(QueryError::TooLarge { most: self.most.rows });
+        if self.times.len() > self.limits.rows {
+            return Err(QueryError::TooLarge { most: self.limits.rows });
         }
         if too_many {
-            return Err(QueryError::TooLong { most: self.most.bytes });
+            return Err(QueryError::TooLong { most: self.limits.bytes });
         }
         if limited && self.times.len() >= self.wanted {
             self.sort();
-            self.bytes = weight(&self.cells);
+            self.bytes = memory_bytes(&self.cells);
             if let Some(last) = self.times.last() {
                 self.range = match query.descending {
                     true => *last..=*self.range.end(),
@@ -129,23 +133,23 @@ impl Found<'_> {
         Ok(())
     }
 
-    /// Takes rows of a series that has had some already. Gives back how many.
+    /// Collects rows of a series that has contributed `before` already. Returns how many.
     fn take(&mut self, rows: &Rows<'_>, open: bool, before: usize) -> usize {
         let query = self.query;
         let passes = open.then(|| query.filter.rows(rows));
         let is_field = |read: &&usize| matches!(query.reads[**read].kind, Some(Kind::Field(_)));
         let fields = query.direct.iter().filter(is_field);
         let fields: Vec<&Column<'_>> = fields.map(|read| &rows.columns[*read]).collect();
-        let shown = query.direct.iter().map(|read| match rows.bound.places[*read] {
-            Place::Tag(_) => Shown::Everywhere(rows.value(*read, 0)),
-            _ => Shown::Column(&rows.columns[*read]),
+        let shown = query.direct.iter().map(|read| match rows.bound.indices[*read] {
+            Binding::Tag(_) => ColumnValues::Constant(rows.value(*read, 0)),
+            _ => ColumnValues::Column(&rows.columns[*read]),
         });
-        let shown: Vec<Shown<'_>> = shown.collect();
+        let shown: Vec<ColumnValues<'_>> = shown.collect();
         let count = rows.times.len();
         let known = (self.times.len(), self.cells.len());
-        let most = known.0.saturating_add(self.wanted.saturating_sub(before));
+        let end = known.0.saturating_add(self.wanted.saturating_sub(before));
         for row in 0..count {
-            if self.times.len() >= most || size_of_val(&self.cells[..]) > self.most.bytes {
+            if self.times.len() >= end || size_of_val(&self.cells[..]) > self.limits.bytes {
                 break;
             }
             let row = if query.descending { count - 1 - row } else { row };
@@ -153,17 +157,16 @@ impl Found<'_> {
             if passes && (rows.bound.inner || fields.iter().any(|column| column.has(row))) {
                 self.times.push(rows.times[row]);
                 self.cells.extend(shown.iter().map(|shown| match shown {
-                    Shown::Everywhere(value) => value.clone(),
-                    Shown::Column(column) => column.get(row),
+                    ColumnValues::Constant(value) => value.clone(),
+                    ColumnValues::Column(column) => column.get(row),
                 }));
             }
         }
-        self.bytes += weight(&self.cells[known.1..]);
+        self.bytes += memory_bytes(&self.cells[known.1..]);
         self.times.len() - known.0
     }
 
-    /// The places of the rows of all series in the order of the answer, without those that are too
-    /// many.
+    /// The indices of the rows of all series in result order, up to the limit.
     fn order(&self) -> Vec<usize> {
         let (times, descending) = (&self.times, self.query.descending);
         let sorted = if descending { times.is_sorted_by(|a, b| a >= b) } else { times.is_sorted() };
@@ -177,7 +180,7 @@ impl Found<'_> {
         order
     }
 
-    /// Puts the rows in order and drops those that are too many.
+    /// Sorts the rows, and drops those beyond the limit.
     fn sort(&mut self) {
         let (order, width) = (self.order(), self.query.direct.len());
         let mut cells = Vec::with_capacity(order.len() * width);
@@ -189,9 +192,9 @@ impl Found<'_> {
     }
 }
 
-/// What a column shows of the rows of one series.
-enum Shown<'a> {
+/// The values of a result column for one series.
+enum ColumnValues<'a> {
     /// The value of a tag.
-    Everywhere(Value),
+    Constant(Value),
     Column(&'a Column<'a>),
 }

@@ -1,4 +1,4 @@
-//! Rows of an answer: what is missing is filled, then the columns are calculated.
+//! Builds the rows of a result: fills gaps, and then evaluates the columns.
 
 use crate::plan::Query;
 use crate::run::fill::plain;
@@ -6,13 +6,12 @@ use crate::run::fold::Point;
 use crate::statement::Fill;
 use crate::value::Value;
 
-/// Calculates the columns of a group's rows, one after the other.
+/// Evaluates the columns of a group's rows, one after the other.
 pub(super) struct Writer<'q> {
     query: &'q Query<'q>,
-    /// What the formulas use: the functions, then the fields and tags beside them.
+    /// The inputs of the formulas: the functions, then the fields and tags beside them.
     symbols: Vec<Value>,
-    /// The places of the columns among the symbols, if they are nothing but different symbols and
-    /// nothing is filled.
+    /// The indices of the columns among the symbols, if they are only distinct symbols and nothing is filled.
     plain: Option<Vec<usize>>,
     /// One row after the other, each with its time first.
     pub cells: Vec<Value>,
@@ -21,15 +20,14 @@ pub(super) struct Writer<'q> {
 impl<'q> Writer<'q> {
     pub fn new(query: &'q Query<'q>) -> Self {
         let symbols = vec![Value::Null; query.calls.len() + query.direct.len()];
-        let places = query.columns.iter().map(|column| column.formula.place());
-        let plain = places.collect::<Option<Vec<usize>>>().filter(|places| {
-            let is_first = |(at, place): (usize, &usize)| !places[..at].contains(place);
-            query.fill == Fill::Null && places.iter().enumerate().all(is_first)
+        let indices = query.columns.iter().map(|column| column.formula.place());
+        let plain = indices.collect::<Option<Vec<usize>>>().filter(|indices| {
+            let is_first = |(at, index): (usize, &usize)| !indices[..at].contains(index);
+            query.fill == Fill::Null && indices.iter().enumerate().all(is_first)
         });
         Self { query, symbols, plain, cells: Vec::new() }
     }
 
-    /// Makes room for so many rows.
     pub fn reserve(&mut self, rows: usize) {
         self.cells.reserve_exact(rows * (self.query.columns.len() + 1));
     }
@@ -39,7 +37,7 @@ impl<'q> Writer<'q> {
         if let Some(plain) = &self.plain {
             self.cells.push(Value::Time(time));
             self.cells
-                .extend(plain.iter().map(|place| finite(std::mem::take(&mut values[*place]))));
+                .extend(plain.iter().map(|index| finite(std::mem::take(&mut values[*index]))));
             return;
         }
         for (symbol, value) in values.iter_mut().enumerate() {
@@ -55,7 +53,7 @@ impl<'q> Writer<'q> {
             return;
         }
         match self.query.fill {
-            // The value of the row before stays.
+            // The previous row's value stays.
             Fill::Previous => {}
             Fill::Number(number) => {
                 let number = plain(number);
@@ -66,7 +64,6 @@ impl<'q> Writer<'q> {
         }
     }
 
-    /// Writes a row.
     pub fn row(&mut self, time: i64) {
         self.cells.push(Value::Time(time));
         for column in &self.query.columns {
@@ -79,7 +76,7 @@ impl<'q> Writer<'q> {
     }
 }
 
-/// What is no number is nothing.
+/// NaN and infinities become null.
 fn finite(value: Value) -> Value {
     match value {
         Value::Float(value) if !value.is_finite() => Value::Null,
@@ -104,8 +101,8 @@ pub(super) fn join(query: &Query<'_>, calls: Vec<Vec<Point>>) -> Vec<Value> {
             writer.set(symbol, point.value);
             if count == 1 {
                 let mut beside = point.beside.into_iter();
-                for place in 0..query.direct.len() {
-                    writer.set(1 + place, beside.next().unwrap_or(Value::Null));
+                for index in 0..query.direct.len() {
+                    writer.set(1 + index, beside.next().unwrap_or(Value::Null));
                 }
             }
         }

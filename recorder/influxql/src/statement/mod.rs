@@ -1,4 +1,4 @@
-//! The syntax tree: what a statement says, before anybody knows whether it makes sense.
+//! The abstract syntax tree (AST), before any semantic check.
 
 mod expr;
 mod print;
@@ -8,7 +8,6 @@ use jiff::tz::TimeZone;
 pub use expr::{Expr, Literal, Name, Op, Pattern, Type};
 pub(crate) use print::duration;
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Statement {
@@ -18,7 +17,6 @@ pub enum Statement {
     Show(Show),
     /// `CREATE DATABASE name`, with the default retention policy if the statement describes one.
     CreateDatabase {
-        /// The database.
         name: String,
         /// From `WITH DURATION … NAME …`.
         policy: Option<NewPolicy>,
@@ -26,24 +24,17 @@ pub enum Statement {
     /// `DROP DATABASE name`
     DropDatabase(String),
     /// `CREATE RETENTION POLICY name ON database DURATION …`
-    CreatePolicy {
-        /// Where.
-        database: String,
-        /// What.
-        policy: NewPolicy,
-    },
+    CreatePolicy { database: String, policy: NewPolicy },
     /// `ALTER RETENTION POLICY name ON database DURATION … DEFAULT`
     AlterPolicy {
-        /// Where.
         database: String,
-        /// Which, and what changes.
+        /// The policy's name, and what changes.
         policy: NewPolicy,
     },
     /// `DROP RETENTION POLICY name ON database`
     DropPolicy {
-        /// Where.
         database: String,
-        /// Which.
+        /// The policy.
         name: String,
     },
     /// `DROP MEASUREMENT name`, in all retention policies.
@@ -55,14 +46,13 @@ pub enum Statement {
 }
 
 impl Statement {
-    /// The database it names, if it does. Else the caller's default counts.
+    /// The database that it names, if any. Otherwise the caller's default applies.
     ///
-    /// A statement reads one database: [`run`](crate::run) refuses one that names several.
+    /// A statement reads one database: [`run`](crate::run) rejects one that names several.
     pub fn database(&self) -> Option<&str> {
         self.databases().first().copied()
     }
 
-    /// All databases that are named.
     pub(crate) fn databases(&self) -> Vec<&str> {
         let mut names = Vec::new();
         match self {
@@ -86,7 +76,7 @@ impl Statement {
         self.effect() != Effect::Read
     }
 
-    /// What carrying it out would do. A server decides by this who may send it.
+    /// What executing it would do. A server authorizes it by this.
     pub fn effect(&self) -> Effect<'_> {
         // No wildcard: a new statement must be classified before it compiles.
         match self {
@@ -111,7 +101,7 @@ pub enum Effect<'a> {
     Read,
     /// It adds an empty database of this name, unless there is one.
     CreateDatabase(&'a str),
-    /// It deletes rows, or changes how long they are kept. This has its keywords.
+    /// It deletes rows, or changes their retention. Holds the statement's keywords.
     Alter(&'static str),
 }
 
@@ -120,7 +110,7 @@ pub enum Effect<'a> {
 pub struct NewPolicy {
     /// Empty if none is given.
     pub name: String,
-    /// Nanoseconds. 0: for ever. `None` if it is not given.
+    /// Nanoseconds; 0 is unlimited. `None` if it is not given.
     pub duration: Option<i64>,
     /// Nanoseconds, if given.
     pub shard_duration: Option<i64>,
@@ -144,21 +134,17 @@ pub struct Measurement {
     pub database: Option<String>,
     /// The retention policy, if it is named.
     pub policy: Option<String>,
-    /// Which.
     pub which: Which,
 }
 
 /// A name or a pattern for names.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Which {
-    /// This one.
     Name(String),
-    /// All that match.
     Pattern(Pattern),
 }
 
 impl Which {
-    /// Whether a name is meant.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::Name(wanted) => wanted == name,
@@ -170,7 +156,6 @@ impl Which {
 /// `SELECT selected FROM from WHERE condition GROUP BY group …`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Select {
-    /// The columns.
     pub selected: Vec<Selected>,
     /// Measurements and subqueries.
     pub from: Vec<Origin>,
@@ -208,7 +193,6 @@ impl Select {
 /// A column: an expression and the name it is given.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Selected {
-    /// What to calculate.
     pub expr: Expr,
     /// `AS …`
     pub alias: Option<String>,
@@ -223,32 +207,27 @@ pub enum Origin {
     Select(Box<Select>),
 }
 
-/// What stands in a row where nothing was found.
+/// The value of an empty window.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Fill {
-    /// Nothing; counts are 0.
+    /// Null; counts are 0.
     #[default]
     Null,
     /// Windows without values are left out.
     None,
-    /// A number.
     Number(Number),
-    /// The value before.
     Previous,
-    /// A value on the line between the neighbours.
+    /// Linear interpolation between the neighbours.
     Linear,
 }
 
 /// The number in `fill(…)`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
-    /// A whole one.
     Integer(i64),
-    /// Any.
     Float(f64),
 }
 
-/// The direction of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// The oldest row first.
@@ -260,7 +239,6 @@ pub enum Order {
 /// `SHOW …`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Show {
-    /// What.
     pub what: Listing,
     /// `ON …`
     pub database: Option<String>,
@@ -278,7 +256,7 @@ pub struct Show {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Listing {
-    /// `DATABASES`: for the caller, see [`Series::list`](crate::answer::Series::list).
+    /// `DATABASES`: for the caller, see [`Series::list`](crate::result::Series::list).
     Databases,
     /// `RETENTION POLICIES`
     Policies,
@@ -308,7 +286,6 @@ pub enum Keys {
 }
 
 impl Keys {
-    /// Whether a tag is meant.
     pub fn contains(&self, tag: &str) -> bool {
         match self {
             Self::In(tags) => tags.iter().any(|wanted| wanted == tag),

@@ -1,15 +1,14 @@
-//! Where a row ends, and its cells. A cell in quotes may hold anything, `""` is a quote in it.
+//! Splits CSV into rows and cells. A quoted cell may hold anything; `""` stands for a quote.
 
 use std::borrow::Cow;
 
-/// Where a row ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// At this line feed.
     Feed(usize),
-    /// It may go on.
+    /// It may continue in the next chunk.
     Open,
-    /// In a quote that is open.
+    /// Inside an open quote.
     Quoted,
 }
 
@@ -22,8 +21,8 @@ pub fn end(bytes: &[u8], separator: u8) -> End {
     let mut at = 0;
     loop {
         if bytes.get(at) == Some(&b'"') {
-            let Some(behind) = quoted(bytes, at) else { return End::Quoted };
-            at = behind;
+            let Some(after) = quoted(bytes, at) else { return End::Quoted };
+            at = after;
         }
         match memchr::memchr2(separator, b'\n', &bytes[at..]) {
             None => return End::Open,
@@ -33,7 +32,7 @@ pub fn end(bytes: &[u8], separator: u8) -> End {
     }
 }
 
-/// The place behind the quote that closes the one at `at`.
+/// The offset after the quote that closes the one at `at`.
 fn quoted(bytes: &[u8], at: usize) -> Option<usize> {
     let mut at = at + 1;
     loop {
@@ -45,7 +44,7 @@ fn quoted(bytes: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// The cells of a row, with their places in it.
+/// The cells of a row, with their offsets.
 pub fn split(row: &str, separator: u8) -> Vec<(usize, Cow<'_, str>)> {
     let (mut cells, mut start) = (Vec::new(), 0);
     loop {
@@ -54,14 +53,14 @@ pub fn split(row: &str, separator: u8) -> Vec<(usize, Cow<'_, str>)> {
         } else {
             None
         };
-        let behind = inner.unwrap_or(start);
-        let len = memchr::memchr(separator, &row.as_bytes()[behind..]);
-        let end = len.map_or(row.len(), |len| behind + len);
+        let after = inner.unwrap_or(start);
+        let len = memchr::memchr(separator, &row.as_bytes()[after..]);
+        let end = len.map_or(row.len(), |len| after + len);
         let cell = match inner {
-            Some(behind) => {
+            Some(after) => {
                 let text =
-                    row[start + 1..behind].strip_suffix('"').unwrap_or(&row[start + 1..behind]);
-                Cow::Owned(text.replace("\"\"", "\"") + &row[behind..end])
+                    row[start + 1..after].strip_suffix('"').unwrap_or(&row[start + 1..after]);
+                Cow::Owned(text.replace("\"\"", "\"") + &row[after..end])
             }
             None => Cow::Borrowed(&row[start..end]),
         };

@@ -1,4 +1,4 @@
-//! Many rows with the same tags, column by column.
+//! Decodes a `Series`: many rows with the same tags, column by column.
 
 use std::borrow::Cow;
 
@@ -6,10 +6,10 @@ use tidewire_table::{Kind, Value};
 
 use super::wire::{Value as Plain, Wire, put_bytes, put_varint};
 use super::{Wrong, finite, measurement, point, text};
-use crate::heads::Known;
-use crate::intake::{Intake, MOST_CELLS, check};
+use crate::heads::HeadCache;
+use crate::row_builder::{MAX_BATCH_CELLS, RowBuilder, check};
 
-/// Numbers one behind the other, packed together or not.
+/// Encoded numbers, from packed or unpacked repeated fields.
 type Numbers<'b> = Cow<'b, [u8]>;
 
 #[derive(Debug, Default)]
@@ -22,18 +22,22 @@ struct Column<'b> {
     rows: Numbers<'b>,
 }
 
-/// Values on their way into rows.
+/// Iterates over a column's values.
 struct Source<'b> {
     kind: Kind,
     numbers: Wire<'b>,
     texts: std::slice::Iter<'b, &'b str>,
-    /// The next row that has a value, and those behind it.
+    /// The next row that has a value, and the rows after it.
     next: u64,
     rows: Option<Wire<'b>>,
 }
 
-/// Takes in all rows of a series. An error comes with how many there are.
-pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), (Wrong, u64)> {
+/// Adds all rows of a series. An error includes their number.
+pub fn read(
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
+    message: &[u8],
+) -> Result<(), (Wrong, u64)> {
     let (mut name, mut tags) = (&b""[..], Vec::new());
     let (mut times, mut columns) = (Numbers::default(), Vec::new());
     let mut parts = || {
@@ -55,12 +59,12 @@ pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), 
     let read = parts();
     let rows = times.len() as u64 / 8;
     let read = read.and_then(|()| put(into, known, name, &tags, &times, &columns));
-    read.map_err(|wrong| (wrong, rows))
+    read.map_err(|invalid| (invalid, rows))
 }
 
 fn put(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     name: &[u8],
     tags: &[u8],
     times: &[u8],
@@ -75,7 +79,7 @@ fn put(
     if sources.is_empty() && rows > 0 {
         return Err(Wrong::new("columns", "expected at least one column with values"));
     }
-    if sources.len() as i64 * rows as i64 > MOST_CELLS {
+    if sources.len() as i64 * rows as i64 > MAX_BATCH_CELLS {
         return Err(Wrong::new(
             "",
             "there are too many rows and columns to be stored together: send less at once",
@@ -84,34 +88,34 @@ fn put(
     let mut written = Vec::new();
     put_bytes(&mut written, 1, name.as_bytes());
     into.begin();
-    let form = into.form(&written, || Some(Cow::Borrowed(name)));
-    let form = form.ok_or_else(|| Wrong::kind("measurement"))?;
-    let series = point::series(into, known, form, tags)?;
+    let shape = into.shape(&written, || Some(Cow::Borrowed(name)));
+    let shape = shape.ok_or_else(|| Wrong::kind("measurement"))?;
+    let series = point::series(into, known, shape, tags)?;
     let since = into.target.since;
-    let mut row = into.row(form);
-    let mut places = Vec::with_capacity(sources.len());
+    let mut row = into.row(shape);
+    let mut indices = Vec::with_capacity(sources.len());
     for column in columns.iter().filter(|column| column.kind.is_some()) {
         written.clear();
         put_bytes(&mut written, 1, column.name.as_bytes());
         let field = row.field(&written, || Some(Cow::Borrowed(column.name)));
         let field = field.ok_or_else(|| Wrong::kind("columns"))?;
         if !row.is_new(field) {
-            return Err(Wrong::new(format!("columns.{}", column.name), "this name comes twice"));
+            return Err(Wrong::new(format!("columns.{}", column.name), "this name occurs twice"));
         }
-        places.push(field);
+        indices.push(field);
     }
-    for (place, source) in places.iter_mut().zip(&sources) {
-        *place = row.column(*place, source.kind);
+    for (index, source) in indices.iter_mut().zip(&sources) {
+        *index = row.column(*index, source.kind);
     }
     let (mut taken, mut old, mut empty) = (0, 0, 0);
     for (number, time) in (0..).zip(times.as_chunks().0) {
         let time = i64::from_le_bytes(*time);
         let mut values = 0;
-        for (source, place) in sources.iter_mut().zip(&places) {
+        for (source, index) in sources.iter_mut().zip(&indices) {
             if let Some(value) = source.value(number)
                 && time >= since
             {
-                row.rows.set(*place, value);
+                row.rows.set(*index, value);
                 values += 1;
             }
         }
@@ -124,11 +128,11 @@ fn put(
             }
         }
     }
-    into.count_rows(form, taken);
+    into.count_rows(shape, taken);
     into.report.left_out += empty;
     if old > 0 {
         into.report.refused += old - 1;
-        into.report.mistake(|| Wrong::old().into());
+        into.report.point_error(|| Wrong::old().into());
     }
     Ok(())
 }
@@ -182,7 +186,7 @@ impl<'b> Column<'b> {
     /// Its values, if it has some: as many as there are rows, or as `rows` says.
     fn source(&'b self, all: usize) -> Result<Option<Source<'b>>, Wrong> {
         let Some(kind) = self.kind else { return Ok(None) };
-        let wrong = |reason: String| Err(Wrong::new(format!("columns.{}", self.name), reason));
+        let invalid = |reason: String| Err(Wrong::new(format!("columns.{}", self.name), reason));
         let values = match kind {
             Kind::Float => self.numbers.len() / 8,
             Kind::Text => self.texts.len(),
@@ -190,14 +194,18 @@ impl<'b> Column<'b> {
         };
         let expected = if self.rows.is_empty() { all } else { count(&self.rows) };
         if values != expected {
-            return wrong(format!("expected {expected} values, one for each row, found {values}"));
+            return invalid(format!(
+                "expected {expected} values, one for each row, found {values}"
+            ));
         }
         let mut rows = (!self.rows.is_empty()).then(|| Wire::new(&self.rows));
         let (mut wire, mut before) = (Wire::new(&self.rows), None);
         while wire.at < wire.bytes.len() {
             let row = wire.varint()?;
             if before.is_some_and(|before| before >= row) || row >= all as u64 {
-                return wrong(format!("expected its rows ascending and below {all}, found {row}"));
+                return invalid(format!(
+                    "expected its rows ascending and below {all}, found {row}"
+                ));
             }
             before = Some(row);
         }
@@ -208,7 +216,7 @@ impl<'b> Column<'b> {
 }
 
 impl Source<'_> {
-    /// The value of a row. They are asked for one after the other.
+    /// The value of a row. Rows must be requested in order.
     #[inline]
     fn value(&mut self, row: u64) -> Option<Value<'_>> {
         if let Some(rows) = &mut self.rows {
@@ -231,7 +239,6 @@ impl Source<'_> {
     }
 }
 
-/// Adds numbers of eight bytes.
 fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Fixed64(number) => to.to_mut().extend_from_slice(&number.to_le_bytes()),
@@ -241,7 +248,6 @@ fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result
     Ok(())
 }
 
-/// Adds numbers in groups of seven bits.
 fn add_varints<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Varint(number) => put_varint(to.to_mut(), number),
@@ -265,7 +271,6 @@ fn join<'b>(to: &mut Numbers<'b>, packed: &'b [u8]) {
     }
 }
 
-/// How many numbers in groups of seven bits these are.
 fn count(numbers: &[u8]) -> usize {
     numbers.iter().filter(|byte| **byte < 0x80).count()
 }

@@ -269,7 +269,7 @@ fn errors_have_a_remedy() {
         ),
         (
             r#"SELECT note FROM "plant/pumps" WHERE point = pump1"#,
-            "there is no field or tag `pump1`; write 'pump1' if it is a text; there are: ",
+            "there is no field or tag `pump1`; write 'pump1' if it is a string; there are: ",
         ),
         (
             r#"SELECT mean(motorCurrent) FROM "plant/pumps" GROUP BY state"#,

@@ -1,4 +1,4 @@
-//! `lookup: {file: …, tag: …}`: what a table says of a tag's value
+//! `lookup: {file: …, tag: …}`: adds tags and fields from a CSV file, keyed by a tag's value
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,20 +7,19 @@ use tidewire_csv::{Options, Sheet};
 use tidewire_table::{TIME, Value};
 use tidewire_yaml::{Node, Problems};
 
-use super::{Does, Given, Step, one_of, other, text};
-use crate::rows::{At, Known, Mixed, Rows, tags};
+use super::{Action, RuleSource, Step, one_of, other, text};
+use crate::rows::{MixedColumn, Rows, RuleRef, SeriesCache, tags};
 
 #[derive(Clone, Debug)]
 struct Lookup {
-    list: Arc<List>,
-    known: Known,
-    /// The line of each series, by number.
+    list: Arc<LookupTable>,
+    known: SeriesCache,
+    /// The line of each series, by ID.
     lines: Vec<Option<Option<usize>>>,
 }
 
-/// What the file says.
 #[derive(Debug)]
-struct List {
+struct LookupTable {
     file: String,
     tag: String,
     sheet: Sheet,
@@ -34,14 +33,14 @@ struct List {
 const KEYS: [&str; 8] =
     ["file", "tag", "column", "tags", "fields", "separator", "decimal", "encoding"];
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let keys = problems.fields(given.node, "`lookup`", &KEYS)?;
-    let (Some(place), Some(tag)) = (keys.get("file"), keys.get("tag")) else {
+    let (Some(file_node), Some(tag)) = (keys.get("file"), keys.get("tag")) else {
         let remedy = "write `{file: pumps.csv, tag: pump}`";
         problems.add(&given.node.span, "`lookup` needs a file and a tag", remedy);
         return None;
     };
-    let file = text(place, "`file`", problems)?;
+    let file = text(file_node, "`file`", problems)?;
     let tag = text(tag, "`tag`", problems)?;
     let mut option = |name: &str| {
         keys.get(name)
@@ -55,7 +54,7 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     };
     let sheet = Sheet::open(&given.folder.join(&file), &options).map_err(|error| {
         let remedy = "give the path of a CSV file, as seen from the folder of this file";
-        problems.add(&place.span, error.to_string(), remedy);
+        problems.add(&file_node.span, error.to_string(), remedy);
     });
     let sheet = sheet.ok()?;
     let names: Vec<&str> = sheet.names.iter().map(String::as_str).collect();
@@ -79,34 +78,35 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     let fields = listed("fields").unwrap_or_default();
     let rest = |at: &usize| *at != by && !fields.contains(at) && !names[*at].is_empty();
     let tags = listed("tags").unwrap_or_else(|| (0..names.len()).filter(rest).collect());
-    if let Some(wrong) = tags.iter().chain(&fields).find(|at| names[**at] == TIME) {
-        let what = format!("the column `{}` can name no tag and no field", names[*wrong]);
-        problems.add(&place.span, what, "give it another name in the file, or leave it out");
+    if let Some(invalid) = tags.iter().chain(&fields).find(|at| names[**at] == TIME) {
+        let what = format!("the column `{}` can name no tag and no field", names[*invalid]);
+        problems.add(&file_node.span, what, "give it another name in the file, or leave it out");
     }
     let mut lines = HashMap::new();
     for (line, row) in sheet.rows.iter().enumerate() {
         if !row[by].is_empty() && lines.insert(row[by].clone(), line).is_some() {
             let what = format!("{file} has two lines for `{}`", row[by]);
-            problems.add(&place.span, what, "leave one of them");
+            problems.add(&file_node.span, what, "leave one of them");
         }
     }
-    let list = List { tag, lines, tags, fields, sheet, file };
-    other(Lookup { list: Arc::new(list), known: Known::new(), lines: Vec::new() })
+    let list = LookupTable { tag, lines, tags, fields, sheet, file };
+    other(Lookup { list: Arc::new(list), known: SeriesCache::new(), lines: Vec::new() })
 }
 
 impl Step for Lookup {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         let Self { list, known, lines } = self;
-        // Fields first: the tag that is looked up is that of the series as they are now.
+        // Fields first: the lookup must use the series before their tags change.
         let (table, series) = (rows.table.clone(), rows.series.clone());
         let mut found = 0;
-        let mut fields: Vec<Mixed> = list.fields.iter().map(|_| Mixed::default()).collect();
+        let mut fields: Vec<MixedColumn> =
+            list.fields.iter().map(|_| MixedColumn::default()).collect();
         for (row, series) in series.iter().enumerate() {
-            let place = *series as usize;
-            if lines.len() <= place {
-                lines.resize(place + 1, None);
+            let index = *series as usize;
+            if lines.len() <= index {
+                lines.resize(index + 1, None);
             }
-            let line = *lines[place].get_or_insert_with(|| list.line(&tags(&table, *series)));
+            let line = *lines[index].get_or_insert_with(|| list.line(&tags(&table, *series)));
             let Some(line) = line else { continue };
             found += 1;
             for (column, into) in list.fields.iter().zip(&mut fields) {
@@ -142,13 +142,12 @@ impl Step for Lookup {
         found
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }
 
-impl List {
-    /// The line for a series.
+impl LookupTable {
     fn line(&self, tags: &[(String, String)]) -> Option<usize> {
         let (_, value) = tags.iter().find(|(name, _)| *name == self.tag)?;
         self.lines.get(value).copied()

@@ -3,8 +3,8 @@
 use tidewire_table::{Column, TIME};
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Step, other, pairs, text};
-use crate::rows::{At, Known, Rows, Tags};
+use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::rows::{Rows, RuleRef, SeriesCache, Tags};
 
 type Names = Vec<(String, String)>;
 
@@ -13,10 +13,10 @@ struct Rename {
     table: Option<String>,
     tags: Names,
     fields: Names,
-    known: Known,
+    known: SeriesCache,
 }
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let parts = problems.fields(given.node, "`rename`", &["table", "tags", "fields"])?;
     if parts.entries.is_empty() {
         let remedy = "write `{fields: {old: new}}`, and the same with `tags`; or `{table: new}`";
@@ -37,11 +37,11 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     };
     let (tags, fields) = (names("tags"), names("fields"));
     let table = parts.get("table").and_then(|node| text(node, "`table`", problems));
-    other(Rename { table, tags, fields, known: Known::new() })
+    other(Rename { table, tags, fields, known: SeriesCache::new() })
 }
 
 impl Step for Rename {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = if self.table.is_some() { rows.len() } else { 0 };
         if !self.tags.is_empty() {
             let names = &self.tags;
@@ -49,8 +49,8 @@ impl Step for Rename {
         }
         for (old, new) in self.fields.iter().filter(|(old, new)| old != new) {
             let is_old = |(column, _): &(Column, _)| *column.name == **old;
-            while let Some(place) = rows.columns.iter().position(is_old) {
-                let (column, cells) = rows.columns[place].clone();
+            while let Some(index) = rows.columns.iter().position(is_old) {
+                let (column, cells) = rows.columns[index].clone();
                 let is_new = |(column, _): &&(Column, _)| *column.name == **new;
                 let there: Vec<_> =
                     rows.columns.iter().filter(is_new).map(|(_, cells)| cells.clone()).collect();
@@ -61,13 +61,13 @@ impl Step for Rename {
                     }
                 }
                 changed = changed.max((0..rows.len()).filter(has).count());
-                rows.replace(place, Column { name: new.as_str().into(), ..column }, cells);
+                rows.replace(index, Column { name: new.as_str().into(), ..column }, cells);
             }
         }
         changed
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 
@@ -78,11 +78,11 @@ impl Step for Rename {
 
 fn rename(tags: &mut Tags, names: &Names) -> Result<(), String> {
     for (old, new) in names {
-        let Some(place) = tags.iter().position(|(name, _)| name == old) else { continue };
+        let Some(index) = tags.iter().position(|(name, _)| name == old) else { continue };
         if tags.iter().any(|(name, _)| name == new) {
             return Err(format!("it has both tags `{old}` and `{new}`"));
         }
-        tags[place].0.clone_from(new);
+        tags[index].0.clone_from(new);
     }
     Ok(())
 }

@@ -1,13 +1,12 @@
-//! From the numbers that a logger stores to what they mean (CC blocks).
+//! Converts raw values to physical values (CC blocks).
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use super::block::{Blocks, Flaw};
+use super::block::{Blocks, FormatError};
 use super::formula::Formula;
 
-/// Conversions within each other, at most.
-const DEPTH: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 /// A channel's value in one record.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,19 +45,19 @@ enum Rule {
     },
     Rational([f64; 6]),
     Formula(Formula),
-    /// Pairs of key and value, by their keys.
+    /// Pairs of key and value, sorted by key.
     Table {
         pairs: Vec<[f64; 2]>,
         interpolates: bool,
     },
-    /// Least, greatest and value; and that of all others.
+    /// Minimum, maximum and value of each range; and the default.
     Ranges(Vec<[f64; 3]>, f64),
-    /// A meaning for each key, and one more for all others.
+    /// A meaning for each key, and a default.
     Keys(Vec<f64>, Vec<Meaning>),
     KeyRanges(Vec<[f64; 2]>, Vec<Meaning>),
     TextToNumber(Vec<Meaning>, Vec<f64>),
     TextToText(Vec<Meaning>),
-    /// One that is not applied, and what it is.
+    /// An unsupported conversion, and its description.
     Unknown(String),
 }
 
@@ -72,7 +71,12 @@ pub struct Conversion {
 pub struct Conversions(HashMap<u64, Rc<Conversion>>);
 
 impl Conversions {
-    pub fn get(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Rc<Conversion>, Flaw> {
+    pub fn get(
+        &mut self,
+        blocks: &Blocks,
+        at: u64,
+        depth: usize,
+    ) -> Result<Rc<Conversion>, FormatError> {
         if let Some(known) = self.0.get(&at) {
             return Ok(known.clone());
         }
@@ -83,10 +87,10 @@ impl Conversions {
         Ok(self.0.entry(at).or_insert(Rc::new(own)).clone())
     }
 
-    fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, Flaw> {
-        let wrong = || Flaw(format!("the conversion at byte {at} makes no sense"));
-        if depth > DEPTH {
-            return Err(wrong());
+    fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, FormatError> {
+        let invalid = || FormatError(format!("the conversion at byte {at} makes no sense"));
+        if depth > MAX_DEPTH {
+            return Err(invalid());
         }
         let block = blocks.block(at, b"CC")?;
         let value = |index| block.number(24 + 8 * index as usize, 8).map(f64::from_bits);
@@ -101,14 +105,14 @@ impl Conversions {
                     link => Meaning::Text(blocks.text(link)?.into()),
                 })
             };
-            (0..count).map(meaning).collect::<Result<Vec<_>, Flaw>>()
+            (0..count).map(meaning).collect::<Result<Vec<_>, FormatError>>()
         };
         let pairs = values.as_chunks::<2>().0.to_vec();
         let rule = match (block.number(0, 1)?, &values[..]) {
             (0, _) => Rule::Same,
             (1, &[offset, factor, ..]) if (offset, factor) == (0.0, 1.0) => Rule::Same,
             (1, &[offset, factor, ..]) => Rule::Linear { offset, factor },
-            (2, _) => Rule::Rational(*values.first_chunk().ok_or_else(wrong)?),
+            (2, _) => Rule::Rational(*values.first_chunk().ok_or_else(invalid)?),
             (3, _) => {
                 let text = blocks.text(block.link(4))?;
                 let unknown = || Rule::Unknown(format!("the formula `{text}`"));
@@ -121,19 +125,19 @@ impl Conversions {
             (9, [keys @ .., _]) => Rule::TextToNumber(meanings(keys.len())?, values.clone()),
             (10, _) => Rule::TextToText(meanings(block.number(4, 2)? as usize)?),
             (11, _) => Rule::Unknown("names for its bits".to_owned()),
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         Ok(Conversion { rule, unit: blocks.text(block.link(1))? })
     }
 }
 
 impl Conversion {
-    /// What it is, if values stay as they are stored though they should not.
+    /// The description of an unsupported conversion, whose values stay raw.
     pub fn unknown(&self) -> Option<&str> {
         if let Rule::Unknown(what) = &self.rule { Some(what) } else { None }
     }
 
-    /// Whether some numbers become texts and others stay numbers.
+    /// Whether some numbers become strings and others stay numbers.
     pub fn is_mixed(&self) -> bool {
         let (Rule::Keys(_, meanings) | Rule::KeyRanges(_, meanings)) = &self.rule else {
             return false;
@@ -141,16 +145,16 @@ impl Conversion {
         meanings.iter().any(|meaning| matches!(meaning, Meaning::Converted(_)))
     }
 
-    /// Whether numbers become texts.
+    /// Whether numbers become strings.
     pub fn is_naming(&self) -> bool {
         matches!(self.rule, Rule::Keys(..) | Rule::KeyRanges(..))
     }
 
     pub fn apply(&self, cell: Cell) -> Cell {
         let Some(x) = cell.number() else { return self.apply_to_text(cell) };
-        // A range of whole numbers has its upper end, one of fractions has not.
+        // A range of integers includes its upper end; one of floats does not.
         let is_whole = !matches!(cell, Cell::Float(_));
-        let within = |least: f64, most: f64| least <= x && (x < most || is_whole && x == most);
+        let within = |least: f64, max: f64| least <= x && (x < max || is_whole && x == max);
         let mean = |meanings: &[Meaning], at: Option<usize>| match at
             .map_or(meanings.last(), |at| meanings.get(at))
         {
@@ -193,7 +197,7 @@ impl Conversion {
     }
 }
 
-/// Beyond the ends of the table their values count. Without interpolation that of the nearer key does, of two the lower one.
+/// Beyond the ends of the table their values apply. Without interpolation the nearer key wins, in a tie the lower.
 fn look_up(pairs: &[[f64; 2]], x: f64, interpolates: bool) -> f64 {
     let above = pairs.partition_point(|[key, _]| *key <= x);
     let ([x0, y0], [x1, y1]) = (pairs[above.saturating_sub(1)], pairs[above.min(pairs.len() - 1)]);

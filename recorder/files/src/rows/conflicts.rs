@@ -1,0 +1,102 @@
+//! Detects values that an import would overwrite.
+
+use std::collections::{HashMap, HashSet};
+use std::ops::{ControlFlow, RangeInclusive};
+
+use tidewire_store::{Kind, Piece, Rows, TableView, Value, Want};
+
+/// Rows of a file that a recording has with other values.
+#[derive(Debug, Default)]
+pub struct Conflicts {
+    /// How many.
+    pub rows: u64,
+    /// The difference in the first one.
+    pub first: Option<String>,
+}
+
+impl Conflicts {
+    /// Looks up rows in the table's earlier contents. Returns how many existed, and how many with all their values.
+    pub fn look(
+        &mut self,
+        rows: &Rows,
+        before: &TableView,
+        times: &RangeInclusive<i64>,
+    ) -> (u64, u64) {
+        let mut series = before.series_in(times);
+        if !series.is_empty() {
+            let own: HashSet<u32> = rows.places().map(|(series, _)| series).collect();
+            series.retain(|series| own.contains(series));
+        }
+        if series.is_empty() {
+            return (0, 0);
+        }
+        // Of rows with equal series and time, the last one wins.
+        let indices: HashMap<(u32, i64), usize> =
+            rows.places().enumerate().map(|(row, place)| (place, row)).collect();
+        let fields = before.fields();
+        let mut columns = Vec::new();
+        for (column, about) in rows.columns().enumerate() {
+            let fits =
+                |kind: Kind| kind == about.kind || kind.is_number() && about.kind.is_number();
+            let field = fields.iter().position(|it| it.name == about.name && fits(it.kind));
+            columns.extend(field.map(|field| (column, field)));
+        }
+        let wanted: Vec<usize> = columns.iter().map(|(_, field)| *field).collect();
+        let want = Want { times: times.clone(), ..Want::new(&series, &wanted) };
+        let (mut known, mut whole, width) = (0, 0, rows.columns().len());
+        let mut take = |series: u32, piece: &Piece<'_>| {
+            for (time, at) in piece.times.iter().zip(piece.rows.clone()) {
+                let Some(row) = indices.get(&(series, *time)) else { continue };
+                known += 1;
+                let pairs =
+                    columns.iter().zip(piece.cells).filter_map(|((column, field), cells)| {
+                        Some((field, cells.as_ref()?.get(at)?, rows.get(*column, *row)?))
+                    });
+                let values = (0..width).filter(|column| rows.get(*column, *row).is_some()).count();
+                let differs = pairs.clone().find(|(_, was, is)| !is_same(was, is));
+                whole += u64::from(differs.is_none() && pairs.count() == values);
+                if let Some((field, was, is)) = differs {
+                    self.rows += 1;
+                    self.first.get_or_insert_with(|| {
+                        let own = jiff::Timestamp::from_nanosecond(i128::from(*time));
+                        let time = own.map_or_else(|_| time.to_string(), |own| own.to_string());
+                        let name = &fields[*field].name;
+                        format!(
+                            "`{name}` at {time} was {}, and here it is {}",
+                            shown(&was),
+                            shown(&is)
+                        )
+                    });
+                }
+            }
+            ControlFlow::Continue(())
+        };
+        before.read_past_damage(&want, &mut take, &mut |_| {});
+        (known, whole)
+    }
+}
+
+/// Whether two values are equal. A field may have been converted to floats.
+fn is_same(one: &Value<'_>, other: &Value<'_>) -> bool {
+    let number = |value: &Value<'_>| match value {
+        Value::Float(number) => Some(*number),
+        Value::Integer(number) => Some(*number as f64),
+        Value::Unsigned(number) => Some(*number as f64),
+        Value::Boolean(_) | Value::Text(_) => None,
+    };
+    match (number(one), number(other)) {
+        _ if one == other => true,
+        (Some(one), Some(other)) => one == other || one.is_nan() && other.is_nan(),
+        _ => false,
+    }
+}
+
+fn shown(value: &Value<'_>) -> String {
+    match value {
+        Value::Float(number) => number.to_string(),
+        Value::Integer(number) => number.to_string(),
+        Value::Unsigned(number) => number.to_string(),
+        Value::Boolean(flag) => flag.to_string(),
+        Value::Text(text) => format!("`{}`", text.chars().take(40).collect::<String>()),
+    }
+}

@@ -1,0 +1,134 @@
+//! The JSON routes, and their errors.
+
+use std::process::Command;
+
+use crate::support::{TestServer, curl, run};
+
+/// As a user types them.
+const INGEST: &str = r#"curl -X POST -H "Content-Type: application/json" -d '{"timestamp": 1678886400, "measurement": "cpu_usage", "value": 0.75, "tags": {"host": "server1", "region": "us-east"}}' http://localhost:8080/ingest"#;
+const QUERY: &str = r#"curl -X POST -H "Content-Type: application/json" -d '{"query": "SELECT mean(value) FROM cpu_usage WHERE host = '"'"'server1'"'"' AND time > now() - 1h"}' http://localhost:8080/query"#;
+
+#[test]
+fn the_two_calls_work_as_typed() {
+    let db = TestServer::open();
+    let port = db.server.address().port();
+    let shell = |call: &str| {
+        let call = call.replace(":8080", &format!(":{port}"));
+        run(Command::new("sh").args(["-c", &call]), b"")
+    };
+    assert_eq!(shell(INGEST), "");
+    assert_eq!(shell(QUERY), "{\"results\":[{\"statement_id\":0}]}\n", "the point is of 2023");
+    // The same without its time is of now.
+    assert_eq!(shell(&INGEST.replace("\"timestamp\": 1678886400, ", "")), "");
+    let answer = shell(QUERY);
+    assert!(answer.ends_with(",0.75]]}]}]}\n"), "{answer}");
+    assert_eq!(
+        db.ask("SELECT * FROM cpu_usage WHERE time < '2024-01-01'"),
+        r#"{"statement_id":0,"series":[{"name":"cpu_usage","columns":["time","host","region","value"],"values":[[1678886400000000000,"server1","us-east",0.75]]}]}"#
+    );
+}
+
+#[test]
+fn a_field_may_change_its_type() {
+    let db = TestServer::open();
+    for value in ["1", "2.5", "\"high\"", "true"] {
+        let point = format!(r#"{{"measurement": "level", "value": {value}}}"#);
+        assert_eq!(db.post("/ingest", point).status, 204, "{value}");
+    }
+    assert_eq!(
+        db.values("SHOW FIELD KEYS FROM level"),
+        r#"[["value","float"],["value_boolean","boolean"],["value_string","string"]]"#
+    );
+}
+
+#[test]
+fn a_wrong_point_costs_itself() {
+    let db = TestServer::open();
+    let points = r#"[{"measurement": "m", "value": 1}, {"measurement": "m", "value": [2]}]"#;
+    let answer = db.post("/ingest", points);
+    assert_eq!(answer.status, 400);
+    assert_eq!(
+        answer.error(),
+        "line 1, column 66, point 1, `value`: expected a number, a string, true or false, found an array"
+    );
+    let report = answer.json();
+    assert_eq!((&report["stored"], &report["refused"]), (&1.into(), &1.into()));
+    assert_eq!(report["mistakes"][0]["member"], "value");
+    assert_eq!(answer.header("Content-Type"), Some("application/json"));
+    assert_eq!(db.values("SELECT count(value) FROM m"), "[[0,1]]");
+    let json = ["--header", "Content-Type: application/json; charset=utf-8", "--data-binary", "@-"];
+    let ask = |query: &str| curl(&[&json[..], &[&db.url("/query")]].concat(), query.as_bytes());
+    let answer = ask(r#"{"q": "SELECT 1"}"#);
+    assert_eq!(answer.status, 400);
+    assert!(
+        answer.error().starts_with("unknown field `q`, expected `query` or `database`"),
+        "{answer:?}"
+    );
+    let answer = ask(r#"{"query": "SHOW MEASUREMENTS", "database": "plant"}"#);
+    assert!(answer.body.contains("database not found"), "{answer:?}");
+    let answer = ask(r#"{"query": "SELECT mean(value) FORM m"}"#);
+    assert_eq!(answer.status, 400);
+    assert!(answer.error().contains("line 1, column 20: expected `FROM`"), "{answer:?}");
+}
+
+#[test]
+fn web_pages_of_other_sites_change_nothing() {
+    let db = TestServer::open();
+    let url = db.url("/query");
+    let form = |site: &str| {
+        let site = format!("Sec-Fetch-Site: {site}");
+        curl(&["-H", &site, "--data-urlencode", "q=CREATE DATABASE theirs", &url], b"").status
+    };
+    assert_eq!(form("cross-site"), 403);
+    assert_eq!(db.values("SHOW DATABASES"), r#"[["tidewire"]]"#);
+    assert_eq!(form("same-origin"), 200);
+    let from = |origin: &str| {
+        let origin = format!("Origin: {origin}");
+        curl(&["-H", &origin, "--data-urlencode", "q=CREATE DATABASE more", &url], b"").status
+    };
+    assert_eq!((from("http://evil.example"), from("null")), (403, 403));
+    assert_eq!(from(&format!("http://{}", db.server.address())), 200);
+}
+
+/// What shows that the points have arrived.
+const ASK: &str =
+    "```sh\ncurl -G http://localhost:8080/query --data-urlencode 'q=SHOW FIELD KEYS'\n```";
+
+/// Runs the commands of two pages, one example after the other.
+#[test]
+fn the_commands_of_the_documents_work() {
+    let page = |name: &str| {
+        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/");
+        std::fs::read_to_string(docs.to_owned() + name).unwrap()
+    };
+    let page = [page("server.md"), page("points.md"), ASK.to_owned()].concat();
+    let db = TestServer::open();
+    let address = db.server.address().to_string();
+    let examples = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let mut answers = String::new();
+    // protoc may not be installed.
+    let typed = |example: &&str| example.contains("curl") && !example.contains("protoc --");
+    for example in examples.filter(typed) {
+        let script = example
+            .replace("localhost:8080", &address)
+            .replace("curl ", "curl --silent --show-error --fail-with-body ");
+        answers += &run(Command::new("sh").args(["-ec", &script]), b"");
+    }
+    for expected in ["0.75", "\"site\": \"bergen\"", "2.25", "[\"turns\",\"integer\"]"] {
+        assert!(answers.contains(expected), "{expected}: {answers}");
+    }
+    assert!(!answers.contains("error"), "{answers}");
+}
+
+#[test]
+fn an_unknown_path_lists_the_routes() {
+    let db = TestServer::open();
+    let answer = curl(&[&db.url("/api/v3/write")], b"");
+    assert_eq!(answer.status, 404);
+    for path in ["there is no path /api/v3/write", "/ingest", "/write", "/query", "/ping"] {
+        assert!(answer.error().contains(path), "{answer:?}");
+    }
+    let answer = curl(&["-X", "DELETE", &db.url("/write")], b"");
+    assert_eq!((answer.status, answer.header("Allow")), (405, Some("POST")));
+    assert!(answer.error().starts_with("DELETE /write is not possible"), "{answer:?}");
+}

@@ -1,0 +1,176 @@
+//! Background tiering and expiry while a recording is written.
+
+use std::cell::LazyCell;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use tidewire_store::rollups::Expiring;
+use tidewire_store::volumes::Volume;
+use tidewire_store::{Store, StoreReader, TableName};
+
+use crate::manifest::{Manifest, Object};
+use crate::offload::{offload, sweep};
+use crate::reader::Tiers;
+use crate::upload::DAY;
+use crate::{ObjectStorage, TierError, remove};
+
+const SCAN_INTERVAL: Duration = Duration::from_secs(60);
+const FIRST_SCAN_DELAY: Duration = Duration::from_millis(100);
+
+/// Where old rows and samples are moved, and when.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TieringPolicy {
+    /// A folder or a bucket, as [`ObjectStorage::open`] takes it.
+    pub to: String,
+    /// Data older than this is moved.
+    pub after: Duration,
+}
+
+/// A background thread that moves old data and expires objects, until this is dropped.
+#[derive(Debug)]
+pub struct Mover {
+    /// To stop the thread, this is set and `stop` is dropped.
+    ended: Arc<AtomicBool>,
+    stop: Option<Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Mover {
+    /// Starts the thread. Without `tiering` nothing is moved, but objects moved earlier still expire.
+    ///
+    /// # Errors
+    /// The object store's address is invalid, or the thread cannot be spawned.
+    pub fn start(store: Arc<Store>, tiering: Option<TieringPolicy>) -> Result<Self, TierError> {
+        let place = tiering.as_ref().map(|tiering| ObjectStorage::open(&tiering.to)).transpose()?;
+        let after = tiering.map_or(Duration::MAX, |tiering| tiering.after);
+        let pause = SCAN_INTERVAL.min(after / 8).max(FIRST_SCAN_DELAY);
+        let (stop, stopped) = channel();
+        let ended = Arc::new(AtomicBool::new(false));
+        let is_ended = ended.clone();
+        let run = move || {
+            crate::storage::cancel_on(is_ended.clone());
+            let (mut progress, mut wait) = (String::new(), FIRST_SCAN_DELAY);
+            while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
+                wait = pause;
+                let turn =
+                    run_once(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
+                let why = match turn {
+                    Ok(()) | Err(TierError::Ended) => String::new(),
+                    Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
+                    Err(error) => error.to_string(),
+                };
+                if why != progress && !why.is_empty() {
+                    tracing::warn!("old rows and samples stay here for now: {why}");
+                }
+                progress = why;
+            }
+        };
+        let thread = std::thread::Builder::new().name("tiers".into()).spawn(run);
+        let thread =
+            thread.map_err(TierError::io("start a thread for", std::path::Path::new("tiers")))?;
+        Ok(Self { ended, stop: Some(stop), thread: Some(thread) })
+    }
+}
+
+impl Drop for Mover {
+    fn drop(&mut self) {
+        self.ended.store(true, Ordering::Relaxed);
+        drop(self.stop.take());
+        // It only ends early by a panic, which is already logged.
+        self.thread.take().map(JoinHandle::join);
+    }
+}
+
+fn run_once(
+    store: &Store,
+    place: Option<&ObjectStorage>,
+    after: Duration,
+    ended: &dyn Fn() -> bool,
+) -> Result<(), TierError> {
+    expire(store)?;
+    let Some(place) = place else { return sweep(store) };
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let until = nanoseconds(now).saturating_sub(nanoseconds(after));
+    // Whole days give few large objects. A shorter `after` gives smaller ones.
+    let step = [DAY, DAY / 24]
+        .into_iter()
+        .find(|step| nanoseconds(after) >= 2 * step)
+        .unwrap_or(1_000_000_000);
+    let moved =
+        offload(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
+    if moved.objects > 0 {
+        let (rows, samples, to) = (moved.rows, moved.samples, place.address());
+        tracing::info!("{rows} rows and {samples} samples are in {to} now");
+    }
+    Ok(())
+}
+
+fn nanoseconds(time: Duration) -> i64 {
+    i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.
+fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
+    let has_later = |point: &String, time: i64| {
+        let (points, start) = (std::slice::from_ref(point), time.saturating_add(1));
+        let later = reader?.merged_at(&[object.title()], Some(points), Some(start), None);
+        later.ok()?.next()?.ok()
+    };
+    object.item.series.iter().any(|series| has_later(&series.point, series.last).is_none())
+}
+
+/// Removes objects that are wholly expired and rolled up. Those with the last sample of a latched topic stay.
+///
+/// # Errors
+/// The object store is unreachable, or writing to the disk fails.
+pub fn expire(store: &Store) -> Result<(), TierError> {
+    let volumes = store.volumes().into_iter().map(|own| own.volume);
+    let away =
+        volumes.filter(|it| it.away.is_some_and(|content| content.rows + content.samples > 0));
+    let topics = store.topics_from(0);
+    let latched: HashSet<&str> =
+        topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
+    for Volume { id, seq, .. } in away {
+        // A recorder of a cluster has no manifest.
+        let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
+        let old = |object: &Object| {
+            let (table, is_topic, before) =
+                match object.item.tables.first().cloned().map(TableName::from) {
+                    Some(table) => (table.clone(), false, store.table_expired_before(&table)),
+                    None => (
+                        TableName::new(object.title()),
+                        true,
+                        store.expired_before(&object.title()),
+                    ),
+                };
+            let times = object.item.first..object.item.last.saturating_add(1);
+            (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
+        };
+        let reader = LazyCell::new(|| StoreReader::open(store.dir()).ok());
+        let is_state = |object: &Object| {
+            latched.contains(&*object.title()) && has_last_sample(object, reader.as_ref())
+        };
+        let expired = manifest.objects.iter().filter(|it| old(it).is_some() && !is_state(it));
+        let expired: HashSet<&String> = expired.map(|object| &object.name).collect();
+        drop(reader);
+        if expired.is_empty() {
+            continue;
+        }
+        let tiers = Tiers::of(store.dir());
+        store.thin_out(id, || {
+            let mut released = HashSet::new();
+            for object in tiers.manifest(id)?.objects.iter().filter(|it| expired.contains(&it.name))
+            {
+                if old(object).map_or(Ok(false), |rows| store.release(&[rows]))? {
+                    released.insert(object.name.clone());
+                }
+            }
+            remove::objects(&tiers, id, |object| released.contains(&object.name))
+        })?;
+    }
+    Ok(())
+}
