@@ -97,6 +97,19 @@ fn all_query_languages_give_the_same_results() {
 }
 
 #[test]
+fn prometheus_reads_the_same_series() {
+    // A `ReadRequest` for `{point="p1"}` until 2^42 ms, as one literal of snappy.
+    let query =
+        [&[0x10, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1, 0x1a, 11][..], b"\x12\x05point\x1a\x02p1"]
+            .concat();
+    let length = query.len() as u8;
+    let request = [&[length + 2, (length + 1) << 2, 0x0a, length][..], &query].concat();
+    let (status, response) =
+        Both::new().same(|dir| serve(dir, &[]).call("POST /api/v1/prom/read", &[], &request));
+    assert!(status == 200 && response.contains("readings") && response.len() > 1440, "{response}");
+}
+
+#[test]
 fn continuous_queries_detection_and_forecasts_give_the_same_results() {
     let both = Both::new();
     let hourly = "SELECT date_bin(INTERVAL '1 hour', time) AS time, point, max(value) AS top FROM readings GROUP BY 1, 2";

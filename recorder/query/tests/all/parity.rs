@@ -230,7 +230,7 @@ fn table_handles() {
         drop(store);
         let table = engine.table("pump").unwrap();
         assert_eq!(table.row_noun(), if is_topic { "sample" } else { "row" });
-        assert_eq!((table.measurement(), table.is_empty()), ("pump".into(), false));
+        assert_eq!((table.measurement(), table.was_written()), ("pump".into(), true));
         assert_eq!(table.tags().unwrap(), ["point", "site"]);
         let delete = |text| table.deletion(&tidewire_influxql::parse(text).unwrap()[0]);
         assert!(delete("DELETE FROM other WHERE bar > 1").is_err(), "bar is a field");
@@ -245,7 +245,7 @@ fn table_handles() {
             Influx::new(store.into()).source("tidewire", &Default::default(), &ReadScope::all());
         assert_eq!(source.unwrap().table(None, "pump").unwrap().unwrap().fields().len(), 4);
         table.drop_from(&open(dir.path())).unwrap();
-        assert!(engine.tables().unwrap().iter().all(|table| table.is_empty()));
+        assert!(engine.tables().unwrap().iter().all(|it| engine.count(it.name()).unwrap() == 0));
     }
 }
 

@@ -5,17 +5,17 @@ use axum::response::Response;
 use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
 use regex::{Regex, RegexBuilder};
 use std::collections::HashSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
+use tidewire_influxql::{Cells, Options, QueryError, Scan, Source, Table};
 use tidewire_points::prometheus::{
     Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
 };
-use tidewire_store::{DATABASE, TableName, TableView, Value, Want};
+use tidewire_store::DATABASE;
 
 use super::compressed;
-use crate::auth::{Authorized, Caller, Read};
+use crate::auth::{Authorized, Read};
 use crate::request::Parameters;
 use crate::response::{ApiError, Body, typed};
-use crate::routes::Shared;
 use crate::running_queries::{CancelOnDrop, Cancellation};
 
 const NAME_LABEL: &str = "__name__";
@@ -30,7 +30,7 @@ const MAX_REQUEST_BYTES: usize = 1 << 20;
 const MAX_MATCHERS: usize = 64;
 const MAX_PATTERN_BYTES: usize = 4 << 20;
 
-/// Serves Prometheus remote read. Each table with a field `value` is a metric.
+/// Serves Prometheus remote read. Each table or topic with a field `value` is a metric.
 #[utoipa::path(
     post, path = "/api/v1/prom/read", tag = "ask", operation_id = "prometheus_read",
     params(("db" = Option<String>, Query, description = "Database; defaults to `tidewire`.")),
@@ -62,14 +62,17 @@ pub async fn post(
     let job = move || {
         let database = parameters.get("db").unwrap_or(DATABASE);
         let mut result = RemoteRead {
-            shared: &here,
-            caller: &caller,
             cancellation: &cancellation,
             has_classic_names,
             response: ReadResponse::default(),
             left: here.options.max_answer_rows,
         };
-        queries.iter().try_for_each(|query| result.add(database, query))?;
+        match here.influx.source(database, &Options::default(), &caller.read_scope()) {
+            Ok(source) => queries.iter().try_for_each(|query| result.add(&*source, query))?,
+            // Prometheus reads before its first write has created the database.
+            Err(QueryError::NoDatabase(_)) => queries.iter().for_each(|_| result.response.end()),
+            Err(error) => return Err(failed(error)),
+        }
         let bytes = result.response.into_bytes();
         snap::raw::Encoder::new()
             .compress_vec(&bytes)
@@ -83,8 +86,6 @@ pub async fn post(
 }
 
 struct RemoteRead<'a> {
-    shared: &'a Shared,
-    caller: &'a Caller,
     cancellation: &'a Cancellation,
     /// Prometheus 2 refuses a whole response for one name with a dot.
     has_classic_names: bool,
@@ -126,7 +127,7 @@ impl<'q> LabelMatcher<'q> {
 }
 
 impl RemoteRead<'_> {
-    fn add(&mut self, database: &str, query: &Query) -> Result<(), ApiError> {
+    fn add(&mut self, source: &dyn Source, query: &Query) -> Result<(), ApiError> {
         if query.matchers.len() > MAX_MATCHERS {
             return Err(ApiError::new(400, format!("a query may have {MAX_MATCHERS} matchers")));
         }
@@ -138,22 +139,16 @@ impl RemoteRead<'_> {
             tests.into_iter().partition(|test| test.label == NAME_LABEL);
         let first = query.start.saturating_mul(MILLISECOND);
         let last = query.end.saturating_add(1).saturating_mul(MILLISECOND) - 1;
-        let tables = self.shared.store.tables();
-        let catalog = tables.catalog();
-        let policy = catalog.databases.get(database).map(|database| &database.default);
-        let is_classic = self.has_classic_names;
-        let metric = |table: &TableName| {
-            if is_classic { classic(&table.name, ":") } else { table.name.clone() }
-        };
-        let here = |table: &&TableName| {
-            table.database == database
-                && Some(&table.policy) == policy
-                && self.caller.may_read(&catalog.title(table))
-                && names.iter().all(|test| test.matches(&metric(table)))
-        };
-        for table in catalog.tables.iter().filter(here) {
-            if let Some(view) = tables.view(table, &(first..=last))? {
-                self.read(&metric(table), &view, &labels, first, last)?;
+        for measurement in source.measurements(None).map_err(failed)? {
+            let metric = if self.has_classic_names {
+                classic(&measurement, ":")
+            } else {
+                measurement.clone()
+            };
+            if names.iter().all(|test| test.matches(&metric))
+                && let Some(table) = source.table(None, &measurement).map_err(failed)?
+            {
+                self.read(&metric, &*table, &labels, first..=last)?;
             }
         }
         self.response.end();
@@ -163,79 +158,95 @@ impl RemoteRead<'_> {
     fn read(
         &mut self,
         name: &str,
-        view: &TableView,
+        table: &dyn Table,
         labels: &[LabelMatcher<'_>],
-        first: i64,
-        last: i64,
+        times: RangeInclusive<i64>,
     ) -> Result<(), ApiError> {
-        let field = |name: &str| view.fields().iter().position(|field| *field.name == *name);
+        let field = |name: &str| table.fields().iter().position(|field| field.name == name);
         let fields: Vec<usize> = [VALUE_FIELD, NON_FINITE].into_iter().filter_map(field).collect();
         if fields.is_empty() {
             return Ok(());
         }
-        let all = view.all_series();
-        let names = label_names(all.tags().map(|tag| &**tag).collect(), self.has_classic_names);
+        table.prepare(&times).map_err(failed)?;
+        let names =
+            label_names(table.tags().iter().map(String::as_str).collect(), self.has_classic_names);
         let tags: Vec<_> =
             labels.iter().map(|test| names.iter().position(|it| it == test.label)).collect();
         let (has_value, has_others) = (field(VALUE_FIELD).is_some(), field(NON_FINITE).is_some());
-        let mut series = view.series_in(&(first..=last));
+        let mut series = table.alive();
         series.retain(|series| {
             labels
                 .iter()
                 .zip(&tags)
-                .all(|(test, tag)| test.matches(tag.map_or("", |tag| all.value(*series, tag))))
+                .all(|(test, tag)| test.matches(tag.map_or("", |tag| table.tag(*series, tag))))
         });
-        let want = Want { times: first..=last, ..Want::new(&series, &fields) };
+        let scan = Scan {
+            series: &series,
+            fields: &fields,
+            times,
+            newest_first: false,
+            enough: None,
+            sketches: false,
+        };
         let (mut latest, mut samples) = (None, Vec::new());
         let Self { response, left, cancellation, .. } = self;
-        let mut end = |series: Option<u32>, samples: &mut Vec<(i64, f64)>| {
+        let mut end = |series: Option<usize>, samples: &mut Vec<(i64, f64)>| {
             if let Some(series) = series.filter(|_| !samples.is_empty()) {
                 let labels =
-                    names.iter().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
+                    names.iter().enumerate().map(|(at, tag)| (&**tag, table.tag(series, at)));
                 response.add(labels.chain([(NAME_LABEL, name)]), samples.drain(..));
             }
         };
         let mut over = None;
-        view.read(&want, &mut |series, chunk| {
-            if over.is_some() {
-                return ControlFlow::Break(());
-            }
-            if latest != Some(series) {
-                end(latest.replace(series), &mut samples);
-            }
-            for (time, row) in chunk.times.iter().zip(chunk.rows.clone()) {
-                let cell = |at: usize| chunk.cells[at].and_then(|cells| cells.get(row));
-                let value = match cell(0).filter(|_| has_value) {
-                    Some(Value::Float(value)) => value,
-                    Some(Value::Integer(value)) => value as f64,
-                    Some(Value::Unsigned(value)) => value as f64,
-                    Some(Value::Boolean(value)) => f64::from(u8::from(value)),
-                    _ => match cell(fields.len() - 1).filter(|_| has_others) {
-                        Some(Value::Text(text)) if let Some(value) = non_finite_value(text) => {
-                            value
-                        }
-                        _ => continue,
-                    },
-                };
-                let time = time.div_euclid(MILLISECOND);
-                match samples.last_mut() {
-                    // Prometheus allows one sample per millisecond.
-                    Some((before, last)) if *before == time => *last = value,
-                    _ => samples.push((time, value)),
+        table
+            .scan(&scan, &mut |series, chunk| {
+                if over.is_some() {
+                    return ControlFlow::Break(());
                 }
-            }
-            *left = left.saturating_sub(chunk.times.len());
-            if *left == 0 {
-                over = Some(ApiError::new(413, "too many samples: select a shorter time range"));
-            } else if cancellation.is_cancelled() {
-                over = Some(ApiError::new(408, "the query was stopped since it took too long"));
-            }
-            ControlFlow::Continue(())
-        })
-        .map_err(|error| ApiError::new(500, error.to_string()))?;
+                if latest != Some(series) {
+                    end(latest.replace(series), &mut samples);
+                }
+                for (row, time) in chunk.times.iter().enumerate() {
+                    let cells =
+                        |at: usize| chunk.columns[at].has(row).then_some(chunk.columns[at].cells);
+                    let value = match cells(0).filter(|_| has_value) {
+                        Some(Cells::Float(cells)) => cells[row],
+                        Some(Cells::Integer(cells)) => cells[row] as f64,
+                        Some(Cells::Unsigned(cells)) => cells[row] as f64,
+                        Some(Cells::Boolean(cells)) => f64::from(u8::from(cells[row])),
+                        _ => match cells(fields.len() - 1).filter(|_| has_others) {
+                            Some(Cells::String(cells))
+                                if let Some(value) = non_finite_value(cells[row]) =>
+                            {
+                                value
+                            }
+                            _ => continue,
+                        },
+                    };
+                    let time = time.div_euclid(MILLISECOND);
+                    match samples.last_mut() {
+                        // Prometheus allows one sample per millisecond.
+                        Some((before, last)) if *before == time => *last = value,
+                        _ => samples.push((time, value)),
+                    }
+                }
+                *left = left.saturating_sub(chunk.times.len());
+                if *left == 0 {
+                    over =
+                        Some(ApiError::new(413, "too many samples: select a shorter time range"));
+                } else if cancellation.is_cancelled() {
+                    over = Some(ApiError::new(408, "the query was stopped since it took too long"));
+                }
+                ControlFlow::Continue(())
+            })
+            .map_err(failed)?;
         end(latest, &mut samples);
         over.map_or(Ok(()), Err)
     }
+}
+
+fn failed(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new(500, error.to_string())
 }
 
 /// The label of each tag. Tags that need no other name keep theirs; the others get underscores until they are unique.
