@@ -2,14 +2,12 @@
 
 use tidewire_idl::{Guid, InstanceState, KeyHash, TypeDescriptor};
 
-use crate::BlockHeader;
-use crate::block::decode;
-use crate::block::encode;
-use crate::block::pick;
-use crate::block::plan::Plan;
-use crate::block::rows::Rows;
 use crate::journal::record::SampleHead;
 use crate::journal::segment::{HEADER, Head, JOURNAL_MAGIC, read_header, walk};
+use crate::samples::block::header::BlockHeader;
+use crate::samples::block::plan::Plan;
+use crate::samples::block::rows::Rows;
+use crate::samples::block::{decode, encode, pick};
 
 /// Walks a journal segment; how many records it holds and where the last one ends.
 pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> {

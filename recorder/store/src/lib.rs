@@ -16,50 +16,82 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-pub mod agree;
-mod block;
+mod base;
 pub mod catalog;
-pub mod checkpoint;
 pub mod deletion;
-pub mod error;
+mod engine;
 pub mod files;
 #[doc(hidden)]
 pub mod fuzzing;
-mod gate;
+mod index;
 mod journal;
-pub mod json;
 mod load;
 mod lock;
-pub mod manifest;
-pub mod mount;
-pub mod options;
+mod maintenance;
 pub mod reader;
-pub mod repair;
+mod recovery;
+pub mod replication;
 pub mod rollups;
-pub(crate) mod samples;
-mod shard;
+mod rows;
+mod samples;
 pub mod store;
-pub mod tables;
-mod topic;
-pub mod verify;
-pub mod volumes;
+mod v1;
 
-pub use block::header::{BlockHeader, Encoding, Stats};
+pub use base::{error, json, manifest, mount, options};
+pub use maintenance::{checkpoint, repair};
+pub use replication as agree;
+pub use replication::volumes;
+
+pub use base::error::StoreError;
+pub use base::manifest::{FORMAT_VERSION, Manifest};
+pub use base::options::{PartitionBy, StoreOptions};
+pub use catalog::offers::Offers;
+pub use catalog::schema::Schema;
 pub use catalog::{TopicId, TopicMeta};
-pub use error::StoreError;
-pub use gate::{Gate, Inspect};
 pub use load::Load;
-pub use manifest::{FORMAT_VERSION, Manifest};
-pub use options::{PartitionBy, StoreOptions};
+pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
+pub use reader::latched::MAX_LATCHED_DEPTH;
 pub use reader::{
     Chunk, Leaf, Leaves, Merged, Order, Position, Scan, StoreReader, Texts, TopicSummary,
 };
 pub use rollups::Rollup;
+pub use samples::block::header::{BlockHeader, Encoding, Stats};
+pub use store::write_hook::{Gate, Inspect};
 pub use store::{Feed, News, Recovery, Store, StoreStats, TopicStats};
 pub use tables::Tables;
 pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
-pub use topic::{MAX_LATCHED_DEPTH, Offers, Schema};
-pub use verify::{Problem, Scrub, VerifyReport, verify};
+
+/// The tables of a recording: what is in memory and in the journal, and the files behind it.
+///
+/// ```
+/// use tidewire_store::{Store, StoreOptions, TableName, Value};
+///
+/// let dir = tempfile::tempdir()?;
+/// let store = Store::open(dir.path(), StoreOptions::default())?;
+/// let mut batch = store.batch();
+/// let rows = batch.rows(&TableName::new("weather"));
+/// let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
+/// rows.set(degrees, Value::Float(21.5));
+/// rows.end(oslo, 1_700_000_000_000_000_000);
+/// let seq = store.write(batch)?;
+/// store.wait(seq)?; // now it is on disk
+///
+/// // Anyone may read beside the writer.
+/// let reader = tidewire_store::StoreReader::open(dir.path())?;
+/// assert_eq!(reader.tables().catalog(), store.tables().catalog());
+/// let view = store.tables().view(&TableName::new("weather"), &(i64::MIN..=i64::MAX))?;
+/// assert_eq!(view.expect("it has a row").series_in(&(0..=i64::MAX)), [oslo]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub mod tables {
+    pub use crate::catalog::retention::{Free, Keep, Rule, fits, names_database};
+    pub use crate::catalog::tables::{Catalog, Database, Named, Policy};
+    pub use crate::maintenance::compaction::full::{Compacted, compact};
+    pub use crate::rows::memtable::Memory;
+    pub use crate::rows::shipping::{OnPacked, Packed, PackedFile, Parcel};
+    pub use crate::rows::snapshot::Tables;
+    pub use crate::rows::state::TableState;
+}

@@ -5,10 +5,11 @@ use std::ops::ControlFlow;
 use tidewire_table::{TableName, Want};
 
 use super::keys::SampleFilter;
-use super::predicate::Predicate;
-use super::{Deletion, matching};
-use crate::tables::failed;
-use crate::{Scan, StoreError, StoreReader};
+use super::matching;
+use super::predicate::{Deletion, Predicate};
+use crate::reader::scan::Scan;
+use crate::rows::file::failed;
+use crate::{StoreError, StoreReader};
 
 impl Deletion {
     /// The rows of one table, or samples of one topic, that have its times and pass its condition.

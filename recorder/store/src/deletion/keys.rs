@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use tidewire_idl::{ColumnSink, Columns};
 
 use super::predicate::Predicate;
-use crate::TopicMeta;
+use crate::catalog::TopicMeta;
 
 const POINT: &str = "point";
 

@@ -29,30 +29,28 @@
 
 mod count;
 mod keys;
-mod predicate;
+pub(crate) mod predicate;
+mod remote;
 mod rollups;
+mod samples;
+mod tables;
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 use tidewire_table::{DATABASE, POLICY, TableName, TableView};
 
-use crate::agree::deletion as resolved;
-use crate::rollups::marks::{add, source_of};
-use crate::rollups::{Expiring, Ranges};
-use crate::store::now_ns;
-use crate::store::state::Shared;
-use crate::tables::Tables;
-use crate::{Store, StoreError};
+use crate::StoreError;
+use crate::base::time::now_ns;
+use crate::engine::shared::Shared;
+use crate::index::marks::{add, source_of};
+use crate::index::ranges::Ranges;
+use crate::rows::snapshot::Tables;
 use keys::SampleFilter;
 use predicate::Predicate;
 
 pub use predicate::{Deletion, Target, Term, Text};
-
-/// How long a deletion that keeps rollups waits for them to be built.
-const ROLLUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Deletion {
     /// All rows of a table, or samples of a topic, in a range of time.
@@ -68,93 +66,20 @@ impl Deletion {
         Self { database, targets: vec![target], condition: Vec::new(), first, last, now: now_ns() }
     }
 
-    fn times(&self) -> RangeInclusive<i64> {
+    pub(crate) fn times(&self) -> RangeInclusive<i64> {
         self.first..=self.last
     }
 }
 
 /// A table or topic that a deletion selects.
-struct Selected {
-    table: TableName,
-    is_topic: bool,
-    keeps_rollups: bool,
+pub(crate) struct Selected {
+    pub table: TableName,
+    pub is_topic: bool,
+    pub keeps_rollups: bool,
     /// Of a table.
-    series: Vec<u32>,
+    pub series: Vec<u32>,
     /// Where it may have rows that are meant.
-    extent: Ranges,
-}
-
-impl Store {
-    /// Deletes rows and samples, on all recorders of a cluster, and corrects their rollups.
-    ///
-    /// # Errors
-    /// The disk refuses, a file that has some of them is damaged, or rollups that are to stay have not been built.
-    pub fn delete_where(&self, deletion: &Deletion) -> Result<(), StoreError> {
-        let predicate = Predicate::new(deletion)?;
-        self.mark_before_deleting()?;
-        if deletion.targets.iter().any(|target| target.keeps_rollups) {
-            self.await_rollups(&predicate)?;
-        }
-        let Some(others) = self.others() else {
-            return self.shared.delete_where(&predicate, false).map(drop);
-        };
-        let selected = self.shared.select(&self.tables(), &predicate, true)?;
-        let tables = selected.iter().filter(|it| !it.is_topic && !it.series.is_empty());
-        let change =
-            |it: &Selected| resolved(&self.shared, &it.table, &it.series, &deletion.times());
-        others.delete(deletion.clone(), tables.filter_map(change).collect())
-    }
-
-    /// Applies a deletion that all recorders have agreed on.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file that has some of the rows is damaged.
-    pub fn take_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
-        self.shared.delete_where(&Predicate::new(deletion)?, true).map(drop)
-    }
-
-    /// Removes the samples of a topic whose source time is in a range, and says how many there were. The topic stays known
-    /// with its type. Other recorders of a cluster keep theirs.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file that has some of them is damaged.
-    pub fn delete_samples(
-        &self,
-        topic: &str,
-        times: &RangeInclusive<i64>,
-    ) -> Result<u64, StoreError> {
-        let deletion = Deletion::of(&TableName::new(topic), true, times);
-        self.mark_before_deleting()?;
-        self.shared.delete_where(&Predicate::new(&deletion)?, self.is_agreed())
-    }
-
-    /// Rollups of an earlier release have no marks yet. A recorder of a cluster has set them when it started.
-    fn mark_before_deleting(&self) -> Result<(), StoreError> {
-        if self.is_agreed() { Ok(()) } else { self.mark_sources() }
-    }
-
-    fn await_rollups(&self, predicate: &Predicate<'_>) -> Result<(), StoreError> {
-        let (seq, began, now) = (self.sync()?, Instant::now(), predicate.deletion.now);
-        let closed = self.rollups().iter().map(|rollup| rollup.window(now)).min().unwrap_or(now);
-        let selected = self.shared.select(&self.tables(), predicate, false)?;
-        for Selected { table, is_topic, extent, .. } in
-            selected.into_iter().filter(|it| it.keeps_rollups)
-        {
-            let Some(times) = extent.hull() else { continue };
-            let rows = Expiring { table, is_topic, times: times.start..times.end.min(closed), seq };
-            while self.tables().rolled_up(&rows)?.iter().any(|(_, has)| !has) {
-                if began.elapsed() > ROLLUP_TIMEOUT {
-                    let what = format!(
-                        "the rollups of `{}` lack some of these rows; try again later",
-                        rows.table.name
-                    );
-                    return Err(StoreError::Option { option: "deletion", what });
-                }
-                std::thread::sleep(Duration::from_millis(20));
-            }
-        }
-        Ok(())
-    }
+    pub extent: Ranges,
 }
 
 impl Shared {
@@ -168,7 +93,11 @@ impl Shared {
     }
 
     /// Returns how many samples went. With `is_replica`, each recorder sees to the volumes that it keeps.
-    fn delete_where(&self, predicate: &Predicate<'_>, is_replica: bool) -> Result<u64, StoreError> {
+    pub(crate) fn delete_where(
+        &self,
+        predicate: &Predicate<'_>,
+        is_replica: bool,
+    ) -> Result<u64, StoreError> {
         let _deleting = self.begin_deletion();
         let all = self.tables();
         let tables = if is_replica { all.clone().own() } else { all.clone() };
@@ -198,7 +127,7 @@ impl Shared {
     }
 
     /// The tables and topics that a deletion selects. Rollups that go with their table count only `with_rollups`.
-    fn select(
+    pub(crate) fn select(
         &self,
         tables: &Tables,
         predicate: &Predicate<'_>,

@@ -67,7 +67,7 @@ pub enum Term {
 }
 
 /// A deletion with its regular expressions compiled.
-pub(super) struct Predicate<'d> {
+pub struct Predicate<'d> {
     pub deletion: &'d Deletion,
     patterns: HashMap<&'d str, Regex>,
 }

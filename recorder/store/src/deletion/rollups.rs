@@ -9,14 +9,16 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use tidewire_table::{TableName, Value, Want};
 
-use super::predicate::Predicate;
-use super::{Deletion, Selected, matching};
+use super::predicate::{Deletion, Predicate};
+use super::{Selected, matching};
 use crate::StoreError;
-use crate::agree::tags_of;
-use crate::rollups::marks::{add, rollup_table, source_of};
-use crate::rollups::{ROWS, Ranges, floor};
-use crate::store::state::Shared;
-use crate::tables::{Tables, failed};
+use crate::engine::shared::Shared;
+use crate::index::marks::{add, rollup_table, source_of};
+use crate::index::ranges::{Ranges, floor};
+use crate::index::rollup::ROWS;
+use crate::rows::batch::tags_of;
+use crate::rows::file::failed;
+use crate::rows::snapshot::Tables;
 
 impl Shared {
     /// Before anything is removed: marks the windows dirty, or the rows as expired where their rollups stay.

@@ -3,7 +3,8 @@
 //! Blocks are encoded on all processors, and go into files as they are ready. A file counts once it is whole: what a crash takes
 //! back has to be loaded again. `crew` shares the work out, `writer` makes the files.
 
-mod crew;
+mod output;
+mod workers;
 mod writer;
 
 use std::collections::HashMap;
@@ -12,14 +13,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidewire_idl::Sample;
 
-use crate::block::framed::Held;
-use crate::block::plan::Plan;
-use crate::block::rows::{MAX_ROWS, Rows};
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
-use crate::store::state::STRETCH;
+use crate::samples::block::framed::Held;
+use crate::samples::block::plan::Plan;
+use crate::samples::block::rows::{MAX_ROWS, Rows};
+use crate::samples::buffer::STRETCH;
 use crate::{Store, StoreError};
-use crew::{Crew, Job};
+use workers::{Crew, Job};
 
 /// Whoever reads one sample of a frame decompresses all of it: so much, or a single sample.
 const FRAME: usize = 16 << 20;
@@ -167,9 +168,9 @@ impl Load<'_> {
             return Ok(*at);
         }
         let mut state = self.store.shared.state.lock();
-        let own = state.topics.get(topic.0 as usize);
+        let own = state.topics.all().get(topic.0 as usize);
         let plan = own.ok_or(StoreError::UnknownTopicId(topic.0))?.plan.clone();
-        let id = state.series_at(topic, point);
+        let id = state.topics.series_at(topic, point)?;
         drop(state);
         self.known.entry(topic).or_default().insert(point.clone(), self.series.len());
         self.series.push(Series { id, plan, open: Vec::new(), held: Vec::new() });

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 
-use super::crew::{Due, Room};
+use super::output::Output;
+use super::workers::{Due, Room};
 use crate::StoreError;
-use crate::block::encode::Sealed;
-use crate::block::framed::Encoded;
-use crate::journal::coverage::LOADING;
+use crate::base::layout::PARTS;
+use crate::base::worker::Refusal;
+use crate::engine::shared::Shared;
+use crate::index::Entry;
 use crate::manifest::{Manifest, WITH_EXCERPTS};
-use crate::samples::Output;
-use crate::store::state::{Refusal, STRETCH, Shared};
-use crate::tables::index::Entry;
-use crate::tables::index::PARTS;
+use crate::recovery::coverage::LOADING;
+use crate::samples::block::encode::Sealed;
+use crate::samples::block::framed::Encoded;
+use crate::samples::buffer::STRETCH;
 
 /// Bytes after which the first files are listed: not much is lost if somebody ends it soon. Later ones may have twice as many each time.
 const FIRST: u64 = 1 << 20;
@@ -52,9 +54,11 @@ impl<'a> Writer<'a> {
     /// Writes what comes until there is no more.
     pub fn run(mut self, due: &Receiver<Option<Due>>, room: &Room) -> Result<(), StoreError> {
         let reserve = self.shared.options.min_free_bytes;
-        self.write(due, room).map_err(|error| match Refusal::of(self.shared, &error) {
-            full @ Refusal::Full { .. } => full.error(reserve),
-            Refusal::Failing { .. } => error,
+        self.write(due, room).map_err(|error| {
+            match Refusal::of(&self.shared.options, &self.shared.dir, &error) {
+                full @ Refusal::Full { .. } => full.error(reserve),
+                Refusal::Failing { .. } => error,
+            }
         })
     }
 
@@ -80,7 +84,7 @@ impl<'a> Writer<'a> {
     fn add(&mut self, series: u32, mut sealed: Sealed) -> Result<(), StoreError> {
         let age = {
             let state = self.shared.state.lock();
-            state.tables.keep.age(&state.topic_of(series))
+            state.tables.keep.age(&state.topics.name_of(series))
         };
         let class = (age, sealed.header.min_time.div_euclid(STRETCH));
         let file = match self.files.entry(class) {
@@ -138,11 +142,11 @@ impl<'a> Writer<'a> {
         // The names of series are on disk before a file that has some of them.
         shared.sync_to(last)?;
         // IMPORTANT: an index that is made anew takes the seqs of files for those of everything that is in files.
-        let waiting = shared.state.lock().first_waiting();
+        let waiting = shared.state.lock().samples.first_seq();
         if waiting.is_some_and(|waiting| waiting < first) {
             shared.seal_samples()?;
         }
-        if shared.abandoned.load(Ordering::Acquire) {
+        if shared.is_abandoned() {
             return Err(StoreError::Closed);
         }
         let new = entries.clone();
@@ -154,7 +158,10 @@ impl<'a> Writer<'a> {
             |_| {},
         )?;
         shared.merge.notify_one();
-        shared.state.lock().count(&counts);
+        let topics = &mut shared.state.lock().topics;
+        for (series, (samples, bytes)) in counts {
+            topics.count(topics.catalog().series[series as usize].topic, samples, bytes);
+        }
         Ok(())
     }
 }

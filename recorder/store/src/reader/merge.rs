@@ -10,9 +10,10 @@ use tidewire_idl::Sample;
 use super::order::{Order, Position, Receptions};
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::shard::path::ShardKey;
-use crate::volumes::Stored;
-use crate::{StoreError, TopicMeta};
+use crate::StoreError;
+use crate::catalog::TopicMeta;
+use crate::samples::remote::Stored;
+use crate::v1::path::ShardKey;
 
 /// Samples in order of time; see [`crate::StoreReader::merged`].
 ///

@@ -30,10 +30,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+pub(crate) mod latched;
 mod merge;
 mod order;
 mod refresh;
-mod scan;
+pub(crate) mod scan;
 mod since;
 mod snapshot;
 mod topics;
@@ -45,17 +46,18 @@ use std::sync::Arc;
 use tidewire_table::part::Cache;
 
 use crate::StoreError;
-use crate::agree::Agree;
+use crate::base::problem::Problem;
 use crate::catalog::TopicMeta;
+use crate::index::remote::Lend;
 use crate::manifest::Manifest;
-use crate::store::period_ns;
-use crate::tables::{TableState, Tables};
-use crate::verify::Problem;
-use crate::volumes::{Borrowed, Lend};
+use crate::rows::remote::Borrowed;
+use crate::rows::snapshot::Tables;
+use crate::rows::state::TableState;
+use crate::v1::path::period_ns;
 use refresh::Follower;
 use snapshot::Snapshot;
 
-pub use crate::block::pick::{Leaf, Leaves, Texts};
+pub use crate::samples::block::pick::{Leaf, Leaves, Texts};
 pub use merge::Merged;
 pub use order::{Order, Position};
 pub use scan::{Chunk, Chunks, Scan};
@@ -80,18 +82,11 @@ impl StoreReader {
     /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or
     /// the catalog cannot be read. A damaged shard is no error here: see [`Self::problems`].
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
-        Self::open_among(dir, None)
+        Self::open_with(dir.as_ref(), None)
     }
 
-    /// The same for a recording of a cluster: what this recorder has given away is asked of the others.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
-    pub fn open_among(
-        dir: impl AsRef<Path>,
-        lender: Option<Arc<dyn Agree>>,
-    ) -> Result<Self, StoreError> {
-        let dir = dir.as_ref().to_owned();
+    pub(crate) fn open_with(dir: &Path, lender: Option<Arc<dyn Lend>>) -> Result<Self, StoreError> {
+        let dir = dir.to_owned();
         let manifest = Manifest::read(&dir)?;
         let snapshot = Snapshot {
             period_ns: period_ns(&manifest),
@@ -113,7 +108,7 @@ impl StoreReader {
             through: 0,
             dir,
         };
-        let lender = lender.map(|lender| Arc::new(lender) as Arc<dyn Lend>);
+
         snapshot.tables.borrowed.lend_from(lender);
         let mut reader = Self {
             manifest,

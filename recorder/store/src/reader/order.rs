@@ -10,7 +10,7 @@ use tidewire_idl::{Guid, SampleInfo};
 
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::volumes::Stored;
+use crate::samples::remote::Stored;
 
 /// The time that orders samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]

@@ -24,19 +24,22 @@ use tidewire_table::{TableName, wire};
 
 use super::snapshot::{Missing, ShardState, Snapshot, TailSample, Topic};
 use crate::StoreError;
-use crate::block::plan::Plan;
+use crate::base::layout::{INDEX, JOURNAL};
+use crate::base::problem::Problem;
+use crate::catalog::series::Named;
 use crate::catalog::{self, Catalog, SeriesMeta};
+use crate::index::lmdb::DATA;
+use crate::index::lmdb::pages::{PageError, read_meta};
+use crate::index::lmdb::read::{View, check, read};
+use crate::index::remote_file::TopicName;
+use crate::index::rollup::Rollup;
+use crate::index::volumes::{Content, Volumes};
+use crate::index::{Entry, Kind, Listing};
 use crate::journal::record::{Record, SampleHead};
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
-use crate::rollups::Rollup;
-use crate::samples::{Named, SampleFile};
-use crate::shard::pages::{PageError, read_meta};
-use crate::shard::path::{self, DATA, period_of};
-use crate::shard::read::{View, check, read};
-use crate::store::JOURNAL;
-use crate::tables::index::{Entry, INDEX, Kind, Listing};
-use crate::verify::Problem;
-use crate::volumes::{Content, TopicName, Volumes};
+use crate::samples::block::plan::Plan;
+use crate::samples::file::SampleFile;
+use crate::v1::path::{self, period_of};
 
 /// A journal is read in pieces of this size, so that one waiting sample does not hold on to more.
 const PIECE: usize = 1 << 20;

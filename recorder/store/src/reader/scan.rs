@@ -7,15 +7,16 @@ use tidewire_idl::{Guid, InstanceState, Sample};
 
 use super::snapshot::{Snapshot, TailSample};
 use crate::StoreError;
-use crate::block::decode;
-use crate::block::header::{BlockHeader, Encoding, Stats};
-use crate::block::pick::{self, Leaves};
-use crate::block::plan::Plan;
 use crate::catalog::TopicMeta;
-use crate::samples::SampleFile;
-use crate::shard::key::{BLOCK, BlockKey, INDEX};
-use crate::shard::path::{DATA, ShardKey, period_of};
-use crate::volumes::Stored;
+use crate::index::lmdb::DATA;
+use crate::samples::block::decode;
+use crate::samples::block::header::{BlockHeader, Encoding, Stats};
+use crate::samples::block::pick::{self, Leaves};
+use crate::samples::block::plan::Plan;
+use crate::samples::file::SampleFile;
+use crate::samples::remote::Stored;
+use crate::v1::key::{BLOCK, BlockKey, INDEX};
+use crate::v1::path::{ShardKey, period_of};
 
 /// What to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use super::StoreReader;
 use super::scan::{Range, sealed_chunks, shards_in};
-use crate::block::decode;
-use crate::volumes::Stored;
-use crate::{Rollup, StoreError};
+use crate::StoreError;
+use crate::index::rollup::Rollup;
+use crate::samples::block::decode;
+use crate::samples::remote::Stored;
 
 /// Passes over what is damaged: whoever reads the samples is told.
 fn unharmed(times: Result<Vec<i64>, StoreError>) -> Result<Vec<i64>, StoreError> {

@@ -8,15 +8,17 @@ use tidewire_idl::Sample;
 use tidewire_table::Registry;
 use tidewire_table::part::Cache;
 
-use crate::block::plan::Plan;
 use crate::catalog::{SeriesMeta, TopicMeta};
-use crate::samples::SampleFile;
-use crate::shard::key::Watermark;
-use crate::shard::path::{DATA, ShardKey};
-use crate::shard::read::{View, read};
-use crate::tables::TableState;
-use crate::tables::index::Entry;
-use crate::volumes::{LentSamples, Stamp};
+use crate::index::Entry;
+use crate::index::lmdb::DATA;
+use crate::index::lmdb::read::{View, read};
+use crate::index::volumes::Stamp;
+use crate::rows::state::TableState;
+use crate::samples::block::plan::Plan;
+use crate::samples::file::SampleFile;
+use crate::samples::remote::LentSamples;
+use crate::v1::key::Watermark;
+use crate::v1::path::ShardKey;
 use crate::{PartitionBy, StoreError};
 
 /// Samples of some time that nobody lends.

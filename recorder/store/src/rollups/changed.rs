@@ -5,8 +5,9 @@ use std::ops::Range;
 
 use tidewire_table::TableName;
 
-use super::{Rollup, Windows};
-use crate::tables::{Tables, failed};
+use crate::index::rollup::{Rollup, Windows};
+use crate::rows::file::failed;
+use crate::rows::snapshot::Tables;
 use crate::{StoreError, StoreReader};
 
 /// A rollup that has all rows and ends at a time: only those of its open windows count as changed.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use tidewire_table::TableName;
 
-use super::marks::{AllMarks, Marks, rollup_table};
-use super::{Ranges, Rollup, Windows};
-use crate::tables::Tables;
+use crate::index::marks::{AllMarks, Marks, rollup_table};
+use crate::index::ranges::Ranges;
+use crate::index::rollup::{Rollup, Windows};
+use crate::rows::snapshot::Tables;
 use crate::{StoreError, StoreReader};
 
 /// What one rollup of a table or topic has.
@@ -41,7 +42,7 @@ pub(super) fn spans(windows: &Windows, every: i64) -> Ranges {
 }
 
 /// The rollups that are configured for a name, by the length of their windows.
-pub(super) fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
+pub fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
     let mut found: Vec<&Rollup> = rollups.iter().filter(|it| it.is_for(title)).collect();
     found.sort_by_key(|rollup| rollup.through);
     found.into_iter().map(|rollup| (rollup.every, rollup)).collect()
@@ -67,7 +68,7 @@ impl Tables {
     }
 
     /// The time of a table's first row. `None` if it has none, or that cannot be told.
-    pub(super) fn first_time(&self, name: &TableName) -> Option<i64> {
+    pub(crate) fn first_time(&self, name: &TableName) -> Option<i64> {
         let view = self.view(name, &(i64::MIN..=i64::MAX)).ok()??;
         Some(Ranges::of(&view).hull()?.start)
     }
@@ -142,7 +143,7 @@ impl StoreReader {
         self.tables().coverage_of(source, &changed, &|| self.first_time(topic))
     }
 
-    pub(super) fn first_time(&self, topic: &str) -> Option<i64> {
+    pub(crate) fn first_time(&self, topic: &str) -> Option<i64> {
         self.topics().iter().find(|it| it.meta.name == topic)?.first
     }
 }

@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use tidewire_table::TableName;
 
 use super::coverage::{configured, spans};
-use super::marks::{add, source_of};
-use super::{Ranges, Rollup};
-use crate::store::state::Shared;
-use crate::tables::Tables;
-use crate::tables::index::Kind;
-use crate::{Store, StoreError};
+use crate::StoreError;
+use crate::engine::shared::Shared;
+use crate::index::Kind;
+use crate::index::marks::{add, source_of};
+use crate::index::ranges::Ranges;
+use crate::index::rollup::Rollup;
+use crate::rows::snapshot::Tables;
 
 /// Rows of a table, or samples of a topic, that are about to expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,23 +52,6 @@ impl Tables {
             Ok((every, has))
         };
         configured(&self.rollups, &title).into_iter().map(has).collect()
-    }
-}
-
-impl Store {
-    /// Rows of a table before this time are older than they are kept: ns since the Unix epoch.
-    pub fn table_expired_before(&self, table: &TableName) -> i64 {
-        let keep = self.shared.state.lock().tables.keep.clone();
-        self.shared.cutoff(self.shared.age(&keep, table))
-    }
-
-    /// Marks rows as expired before they are removed. `false` if they have to stay: a rollup still needs them, or they may
-    /// have overwritten rows that still exist.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file cannot be read.
-    pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
-        Ok(!self.shared.hides_older(rows, self.now()) && self.shared.release(rows, false)?)
     }
 }
 

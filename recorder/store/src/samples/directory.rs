@@ -1,6 +1,7 @@
 //! The end of a file of samples: which blocks it has, and whose they are.
 
-use crate::block::header::BlockHeader;
+use super::block::header::BlockHeader;
+use crate::catalog::series::Named;
 use crate::journal::record::{u32_at, u64_at};
 
 /// What a file says about itself.
@@ -14,15 +15,6 @@ pub struct Directory {
     pub series: Vec<Named>,
     /// By series, time and arrival.
     pub blocks: Vec<Block>,
-}
-
-/// A series as the catalog had it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
-    pub id: u32,
-    pub topic: u32,
-    pub name: String,
-    pub point: String,
 }
 
 /// Where a block lies, and what is known of it.
@@ -146,7 +138,7 @@ impl<'a> Rest<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::header::Encoding;
+    use crate::samples::block::header::Encoding;
 
     #[test]
     fn comes_back_and_refuses_what_is_cut() {

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use tidewire_table::part::{Mended, ReadAt};
 
-use super::directory::{Block, Directory, Named, Total};
+use super::block::decode::{self, Decoded};
+use super::block::encode::Sealed;
+use super::block::plan::Plan;
+use super::directory::{Block, Directory, Total};
 use crate::StoreError;
-use crate::block::decode::{self, Decoded};
-use crate::block::encode::Sealed;
-use crate::block::plan::Plan;
+use crate::catalog::series::Named;
+use crate::index::Entry;
 use crate::journal::record::{u32_at, u64_at};
-use crate::tables::index::Entry;
 
 /// First and last bytes of a file.
 const MAGIC: [u8; 8] = *b"TWSAMP\r\n";

@@ -2,14 +2,11 @@
 //!
 //! A block holds samples of one series. `docs/format.md` draws the bytes.
 
-mod delete;
-mod directory;
-mod file;
-mod join;
-mod output;
-mod write;
-
-pub use directory::{Block, Named, Total};
-pub use file::{SampleFile, image, mend};
-pub use join::{join, select, unpack};
-pub use output::Output;
+pub mod block;
+pub mod buffer;
+pub mod directory;
+pub mod file;
+pub mod merge;
+pub mod packer;
+pub mod remote;
+pub mod topics;

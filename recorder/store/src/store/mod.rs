@@ -25,44 +25,44 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod append;
-mod begin;
-mod commit;
-mod feed;
-mod recover;
-mod seal;
-pub(crate) mod state;
-mod stats;
+mod deletion;
+mod maintenance;
+mod replication;
+mod rollups;
+mod volumes;
+pub(crate) mod write_hook;
 
-use std::fs;
-use std::io;
-use std::ops::RangeInclusive;
+use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::thread::JoinHandle;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::atomic::{AtomicI64, Ordering};
 
-use parking_lot::{Condvar, Mutex, RwLock};
+use parking_lot::RwLock;
+use tidewire_idl::Sample;
 use tidewire_table::part::Cache;
 use tidewire_table::{Batch, TableName};
 
-use crate::agree::{Agree, Change, Key, Told, deletion};
+use crate::catalog::tables::{Catalog, Policy};
 use crate::catalog::{TopicId, TopicMeta};
-use crate::journal::write::JournalWriter;
+use crate::engine::Engine;
+use crate::engine::create::prepare;
+use crate::engine::shared::Shared;
 use crate::lock::WriterLock;
-use crate::manifest::{FORMAT_VERSION, Manifest};
-use crate::tables::{Catalog, Flusher, Keep, Merger, Policy, Tables};
-use crate::volumes::Lend;
-use crate::{StoreError, StoreOptions, mount, tables};
-use begin::{create, prepare};
-use commit::Committer;
-use seal::Sealer;
-use state::Shared;
+use crate::maintenance::compaction::Merger;
+use crate::manifest::Manifest;
+use crate::replication::Agree;
+use crate::replication::command::Change;
+use crate::rows::batch::bytes;
+use crate::rows::snapshot::Tables;
+use crate::{StoreError, StoreOptions};
+use write_hook::Hooks;
 
-pub use feed::{Feed, News};
-pub use recover::{JOURNAL, Recovery};
-pub use stats::{StoreStats, TopicStats, disk_bytes};
+pub use crate::base::layout::{JOURNAL, disk_bytes};
+pub use crate::base::time::now_ns;
+pub use crate::engine::feed::{Feed, News};
+pub use crate::engine::stats::{StoreStats, TopicStats};
+pub use crate::recovery::Recovery;
+pub use crate::v1::path::period_ns;
 
 /// Bytes of decoded columns that the stores and readers of a process cache together, by default.
 pub const CACHE: usize = Cache::SHARED_BYTES;
@@ -72,11 +72,9 @@ pub const CACHE: usize = Cache::SHARED_BYTES;
 /// All methods may be called from several threads. Dropping it closes it.
 #[derive(Debug)]
 pub struct Store {
+    engine: Engine,
     pub(crate) shared: Arc<Shared>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
-    manifest: Manifest,
-    recovery: Recovery,
-    lock: Mutex<Option<WriterLock>>,
+    hooks: Hooks,
     /// Who carries what is written to other stores first.
     others: RwLock<Option<Arc<dyn Agree>>>,
 }
@@ -116,111 +114,11 @@ impl Store {
         options.check()?;
         let existed = prepare(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        Self::start(dir, options, existed, lock, clock)
-    }
-
-    /// The same for whoever has the lock already.
-    pub(crate) fn open_locked(
-        dir: PathBuf,
-        options: StoreOptions,
-        existed: bool,
-        lock: WriterLock,
-    ) -> Result<Self, StoreError> {
-        Self::start(dir, options, existed, lock, None)
-    }
-
-    fn start(
-        dir: PathBuf,
-        options: StoreOptions,
-        existed: bool,
-        lock: WriterLock,
-        clock: Option<Arc<AtomicI64>>,
-    ) -> Result<Self, StoreError> {
-        // Copies leave empty folders out, and an ended recording's journal is empty.
-        let journal = dir.join(JOURNAL);
-        fs::create_dir_all(&journal).map_err(StoreError::io(&journal, "create"))?;
-        options.files.sync_dir(&dir).map_err(StoreError::io(&dir, "sync"))?;
-        let mut manifest = if existed { Manifest::read(&dir)? } else { create(&dir, &options)? };
-        if manifest.format < FORMAT_VERSION {
-            // Everything stays where it is. What comes may be of a kind that older programs do not know.
-            manifest.format = FORMAT_VERSION;
-            manifest.write(&*options.files, &dir)?;
-        }
-        // A copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
-        let parts = dir.join(crate::tables::index::PARTS);
-        fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
-        let options = StoreOptions { partition: manifest.partition, ..options };
-        let period_ns = period_ns(&manifest);
-        let recovered = recover::recover(&dir, &options, period_ns)?;
-        report(&dir, &recovered.report);
-        if let Some(kind) = mount::remote(&dir) {
-            tracing::warn!(
-                "{} is on a remote file system ({kind}), where recorded blocks may get damaged: record \
-                 to a local disk and copy the folder afterwards; it can be read from there",
-                dir.display()
-            );
-        }
-        let shared = Arc::new(Shared {
-            acknowledged: AtomicU64::new(recovered.state.next_seq - 1),
-            loading: AtomicU64::new(u64::MAX),
-            changed: AtomicU64::new(0),
-            sealed_below: AtomicU64::new(0),
-            state: Mutex::new(recovered.state),
-            commit: Condvar::new(),
-            seal: Condvar::new(),
-            flush: Condvar::new(),
-            merge: Condvar::new(),
-            next_part: AtomicU64::new(recovered.index.listing.next.max(1)),
-            share: tables::share::Share::default(),
-            index: Mutex::new(recovered.index),
-            cache: Arc::new(Cache::shared()),
-            changing: Mutex::new(()),
-            changes: AtomicUsize::new(0),
-            deleting: Mutex::new(()),
-            deletions: AtomicU64::new(0),
-            is_replica: AtomicBool::new(false),
-            clock,
-            registry: recovered.registry,
-            gate: Default::default(),
-            inspectors: Default::default(),
-            damage: Default::default(),
-            progress: Condvar::new(),
-            gone: AtomicI64::new(i64::MIN),
-            abandoned: AtomicBool::new(false),
-            commit_interval: Mutex::new(options.commit_interval),
-            options,
-            period_ns,
-            dir,
-        });
-        let options = &shared.options;
-        let journal = JournalWriter::new(
-            options.files.clone(),
-            shared.dir.join(JOURNAL),
-            options.fsync,
-            options.segment_bytes,
-            recovered.segments,
-        );
-        let committer = Committer::new(
-            shared.clone(),
-            journal,
-            recovered.damaged,
-            recovered.last_seq,
-            recovered.rewrite_catalog,
-        );
-        let sealer = Sealer::new(shared.clone());
-        let (flusher, merger) = (Flusher::new(shared.clone()), Merger::new(shared.clone()));
-        let threads = vec![
-            spawn("store-commit", move || committer.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-seal", move || sealer.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-flush", move || flusher.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-merge", move || merger.run()).map_err(start_failed(&shared.dir))?,
-        ];
+        let engine = Engine::start(dir, options, existed, lock, clock, Merger::run_on)?;
         Ok(Self {
-            shared,
-            threads: Mutex::new(threads),
-            manifest,
-            recovery: recovered.report,
-            lock: Mutex::new(Some(lock)),
+            shared: engine.shared.clone(),
+            engine,
+            hooks: Hooks::default(),
             others: RwLock::default(),
         })
     }
@@ -230,23 +128,6 @@ impl Store {
         self.shared.now()
     }
 
-    /// Does one step of compaction, and says whether there was one to do.
-    ///
-    /// # Errors
-    /// The disk refuses.
-    pub fn compact_once(&self) -> Result<bool, StoreError> {
-        let _work = self.shared.changing.lock();
-        Merger::new(self.shared.clone()).join()
-    }
-
-    /// Compacts files and removes expired ones now, as is done in the background.
-    ///
-    /// # Errors
-    /// The disk refuses.
-    pub fn maintain(&self) -> Result<(), StoreError> {
-        Merger::new(self.shared.clone()).maintain()
-    }
-
     /// The recording's folder.
     pub fn dir(&self) -> &Path {
         &self.shared.dir
@@ -254,17 +135,17 @@ impl Store {
 
     /// Whether the recording has samples of topics, or had some.
     pub fn has_topics(&self) -> bool {
-        !self.shared.state.lock().topics.is_empty()
+        !self.shared.state.lock().topics.all().is_empty()
     }
 
     /// The recording's fixed properties.
     pub fn manifest(&self) -> &Manifest {
-        &self.manifest
+        &self.engine.manifest
     }
 
     /// What opening found.
     pub fn recovery(&self) -> &Recovery {
-        &self.recovery
+        &self.engine.recovery
     }
 
     /// Registers a topic and returns once the catalog on disk has it, or finds the one registered with the same name and type; a changed QoS
@@ -291,44 +172,11 @@ impl Store {
         let batch = self.let_in(batch)?;
         let Some(others) = self.others() else { return self.shared.write(batch) };
         self.refusal().map_or(Ok(()), Err)?;
-        if let Some(batch) = tables::bytes(batch)? {
+        if let Some(batch) = bytes(batch)? {
             others.rows(batch, None)?;
         }
         // It is safe already.
         Ok(0)
-    }
-
-    /// Has others agree on all rows and changes from now on, before the store takes them in. `None` ends that.
-    pub fn agree(&self, others: Option<Arc<dyn Agree>>) {
-        let lender = others.clone().map(|others| Arc::new(others) as Arc<dyn Lend>);
-        self.shared.state.lock().tables.borrowed.lend_from(lender);
-        self.shared.is_replica.store(others.is_some(), Ordering::Release);
-        *self.others.write() = others;
-    }
-
-    /// Writes rows that have a key, where others agree on them: they know the keys of all. Returns `None` where this
-    /// store is alone.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
-    pub fn write_once(&self, batch: &mut Batch, key: Key) -> Result<Option<Told>, StoreError> {
-        let Some(others) = self.others() else { return Ok(None) };
-        self.refusal().map_or(Ok(()), Err)?;
-        let batch = self.let_in(std::mem::replace(batch, self.batch()))?;
-        match tables::bytes(batch)? {
-            Some(batch) => others.rows(batch, Some(key)).map(Some),
-            None => Ok(Some(Told::Written)),
-        }
-    }
-
-    /// Whether others have to agree on what is written.
-    pub fn is_agreed(&self) -> bool {
-        self.others.read().is_some()
-    }
-
-    /// Those that have to agree on what is written, if there are others.
-    pub fn others(&self) -> Option<Arc<dyn Agree>> {
-        self.others.read().clone()
     }
 
     /// Carries out a change, here or everywhere.
@@ -344,18 +192,18 @@ impl Store {
     /// # Errors
     /// The disk refuses, or the store is closed.
     pub fn wait(&self, seq: u64) -> Result<(), StoreError> {
-        self.shared.wait(seq)
+        self.shared.sync_to(seq).map(drop)
     }
 
     /// The descriptions of its topics in the order in which they came, without the first `skipped`.
     pub fn topics_from(&self, skipped: usize) -> Vec<Arc<TopicMeta>> {
         let state = self.shared.state.lock();
-        state.topics.iter().skip(skipped).map(|topic| topic.meta.clone()).collect()
+        state.topics.all().iter().skip(skipped).map(|topic| topic.meta.clone()).collect()
     }
 
     /// Whether a topic of this name was recorded.
     pub fn has_topic(&self, name: &str) -> bool {
-        self.shared.state.lock().topics.iter().any(|topic| topic.meta.name == name)
+        self.shared.state.lock().topics.all().iter().any(|topic| topic.meta.name == name)
     }
 
     /// The databases and tables as of now, without their rows.
@@ -366,12 +214,6 @@ impl Store {
     /// All tables as of now, with every row that was written.
     pub fn tables(&self) -> Tables {
         self.shared.tables()
-    }
-
-    /// Says what may go from now on: the oldest rows and samples, by whole files. It is logged what goes.
-    pub fn keep(&self, keep: Keep) {
-        self.shared.state.lock().tables.keep = Arc::new(keep);
-        self.shared.merge.notify_all();
     }
 
     /// Makes a database; nothing happens if it is there.
@@ -422,24 +264,6 @@ impl Store {
         self.change(Change::DropTable { table: name.into() })
     }
 
-    /// Removes the rows of some series (numbers of the table's view) in a range of time. A table
-    /// without rows is no longer listed. Its rollups are built again from the rows that are left: see also [`Self::delete_where`].
-    ///
-    /// # Errors
-    /// The disk refuses.
-    pub fn delete(
-        &self,
-        name: &TableName,
-        series: &[u32],
-        times: &RangeInclusive<i64>,
-    ) -> Result<(), StoreError> {
-        let Some(others) = self.others() else { return self.shared.delete(name, series, times) };
-        match deletion(&self.shared, name, series, times) {
-            Some(change) => others.change(change),
-            None => Ok(()),
-        }
-    }
-
     /// Follows what comes in from now on.
     pub fn follow(&self) -> Feed {
         self.shared.state.lock().followers.add()
@@ -447,9 +271,7 @@ impl Store {
 
     /// Highest journal seq that is on disk with all before it. Never goes back.
     pub fn acknowledged(&self) -> u64 {
-        let journalled = self.shared.acknowledged.load(Ordering::Acquire);
-        // IMPORTANT: read last. What is loaded gets its seqs before the journal is beyond them.
-        journalled.min(self.shared.loading.load(Ordering::Acquire) - 1)
+        self.shared.durable_seq()
     }
 
     /// Changes [`StoreOptions::commit_interval`], from the next commit on.
@@ -483,13 +305,7 @@ impl Store {
     /// Where the disk refuses to the end. What was acknowledged is then in the journal and the next
     /// opening goes on from there.
     pub fn close(self) -> Result<(), StoreError> {
-        self.shut()
-    }
-
-    /// The same, but nobody else can write until the lock is dropped.
-    pub(crate) fn close_locked(self) -> Result<Option<WriterLock>, StoreError> {
-        let lock = self.lock.lock().take();
-        self.shut().map(|()| lock)
+        self.engine.shut()
     }
 
     /// Ends at once and seals nothing, as if the process had been killed now: for tests of
@@ -497,69 +313,78 @@ impl Store {
     #[doc(hidden)]
     pub fn abandon(self) {
         self.shared.abandoned.store(true, Ordering::Release);
-        let _ = self.shut();
+        let _ = self.engine.shut();
     }
 
-    fn shut(&self) -> Result<(), StoreError> {
-        self.shared.state.lock().closing = true;
-        let Shared { commit, seal, flush, merge, progress, .. } = &*self.shared;
-        for condvar in [commit, seal, flush, merge, progress] {
-            condvar.notify_all();
-        }
-        for thread in self.threads.lock().drain(..) {
-            let _ = thread.join();
-        }
-        drop(self.lock.lock().take());
-        let state = self.shared.state.lock();
-        let refusal = state.journal_refusal.as_ref().or(state.shard_refusal.as_ref());
-        let refusal = refusal.or(state.part_refusal.as_ref());
-        let unsafe_still = state.next_seq - 1 > self.acknowledged();
-        match refusal {
-            Some(refusal) if unsafe_still || state.first_unsealed() < state.next_seq => {
-                Err(refusal.error(self.shared.options.min_free_bytes))
+    /// What a topic is called.
+    pub fn topic_name(&self, topic: TopicId) -> Option<String> {
+        self.shared.state.lock().topics.all().get(topic.0 as usize).map(|it| it.meta.name.clone())
+    }
+
+    /// Bytes that its disk has left, if the system tells.
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.shared.options.files.free_bytes(self.dir()).ok()
+    }
+
+    /// Why this store's own disk takes no new rows now, if so.
+    pub fn refusal(&self) -> Option<StoreError> {
+        self.shared.refusal()
+    }
+
+    /// The last journal seq that was given to rows or samples.
+    pub fn last_seq(&self) -> u64 {
+        self.shared.state.lock().journal.last_seq()
+    }
+
+    /// Returns once all rows of tables are in files.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn flush(&self) -> Result<(), StoreError> {
+        self.shared.flush_all()
+    }
+
+    /// Takes a sample in and returns its journal seq. It is safe once [`Self::acknowledged`] has
+    /// reached that. Waits while the disk is behind by more than the options allow. Others do not get it:
+    /// [`Agree::captured`](crate::agree::Agree::captured) is for that.
+    ///
+    /// If a [`Gate`](crate::Gate) stops the sample, the seq is that of what is told of it.
+    ///
+    /// # Errors
+    /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk takes nothing: the
+    /// sample is not taken in and may be offered again.
+    pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
+        let mut told = None;
+        let passes = self.inspect(topic, sample, &mut told)?;
+        if let Some(told) = told {
+            let seq = self.shared.write(told)?;
+            if !passes {
+                return Ok(seq);
             }
-            _ => Ok(()),
         }
+        self.shared.append(topic, sample, false)
+    }
+
+    /// A description of a topic with the QoS that the recording has of it, which [`TopicMeta::add_writer`] adds to.
+    pub fn with_known_offers(&self, meta: TopicMeta) -> TopicMeta {
+        let state = self.shared.state.lock();
+        let is_same = |own: &&std::sync::Arc<TopicMeta>| {
+            own.name == meta.name && own.type_name == meta.type_name
+        };
+        let known = state.topics.all().iter().map(|topic| &topic.meta).rfind(is_same);
+        TopicMeta { qos: known.map_or(meta.qos.clone(), |known| known.qos.clone()), ..meta }
+    }
+
+    /// How many descriptions of topics it has. It never shrinks.
+    pub fn topic_count(&self) -> usize {
+        self.shared.state.lock().topics.all().len()
     }
 }
 
 impl Drop for Store {
     fn drop(&mut self) {
-        if let Err(error) = self.shut() {
+        if let Err(error) = self.engine.shut() {
             tracing::error!(%error, "closing the recording");
         }
     }
-}
-
-/// Nanoseconds of a shard's period.
-pub fn period_ns(manifest: &Manifest) -> i64 {
-    i64::try_from(manifest.period_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000)
-}
-
-pub fn now_ns() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |d| i64::try_from(d.as_nanos()).unwrap_or(i64::MAX))
-}
-
-fn report(dir: &Path, recovery: &Recovery) {
-    if recovery.replayed > 0 || recovery.torn_bytes > 0 {
-        tracing::info!(
-            dir = %dir.display(),
-            replayed = recovery.replayed,
-            torn_bytes = recovery.torn_bytes,
-            "recovered from the journal"
-        );
-    }
-    for problem in &recovery.problems {
-        tracing::error!("{problem}");
-    }
-}
-
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(work)
-}
-
-fn start_failed(dir: &Path) -> impl Fn(io::Error) -> StoreError {
-    let path: PathBuf = dir.to_owned();
-    move |source| StoreError::Io { path: path.clone(), doing: "start a thread for", source }
 }

@@ -1,0 +1,111 @@
+//! `tidewire.json`: what makes a folder a recording, and which version of the format it has.
+//!
+//! ```
+//! use tidewire_store::{Manifest, Store, StoreOptions};
+//!
+//! let dir = tempfile::tempdir()?;
+//! Store::open(dir.path(), StoreOptions::default())?.close()?;
+//! assert_eq!(Manifest::read(dir.path())?.format, tidewire_store::FORMAT_VERSION);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::error::StoreError;
+use super::options::{PartitionBy, StoreOptions};
+use crate::files::{self, Files};
+
+pub use super::layout::MANIFEST;
+
+/// The format version of a new recording.
+pub const FORMAT_VERSION: u64 = 2;
+
+/// The format version of a recording that has [volumes](crate::volumes).
+pub const WITH_VOLUMES: u64 = 3;
+
+/// The format version of a recording with blocks of which others have compressed the payloads, and the highest that this program reads.
+pub const WITH_EXCERPTS: u64 = 4;
+
+/// The recording's fixed properties.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// Always `"tidewire recording"`.
+    pub kind: String,
+    /// Version of the folder's format.
+    pub format: u64,
+    /// Length of a shard's period in seconds.
+    pub period_s: u64,
+    /// Which points share a shard.
+    pub partition: PartitionBy,
+    /// When the recording was created: ns since the Unix epoch.
+    pub created_ns: i64,
+}
+
+const KIND: &str = "tidewire recording";
+
+impl Manifest {
+    pub(crate) fn new(options: &StoreOptions, created_ns: i64) -> Self {
+        Self {
+            kind: KIND.to_owned(),
+            format: FORMAT_VERSION,
+            period_s: options.period.as_secs(),
+            partition: options.partition,
+            created_ns,
+        }
+    }
+
+    /// Reads and checks the manifest of a recording.
+    pub fn read(dir: &Path) -> Result<Self, StoreError> {
+        let path = path(dir);
+        let text = match fs::read(&path) {
+            Ok(text) => text,
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
+                return Err(StoreError::NotARecording { dir: dir.to_owned() });
+            }
+            Err(source) => return Err(StoreError::Io { path, doing: "read", source }),
+        };
+        let bad = |what: String| StoreError::Manifest { path: path.clone(), what };
+        let json: serde_json::Value =
+            serde_json::from_slice(&text).map_err(|e| bad(format!("not JSON: {e}")))?;
+        // The version is looked at before anything else: a newer one may have other fields.
+        if json["kind"] != KIND {
+            return Err(bad(format!("\"kind\" is {}, not {KIND:?}", json["kind"])));
+        }
+        let found = json["format"].as_u64();
+        let found = found.ok_or_else(|| bad("\"format\" is not a number".into()))?;
+        if found > WITH_EXCERPTS {
+            return Err(StoreError::NewerVersion {
+                dir: dir.to_owned(),
+                found,
+                supported: WITH_EXCERPTS,
+            });
+        }
+        let manifest: Self = serde_json::from_value(json).map_err(|e| bad(e.to_string()))?;
+        if manifest.period_s == 0 {
+            return Err(bad("\"period_s\" is 0".into()));
+        }
+        Ok(manifest)
+    }
+
+    /// Sees to it that programs leave the recording alone that do not know a version of the format. Returns once that is on disk.
+    pub(crate) fn raise(files: &dyn Files, dir: &Path, format: u64) -> Result<(), StoreError> {
+        let manifest = Self::read(dir)?;
+        if manifest.format >= format {
+            return Ok(());
+        }
+        Self { format, ..manifest }.write(files, dir)
+    }
+
+    pub(crate) fn write(&self, files: &dyn Files, dir: &Path) -> Result<(), StoreError> {
+        let path = path(dir);
+        let text = crate::json::encode_pretty(self);
+        files::replace(files, &path, text.as_bytes()).map_err(StoreError::io(&path, "write"))
+    }
+}
+
+fn path(dir: &Path) -> PathBuf {
+    dir.join(MANIFEST)
+}

@@ -1,0 +1,99 @@
+//! The status of a background thread that writes to disk.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::error::StoreError;
+use super::options::StoreOptions;
+
+/// Why appends are refused.
+#[derive(Debug, Clone)]
+pub enum Refusal {
+    Full { path: PathBuf, free: u64 },
+    Failing { path: PathBuf, what: String },
+}
+
+impl Refusal {
+    /// What an error means for whoever wants to write.
+    pub fn of(options: &StoreOptions, dir: &Path, error: &StoreError) -> Self {
+        let io = match error {
+            StoreError::Io { source, path, .. } => Some((source, path.clone())),
+            StoreError::Shard { source: heed::Error::Io(source), dir, .. } => {
+                Some((source, dir.clone()))
+            }
+            _ => None,
+        };
+        match io {
+            Some((source, path))
+                if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
+                let free = options.files.free_bytes(dir).unwrap_or(0);
+                Self::Full { path, free }
+            }
+            _ => Self::Failing { path: dir.to_owned(), what: error.to_string() },
+        }
+    }
+
+    pub fn error(&self, reserve: u64) -> StoreError {
+        match self.clone() {
+            Self::Full { path, free } => StoreError::DiskFull { path, free, reserve },
+            Self::Failing { path, what } => StoreError::Refusing { path, what },
+        }
+    }
+}
+
+/// Requests to a background thread, and its health. Requests are numbered from 1 and complete in order.
+#[derive(Debug, Default)]
+pub struct WorkerStatus {
+    requested: u64,
+    completed: u64,
+    refusal: Option<Refusal>,
+    has_exited: bool,
+}
+
+impl WorkerStatus {
+    /// Adds a request and returns its number.
+    pub fn request(&mut self) -> u64 {
+        self.requested += 1;
+        self.requested
+    }
+
+    pub fn requested(&self) -> u64 {
+        self.requested
+    }
+
+    pub fn completed(&self) -> u64 {
+        self.completed
+    }
+
+    pub fn has_requests(&self) -> bool {
+        self.requested > self.completed
+    }
+
+    /// Completes all requests up to `request`.
+    pub fn complete(&mut self, request: u64) {
+        self.completed = self.completed.max(request);
+    }
+
+    /// Why the last write failed, until a retry succeeds.
+    pub fn refusal(&self) -> Option<&Refusal> {
+        self.refusal.as_ref()
+    }
+
+    /// Returns whether the write before this one had succeeded, so that an outage is logged once.
+    pub fn fail(&mut self, refusal: Refusal) -> bool {
+        self.refusal.replace(refusal).is_none()
+    }
+
+    pub fn succeed(&mut self) {
+        self.refusal = None;
+    }
+
+    pub fn exit(&mut self) {
+        self.has_exited = true;
+    }
+
+    pub fn has_exited(&self) -> bool {
+        self.has_exited
+    }
+}

@@ -1,0 +1,113 @@
+//! The QoS of each writer of a topic.
+//!
+//! [`TopicMeta::qos`] is one offer that serves the readers of all writers. Where the writers differ, its member `offers` lists each
+//! different offer with its writers. The first one lists none: it stands for all others.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+use tidewire_idl::Guid;
+use tidewire_qos::{Durability, Qos};
+
+use super::TopicMeta;
+
+/// Different offers of one topic. Further writers count as those of the first.
+const MAX_OFFERS: usize = 8;
+
+/// Writers that are listed for one offer. The oldest are forgotten.
+const MAX_WRITERS: usize = 256;
+
+#[derive(Serialize, Deserialize)]
+struct Offer {
+    qos: Qos,
+    /// GUIDs as 32 hexadecimal digits.
+    writers: Vec<String>,
+}
+
+/// The different offers of a topic's writers.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Offers {
+    all: Vec<Qos>,
+    of_writer: HashMap<Guid, usize>,
+}
+
+impl Offers {
+    /// Empty if the recording has no QoS of the topic.
+    pub fn all(&self) -> &[Qos] {
+        &self.all
+    }
+
+    /// Which of them a writer made.
+    pub fn index_of(&self, writer: &Guid) -> usize {
+        self.of_writer.get(writer).copied().unwrap_or(0)
+    }
+
+    /// Whether two offers serve the same readers in the same way.
+    pub fn are_alike(a: &Qos, b: &Qos) -> bool {
+        (
+            a.reliability.is_reliable(),
+            a.durability,
+            a.deadline,
+            a.lifespan,
+            a.ownership,
+            a.ownership_strength,
+        ) == (
+            b.reliability.is_reliable(),
+            b.durability,
+            b.deadline,
+            b.lifespan,
+            b.ownership,
+            b.ownership_strength,
+        ) && (&a.liveliness, &a.partition) == (&b.liveliness, &b.partition)
+    }
+}
+
+impl TopicMeta {
+    fn listed_offers(&self) -> Vec<Offer> {
+        let only =
+            || Some(vec![Offer { qos: Qos::deserialize(&self.qos).ok()?, writers: Vec::new() }]);
+        Vec::deserialize(&self.qos["offers"]).ok().or_else(only).unwrap_or_default()
+    }
+
+    /// What its writers offered.
+    pub fn offers(&self) -> Offers {
+        let mut offers = Offers::default();
+        for (at, Offer { qos, writers }) in self.listed_offers().into_iter().enumerate() {
+            let writers = writers.iter().filter_map(|text| u128::from_str_radix(text, 16).ok());
+            offers.of_writer.extend(writers.map(|guid| (Guid(guid.to_be_bytes()), at)));
+            offers.all.push(qos);
+        }
+        offers
+    }
+
+    /// Notes what a writer offers. Returns whether the topic has to be registered again.
+    pub fn add_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
+        let (mut all, text) =
+            (self.listed_offers(), format!("{:032x}", u128::from_be_bytes(writer.0)));
+        let at = match all.iter().position(|offer| Offers::are_alike(&offer.qos, qos)) {
+            Some(at) if at == 0 || all[at].writers.contains(&text) => return false,
+            Some(at) => at,
+            None if all.len() == MAX_OFFERS => return false,
+            None => {
+                all.push(Offer { qos: qos.clone(), writers: Vec::new() });
+                all.len() - 1
+            }
+        };
+        let writers = &mut all[at].writers;
+        writers.extend((at > 0).then_some(text));
+        writers.drain(..writers.len().saturating_sub(MAX_WRITERS));
+        self.qos =
+            serde_json::json!(all.iter().map(|offer| offer.qos.clone()).reduce(Qos::or_stronger));
+        if all.len() > 1 {
+            self.qos["offers"] = serde_json::json!(all);
+        }
+        true
+    }
+
+    /// Whether late readers get a writer's last sample, however old it is.
+    pub fn is_latched(&self) -> bool {
+        let is_latched =
+            |qos: &Qos| qos.durability > Durability::Volatile && qos.lifespan.is_infinite();
+        self.offers().all.iter().any(is_latched)
+    }
+}

@@ -1,0 +1,185 @@
+//! What is not written but changed: databases, policies, and rows that go.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use tidewire_table::{POLICY, TableName, part};
+
+use crate::StoreError;
+use crate::engine::shared::Shared;
+use crate::index::marks::{Rolled, rollup_table, source_of};
+use crate::index::ranges::Ranges;
+use crate::index::remote::Removal;
+use crate::maintenance::compaction::rewrite::Gone;
+use crate::rows::batch::tags_of;
+use crate::rows::memtable::Memory;
+
+/// Makes writers wait while it lives.
+struct Pause<'a>(&'a Shared);
+
+impl<'a> Pause<'a> {
+    fn begin(shared: &'a Shared) -> Self {
+        shared.state.lock().flush.pause_writes();
+        Self(shared)
+    }
+}
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.0.state.lock().flush.resume_writes();
+        self.0.progress.notify_all();
+    }
+}
+
+impl Shared {
+    pub fn drop_policy(&self, database: &str, name: &str) -> Result<(), StoreError> {
+        self.drop_tables(|table| table.database == database && table.policy == name)?;
+        self.change_database(database, |database| {
+            if let Some(database) = database {
+                database.policies.remove(name);
+                if database.default == name {
+                    // Rows have to be somewhere.
+                    database.default = POLICY.to_owned();
+                    database.policies.entry(POLICY.to_owned()).or_default();
+                }
+            }
+        })
+    }
+
+    pub fn drop_database(&self, name: &str) -> Result<(), StoreError> {
+        self.drop_tables(|table| table.database == name)?;
+        self.change_database(name, |database| *database = None)
+    }
+
+    /// Removes tables with their rows, columns and rollups.
+    pub fn drop_tables(&self, named: impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
+        let _deleting = self.begin_deletion();
+        let _rewrite = self.rewrite.foreground();
+        let marks = self.state.lock().tables.marks.clone();
+        let is_rollup = |table: &TableName| {
+            source_of(&marks, table)
+                .is_some_and(|(source, _)| !marks[&source].is_topic && named(&source))
+        };
+        let which = |table: &TableName| named(table) || is_rollup(table);
+        let dropped: Vec<TableName> = {
+            let catalog = self.state.lock().tables.catalog.clone();
+            catalog.tables.iter().filter(|table| which(table)).cloned().collect()
+        };
+        if dropped.is_empty() {
+            return Ok(());
+        }
+        let rollups: Vec<_> = dropped.iter().filter_map(|table| source_of(&marks, table)).collect();
+        if !rollups.is_empty() {
+            self.update_marks(|all| {
+                for (source, every) in rollups {
+                    let Some(rolled) = all.get_mut(&source) else { continue };
+                    rolled.version += 1;
+                    rolled.rollups.entry(every).or_default().forget(&Ranges::all());
+                }
+            })?;
+        }
+        self.remove_away(&Removal::Tables(&which))?;
+        // Most of the work is done while others write. What they have written to these tables
+        // meanwhile goes as well.
+        self.drop_rows(&which)?;
+        let _pause = Pause::begin(self);
+        self.drop_rows(&which)?;
+        self.forget(&which)
+    }
+
+    /// Takes tables that have no rows out of the list.
+    fn forget(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
+        self.publish(
+            |listing| {
+                listing.tables.retain(|_, table| !which(&table.name()));
+                let stays = |name: &TableName, rolled: &Rolled| rolled.is_topic || !which(name);
+                if !listing.marks.iter().all(|(name, rolled)| stays(name, rolled)) {
+                    Arc::make_mut(&mut listing.marks).retain(|name, rolled| stays(name, rolled));
+                }
+            },
+            |tables| {
+                Arc::make_mut(&mut tables.catalog).tables.retain(|name| !which(name));
+                self.registry.forget(which);
+            },
+        )
+    }
+
+    fn drop_rows(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
+        self.flush_all()?;
+        for file in self.files() {
+            let part = file.open(&self.registry, &self.cache)?;
+            if part.tables().iter().any(|table| which(&table.table().name)) {
+                let gone = |table: &tidewire_table::Table| which(&table.name).then_some(Gone::All);
+                self.rewrite(&[file], gone, &|| false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes rows of a table, and the table if neither it nor its rollups have others.
+    pub fn remove_rows(
+        &self,
+        name: &TableName,
+        series: &[u32],
+        times: &RangeInclusive<i64>,
+    ) -> Result<(), StoreError> {
+        let Some(table) = self.registry.find(name) else { return Ok(()) };
+        let mut series = series.to_vec();
+        series.sort_unstable();
+        let without = part::Without { series: &series, times: times.clone() };
+        let _rewrite = self.rewrite.foreground();
+        if self.registry.find(name).is_none_or(|now| now.id != table.id) {
+            // Dropped meanwhile; these series are of another table by now.
+            return Ok(());
+        }
+        let (first, last) = (*times.start(), *times.end());
+        let tags = tags_of(&table.series.read(), &series);
+        self.remove_away(&Removal::Rows { table: name, series: &tags, first, last })?;
+        self.flush_all()?;
+        for file in self.files() {
+            if !file.touches(*times.start(), *times.end()) {
+                continue;
+            }
+            let part = file.open(&self.registry, &self.cache)?;
+            if part
+                .of_table(table.id)
+                .flat_map(|own| own.series())
+                .any(|own| series.binary_search(own).is_ok())
+            {
+                let gone = |own: &tidewire_table::Table| {
+                    (own.id == table.id).then(|| Gone::Some(without.clone()))
+                };
+                self.rewrite(&[file], gone, &|| false)?;
+            }
+        }
+        let tables = self.tables();
+        let mut rollups = tables.marks.get(name).into_iter().flat_map(|it| it.rollups.keys());
+        if rollups.any(|every| tables.catalog.tables.contains(&rollup_table(name, *every)))
+            || self.has_rows(table.id)?
+        {
+            return Ok(());
+        }
+        // Whoever writes to it now makes another table, once this one is gone.
+        let _pause = Pause::begin(self);
+        if self.has_rows(table.id)? { Ok(()) } else { self.forget(&|other| other == name) }
+    }
+
+    fn has_rows(&self, table: u32) -> Result<bool, StoreError> {
+        let tables = self.state.lock().tables.clone();
+        let has = |memory: &Arc<Memory>| memory.runs.contains_key(&table);
+        if has(&tables.active) || tables.frozen.as_ref().is_some_and(has) {
+            return Ok(true);
+        }
+        let name = self.registry.tables().get(table as usize).map(|table| table.name.clone());
+        if name.is_some_and(|name| tables.may_be_away(&name)) {
+            return Ok(true);
+        }
+        for file in &tables.parts.files {
+            let part = file.open(&self.registry, &self.cache)?;
+            if part.of_table(table).next().is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

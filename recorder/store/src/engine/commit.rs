@@ -1,0 +1,295 @@
+//! The committing thread: one group commit after the other, each one write and one fdatasync.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::shared::Shared;
+use super::state::State;
+use crate::base::worker::Refusal;
+use crate::catalog;
+use crate::files::{self, LogFile};
+use crate::journal::queue::{Batch, MARK};
+use crate::journal::record;
+use crate::journal::segment::HEADER;
+use crate::journal::write::JournalWriter;
+
+/// Pause between attempts while the disk refuses.
+const RETRY: Duration = Duration::from_millis(100);
+/// Bytes of a journal without need that nobody minds.
+const LARGE: u64 = 64 << 10;
+/// How often free space is looked at.
+const FREE_CHECK: Duration = Duration::from_millis(500);
+
+pub struct Committer {
+    shared: Arc<Shared>,
+    journal: JournalWriter,
+    /// Segments in which recovery found damage: kept when they are done with.
+    damaged: Vec<PathBuf>,
+    catalog: Option<Box<dyn LogFile>>,
+    free_checked: Option<Instant>,
+    /// Buffer of the last batch, for the next one.
+    spare: Vec<u8>,
+    /// Last seq in the journal on disk. Not the same as `acknowledged` right after an opening, when
+    /// that stands at the end of a reservation.
+    durable: u64,
+    /// A catalog write failed: what is on disk is unknown, so the file is written anew.
+    rewrite_catalog: bool,
+}
+
+/// What there is to do.
+struct Work {
+    batch: Batch,
+    last_seq: u64,
+    catalog: Vec<u8>,
+    catalog_wanted: u64,
+    closing: bool,
+}
+
+impl Committer {
+    pub fn new(
+        shared: Arc<Shared>,
+        journal: JournalWriter,
+        damaged: Vec<PathBuf>,
+        durable: u64,
+        rewrite_catalog: bool,
+    ) -> Self {
+        Self {
+            shared,
+            journal,
+            damaged,
+            catalog: None,
+            free_checked: None,
+            spare: Vec::new(),
+            durable,
+            rewrite_catalog,
+        }
+    }
+
+    pub fn run(mut self) {
+        loop {
+            let mut work = self.next_work();
+            if self.shared.is_abandoned() || !self.commit(&mut work) {
+                break;
+            }
+            self.retire();
+            self.check_free();
+            if work.closing && self.finished() {
+                break;
+            }
+            self.spare = work.batch.bytes;
+            self.spare.clear();
+        }
+        self.shared.state.lock().journal.worker.exit();
+        self.shared.progress.notify_all();
+        self.shared.seal.notify_all();
+    }
+
+    /// While closing: whether all is written. Removes the journal if all is sealed, too.
+    fn finished(&mut self) -> bool {
+        let state = self.shared.state.lock();
+        let done = state.has_stopped_writing_files() && !state.has_uncommitted();
+        let sealed = state.is_all_in_files();
+        drop(state);
+        if done
+            && sealed
+            && let Err(error) = self.journal.remove_all(&mut self.damaged)
+        {
+            tracing::warn!(%error, "sealed journal segments stay until the next opening");
+        }
+        done
+    }
+
+    fn next_work(&mut self) -> Work {
+        let shared = self.shared.clone();
+        let options = &shared.options;
+        let mut state = shared.state.lock();
+        loop {
+            if shared.is_abandoned() {
+                return self.take(&mut state);
+            }
+            let now = Instant::now();
+            let due =
+                state.journal.batch().since.map(|since| since + *shared.commit_interval.lock());
+            let ready = state.journal.is_urgent()
+                || state.closing
+                || state.journal.batch().bytes.len() >= options.commit_bytes
+                || due.is_some_and(|due| due <= now)
+                || (due.is_none() && state.topics.has_pending());
+            if ready && (!state.closing || Self::closing_work(&state)) {
+                return self.take(&mut state);
+            }
+            // The longest sleep bounds how long full disks and done segments go unseen.
+            let until = due.filter(|_| !state.closing).unwrap_or(now + FREE_CHECK);
+            let timed_out = shared.commit.wait_until(&mut state, until).timed_out();
+            if timed_out && state.journal.is_empty() {
+                return self.take(&mut state);
+            }
+        }
+    }
+
+    /// While closing, the sealing thread goes first; until then there may be nothing to do.
+    fn closing_work(state: &State) -> bool {
+        state.has_stopped_writing_files() || state.journal.is_urgent() || state.has_uncommitted()
+    }
+
+    fn take(&mut self, state: &mut State) -> Work {
+        Work {
+            batch: state.journal.take(std::mem::take(&mut self.spare)),
+            last_seq: state.journal.last_seq(),
+            catalog: state.topics.take_pending(),
+            catalog_wanted: state.journal.worker.requested(),
+            closing: state.closing,
+        }
+    }
+
+    /// Tries until it is done; `false` where the store closes or dies first. While it fails,
+    /// appends are refused and the batch waits in memory.
+    fn commit(&mut self, work: &mut Work) -> bool {
+        let durable = self.durable;
+        let has_records = !work.batch.bytes.is_empty();
+        if has_records {
+            work.batch.bytes[..MARK].copy_from_slice(&record::mark(durable));
+        }
+        loop {
+            let result =
+                self.write(&work.catalog, &work.batch.bytes, work.batch.first_seq, durable);
+            let mut state = self.shared.state.lock();
+            match result {
+                Ok(()) => {
+                    state.journal.worker.succeed();
+                    state.journal.worker.complete(work.catalog_wanted);
+                    state.journal.committed(&work.batch);
+                    if has_records {
+                        self.durable = work.batch.last_seq;
+                    }
+                    // Some seqs have no record: those of samples that go straight into files.
+                    self.shared.acknowledged.store(work.last_seq, Ordering::Release);
+                    state.followers.tell(work.last_seq);
+                    drop(state);
+                    self.shared.progress.notify_all();
+                    self.shared.seal.notify_one();
+                    return true;
+                }
+                Err((path, error)) => {
+                    let refusal = self.refusal(path, &error);
+                    if state.journal.worker.fail(refusal.clone()) {
+                        tracing::error!(error = %refusal.error(0), "journal");
+                    }
+
+                    let give_up = state.closing;
+                    drop(state);
+                    self.shared.progress.notify_all();
+                    self.shared.seal.notify_one();
+                    if give_up || self.shared.is_abandoned() {
+                        return false;
+                    }
+                    std::thread::sleep(RETRY);
+                }
+            }
+        }
+    }
+
+    /// The catalog goes first: a journal record must never name a series that no disk knows.
+    fn write(
+        &mut self,
+        catalog: &[u8],
+        records: &[u8],
+        first_seq: u64,
+        durable: u64,
+    ) -> Result<(), (PathBuf, io::Error)> {
+        if !catalog.is_empty() || self.rewrite_catalog {
+            self.write_catalog(catalog).map_err(|e| (catalog::path(&self.shared.dir), e))?;
+        }
+        if !records.is_empty() {
+            self.journal.commit(records, first_seq, durable)?;
+        }
+        Ok(())
+    }
+
+    fn write_catalog(&mut self, records: &[u8]) -> io::Result<()> {
+        let shared = self.shared.clone();
+        let (files, fsync) = (&*shared.options.files, shared.options.fsync);
+        let path = catalog::path(&shared.dir);
+        if !self.rewrite_catalog {
+            let written = match &mut self.catalog {
+                Some(file) => append(&mut **file, records, fsync),
+                None => files.open(&path).and_then(|file| {
+                    let file = self.catalog.insert(file);
+                    append(&mut **file, records, fsync)
+                }),
+            };
+            if written.is_ok() {
+                return written;
+            }
+            self.catalog = None;
+            self.rewrite_catalog = true;
+        }
+        let image = shared.state.lock().topics.catalog().image();
+        debug_assert!(image.len() >= HEADER);
+        files::replace(files, &path, &image)?;
+        self.rewrite_catalog = false;
+        Ok(())
+    }
+
+    fn refusal(&self, path: PathBuf, error: &io::Error) -> Refusal {
+        let full = matches!(
+            error.kind(),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
+        );
+        if !full {
+            return Refusal::Failing { path, what: error.to_string() };
+        }
+        let free = self.shared.options.files.free_bytes(&self.shared.dir).unwrap_or(0);
+        Refusal::Full { path, free }
+    }
+
+    /// Removes segments that hold nothing unsealed.
+    fn retire(&mut self) {
+        let below = self.shared.sealed_below.load(Ordering::Acquire);
+        if let Err(error) = self.journal.remove_before(below, &mut self.damaged) {
+            tracing::warn!(%error, "a sealed journal segment could not be removed yet");
+        }
+        // The last one is only worth it if it is large: the next commit has to make another.
+        if self.journal.open_bytes() < LARGE {
+            return;
+        }
+        let state = self.shared.state.lock();
+        let idle = state.journal.is_empty() && state.is_all_in_files();
+        drop(state);
+        if idle && let Err(error) = self.journal.remove_all(&mut self.damaged) {
+            tracing::warn!(%error, "a sealed journal segment could not be removed yet");
+        }
+    }
+
+    /// Refuses before the disk is really full, so that LMDB and others keep their room.
+    fn check_free(&mut self) {
+        let shared = self.shared.clone();
+        let reserve = shared.options.min_free_bytes;
+        let due = self.free_checked.is_none_or(|at| at.elapsed() >= FREE_CHECK);
+        if reserve == 0 || !due {
+            return;
+        }
+        self.free_checked = Some(Instant::now());
+        // A file system that cannot say is not a reason to stop recording.
+        let Ok(free) = shared.options.files.free_bytes(&shared.dir) else { return };
+        let mut state = shared.state.lock();
+        if free < reserve {
+            let refusal = Refusal::Full { path: shared.dir.clone(), free };
+            if state.journal.set_low_space(Some(refusal)).is_none() {
+                tracing::error!(free, reserve, dir = %shared.dir.display(), "disk is full");
+            }
+        } else {
+            state.journal.set_low_space(None);
+        }
+        drop(state);
+        shared.progress.notify_all();
+    }
+}
+
+fn append(file: &mut dyn LogFile, records: &[u8], fsync: bool) -> io::Result<()> {
+    file.append(records)?;
+    if fsync { file.sync() } else { Ok(()) }
+}

@@ -1,0 +1,36 @@
+//! A folder becomes a recording.
+
+use std::fs;
+use std::path::Path;
+
+use crate::base::layout::{JOURNAL, MANIFEST};
+use crate::base::time::now_ns;
+use crate::manifest::Manifest;
+use crate::{StoreError, StoreOptions, files};
+
+/// Whether the folder is a recording already; makes it if there is none.
+pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
+    files::make_root(&*options.files, dir).map_err(StoreError::io(dir, "create"))?;
+    if dir.join(MANIFEST).exists() {
+        return Ok(true);
+    }
+    for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list"))? {
+        let name = entry.map_err(StoreError::io(dir, "list"))?.file_name();
+        // What a creation that was killed half-way leaves.
+        if !["lock", JOURNAL, "tidewire.tmp"].iter().any(|ours| name == *ours) {
+            return Err(StoreError::NotEmpty { dir: dir.to_owned() });
+        }
+    }
+    Ok(false)
+}
+
+/// The manifest of a new recording.
+pub fn create(dir: &Path, options: &StoreOptions) -> Result<Manifest, StoreError> {
+    // Two that create at once: the second one to get the lock finds the manifest.
+    if dir.join(MANIFEST).exists() {
+        return Manifest::read(dir);
+    }
+    let manifest = Manifest::new(options, now_ns());
+    manifest.write(&*options.files, dir)?;
+    Ok(manifest)
+}

@@ -1,0 +1,209 @@
+//! The write path of an open recording: the state that its threads share, and those threads.
+//!
+//! Writers put samples (`append`) and rows (`write`) into the commit queue and into memory. `commit` writes the queue to the
+//! journal, `seal` writes samples to files and `flush` rows. `output` lists new files in the index.
+
+mod append;
+mod commit;
+pub mod create;
+mod databases;
+pub mod feed;
+mod flush;
+mod output;
+mod rewrite_lock;
+mod sample_files;
+mod seal;
+pub mod shared;
+mod state;
+pub mod stats;
+pub mod write;
+
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::thread::JoinHandle;
+use std::{fs, io};
+
+use parking_lot::{Condvar, Mutex};
+use tidewire_table::part::Cache;
+
+use crate::base::layout::{JOURNAL, PARTS};
+use crate::base::worker::WorkerStatus;
+use crate::journal::queue::CommitQueue;
+use crate::journal::write::JournalWriter;
+use crate::lock::WriterLock;
+use crate::manifest::{FORMAT_VERSION, Manifest};
+use crate::recovery::{Recovery, log_recovery, recover};
+use crate::samples::topics::Topics;
+use crate::v1::path::period_ns;
+use crate::{StoreError, StoreOptions, mount};
+use commit::Committer;
+use create::create;
+use flush::Flusher;
+use seal::Sealer;
+use shared::Shared;
+use state::State;
+
+/// A recording with its lock and its background threads. Dropping it stops them.
+#[derive(Debug)]
+pub struct Engine {
+    pub shared: Arc<Shared>,
+    pub manifest: Manifest,
+    pub recovery: Recovery,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    lock: Mutex<Option<WriterLock>>,
+}
+
+impl Engine {
+    /// Recovers the recording and starts the threads. One of them runs `maintain`.
+    pub fn start(
+        dir: PathBuf,
+        options: StoreOptions,
+        existed: bool,
+        lock: WriterLock,
+        clock: Option<Arc<AtomicI64>>,
+        maintain: fn(Arc<Shared>),
+    ) -> Result<Self, StoreError> {
+        // Copies leave empty folders out, and an ended recording's journal is empty.
+        let journal = dir.join(JOURNAL);
+        fs::create_dir_all(&journal).map_err(StoreError::io(&journal, "create"))?;
+        options.files.sync_dir(&dir).map_err(StoreError::io(&dir, "sync"))?;
+        let mut manifest = if existed { Manifest::read(&dir)? } else { create(&dir, &options)? };
+        if manifest.format < FORMAT_VERSION {
+            // Everything stays where it is. What comes may be of a kind that older programs do not know.
+            manifest.format = FORMAT_VERSION;
+            manifest.write(&*options.files, &dir)?;
+        }
+        // A copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
+        let parts = dir.join(PARTS);
+        fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
+        let options = StoreOptions { partition: manifest.partition, ..options };
+        let period_ns = period_ns(&manifest);
+        let recovered = recover(&dir, &options, period_ns)?;
+        log_recovery(&dir, &recovered.report);
+        if let Some(kind) = mount::remote(&dir) {
+            tracing::warn!(
+                "{} is on a remote file system ({kind}), where recorded blocks may get damaged: record \
+                 to a local disk and copy the folder afterwards; it can be read from there",
+                dir.display()
+            );
+        }
+        let shared = Arc::new(Shared {
+            acknowledged: AtomicU64::new(recovered.floor),
+            loading: AtomicU64::new(u64::MAX),
+            changed: AtomicU64::new(0),
+            sealed_below: AtomicU64::new(0),
+            state: Mutex::new(State {
+                journal: CommitQueue::after(recovered.floor),
+                topics: Topics::new(recovered.catalog),
+                samples: recovered.samples,
+                tables: recovered.tables,
+                flush: Default::default(),
+                followers: Default::default(),
+                closing: false,
+            }),
+            commit: Condvar::new(),
+            seal: Condvar::new(),
+            flush: Condvar::new(),
+            merge: Condvar::new(),
+            next_part: AtomicU64::new(recovered.index.listing.next.max(1)),
+            share: Default::default(),
+            index: Mutex::new(recovered.index),
+            cache: Arc::new(Cache::shared()),
+            rewrite: Default::default(),
+            deleting: Mutex::new(()),
+            deletions: AtomicU64::new(0),
+            is_replica: AtomicBool::new(false),
+            clock,
+            registry: recovered.registry,
+
+            damage: Default::default(),
+            progress: Condvar::new(),
+            gone: AtomicI64::new(i64::MIN),
+            abandoned: AtomicBool::new(false),
+            commit_interval: Mutex::new(options.commit_interval),
+            options,
+            period_ns,
+            dir,
+        });
+        let options = &shared.options;
+        let journal = JournalWriter::new(
+            options.files.clone(),
+            shared.dir.join(JOURNAL),
+            options.fsync,
+            options.segment_bytes,
+            recovered.segments,
+        );
+        let committer = Committer::new(
+            shared.clone(),
+            journal,
+            recovered.damaged,
+            recovered.last_seq,
+            recovered.rewrite_catalog,
+        );
+        let sealer = Sealer::new(shared.clone());
+        let (flusher, maintained) = (Flusher::new(shared.clone()), shared.clone());
+        let threads = vec![
+            spawn("store-commit", move || committer.run()).map_err(start_failed(&shared.dir))?,
+            spawn("store-seal", move || sealer.run()).map_err(start_failed(&shared.dir))?,
+            spawn("store-flush", move || flusher.run()).map_err(start_failed(&shared.dir))?,
+            spawn("store-merge", move || maintain(maintained))
+                .map_err(start_failed(&shared.dir))?,
+        ];
+        Ok(Self {
+            shared,
+            threads: Mutex::new(threads),
+            manifest,
+            recovery: recovered.report,
+            lock: Mutex::new(Some(lock)),
+        })
+    }
+
+    /// The same, but nobody else can write until the lock is dropped.
+    pub fn close_locked(self) -> Result<Option<WriterLock>, StoreError> {
+        let lock = self.lock.lock().take();
+        self.shut().map(|()| lock)
+    }
+
+    pub fn shut(&self) -> Result<(), StoreError> {
+        self.shared.state.lock().closing = true;
+        let Shared { commit, seal, flush, merge, progress, .. } = &*self.shared;
+        for condvar in [commit, seal, flush, merge, progress] {
+            condvar.notify_all();
+        }
+        for thread in self.threads.lock().drain(..) {
+            let _ = thread.join();
+        }
+        drop(self.lock.lock().take());
+        let state = self.shared.state.lock();
+        let workers = [&state.journal.worker, &state.samples.worker, &state.flush.worker];
+        let refusal = workers.into_iter().find_map(WorkerStatus::refusal);
+        let unsafe_still = state.journal.last_seq() > self.shared.durable_seq();
+        match refusal {
+            Some(refusal) if unsafe_still || !state.is_all_in_files() => {
+                Err(refusal.error(self.shared.options.min_free_bytes))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work)
+}
+
+fn start_failed(dir: &Path) -> impl Fn(io::Error) -> StoreError {
+    let path: PathBuf = dir.to_owned();
+    move |source| StoreError::Io { path: path.clone(), doing: "start a thread for", source }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        if !self.threads.get_mut().is_empty()
+            && let Err(error) = self.shut()
+        {
+            tracing::error!(%error, "closing the recording");
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! What appending, committing and sealing share.
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use tidewire_table::part::Cache;
+use tidewire_table::{DATABASE, Registry, TableName};
+
+use super::rewrite_lock::RewriteLock;
+use super::state::State;
+use crate::base::problem::Problem;
+use crate::base::time::now_ns;
+use crate::base::worker::WorkerStatus;
+use crate::catalog::retention::{Keep, cutoff};
+use crate::index::Index;
+use crate::index::rollup::Rollup;
+use crate::rows::file::File;
+use crate::rows::shipping::Share;
+use crate::rows::snapshot::Tables;
+use crate::samples::block::plan::Plan;
+use crate::{StoreError, StoreOptions};
+
+/// Everything the threads of a store share.
+#[derive(Debug)]
+pub struct Shared {
+    pub dir: PathBuf,
+    pub options: StoreOptions,
+    /// [`StoreOptions::commit_interval`] as it is now.
+    pub commit_interval: Mutex<Duration>,
+    /// Of the shards of format 1.
+    pub period_ns: i64,
+    pub state: Mutex<State>,
+    /// Wakes the committing thread.
+    pub commit: Condvar,
+    /// Wakes the sealing thread.
+    pub seal: Condvar,
+    /// Wakes the thread that writes tables to files.
+    pub flush: Condvar,
+    /// Wakes the thread that joins files.
+    pub merge: Condvar,
+    /// Which files count. IMPORTANT: taken before `state`, never while holding it.
+    pub index: Mutex<Index>,
+    pub next_part: AtomicU64,
+    pub share: Share,
+    pub cache: Arc<Cache>,
+    pub rewrite: RewriteLock,
+    /// Held while rows are deleted, so that no rollup is built from a part of that. It is taken before `changing`.
+    pub deleting: Mutex<()>,
+    /// How often rows were deleted.
+    pub deletions: AtomicU64,
+    /// Whether it is in a cluster.
+    pub is_replica: AtomicBool,
+    /// The time of a simulation.
+    pub clock: Option<Arc<AtomicI64>>,
+    /// The tables' columns and series.
+    pub registry: Arc<Registry>,
+
+    /// The first problem that the scrub has found in each file.
+    pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
+    /// Wakes whoever waits for a commit, for room, or for a seal.
+    pub progress: Condvar,
+    pub acknowledged: AtomicU64,
+    /// From this seq on samples are on their way into a file without the journal.
+    pub loading: AtomicU64,
+    /// Counts changes of what is in files.
+    pub changed: AtomicU64,
+    /// Every seq below this one is in a shard.
+    pub sealed_below: AtomicU64,
+    /// Rows before this time have gone for want of room: ns since the Unix epoch.
+    pub gone: AtomicI64,
+    /// Set when the process is to look dead: threads stop without finishing anything.
+    pub abandoned: AtomicBool,
+}
+
+impl Shared {
+    pub fn now(&self) -> i64 {
+        self.clock.as_ref().map_or_else(now_ns, |clock| clock.load(Ordering::Acquire))
+    }
+
+    /// The highest seq that is on disk with all before it, in the journal or in loaded files.
+    pub fn durable_seq(&self) -> u64 {
+        let journalled = self.acknowledged.load(Ordering::Acquire);
+        // IMPORTANT: read last. A bulk load gets its seqs before the journal passes them.
+        journalled.min(self.loading.load(Ordering::Acquire) - 1)
+    }
+
+    pub fn is_abandoned(&self) -> bool {
+        self.abandoned.load(Ordering::Acquire)
+    }
+
+    /// The column plan of a series.
+    pub fn plan_of(&self, series: u32) -> Option<Arc<Plan>> {
+        self.state.lock().topics.of_series(series)?.plan.clone()
+    }
+
+    /// Waits until a worker has completed all requests so far. Fails while it or the journal cannot write.
+    pub(super) fn await_worker(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        worker: fn(&State) -> &WorkerStatus,
+    ) -> Result<(), StoreError> {
+        let request = worker(&state).requested();
+        while worker(&state).completed() < request {
+            if let Some(refusal) = worker(&state).refusal().or(state.journal.worker.refusal()) {
+                return Err(refusal.error(self.options.min_free_bytes));
+            }
+            if worker(&state).has_exited() {
+                return Err(StoreError::Closed);
+            }
+            self.progress.wait(&mut state);
+        }
+        Ok(())
+    }
+
+    /// How long a table is kept: its retention policy goes before the rules.
+    pub fn age(&self, keep: &Keep, name: &TableName) -> Option<Duration> {
+        let catalog = self.state.lock().tables.catalog.clone();
+        let policy =
+            catalog.databases.get(&name.database).and_then(|d| d.policies.get(&name.policy));
+        match policy {
+            Some(policy) if policy.duration > 0 => {
+                Some(Duration::from_nanos(policy.duration as u64))
+            }
+            // Their policy may have gone with the index, until they are looked after again.
+            _ if Rollup::is_one(name) => None,
+            _ => keep.age_by_any(&catalog.title(name), || {
+                let TableName { database, policy, name } = name;
+                let short =
+                    if database == DATABASE { name.clone() } else { format!("{database}.{name}") };
+                [short, format!("{database}.{policy}.{name}")]
+            }),
+        }
+    }
+
+    /// The first time that is still kept.
+    pub fn cutoff(&self, age: Option<Duration>) -> i64 {
+        cutoff(age, self.now())
+    }
+
+    pub fn files(&self) -> Vec<Arc<File>> {
+        self.state.lock().tables.parts.files.clone()
+    }
+
+    pub fn tables(&self) -> Tables {
+        self.state.lock().tables.snapshot(&self.registry, &self.cache)
+    }
+
+    pub fn topic_names(&self) -> HashSet<String> {
+        self.state.lock().topics.all().iter().map(|topic| topic.meta.name.clone()).collect()
+    }
+}

@@ -1,0 +1,59 @@
+//! The state behind the engine's lock. Each part is defined in the folder of its owner.
+//!
+//! All parts share one lock, because an invariant or a wait spans each of them:
+//!
+//! - A write gets its seq, its journal record, its place in a buffer and its feed event in one step. So all of them are in seq order,
+//!   and a seal or flush that takes "everything up to this seq" misses nothing.
+//! - A new series or seq reservation enters `topics` in that step too, and the commit thread takes both queues at once. So the
+//!   catalog reaches the disk before any record that depends on it.
+//! - A journal segment is removed by the smallest seq in `samples` and `tables` together.
+//! - A volume begins at the current seq, closes the open blocks, and requests a seal and a flush.
+//! - Backpressure waits on one condition variable for the journal backlog, the sample buffers and the memtables.
+//!
+//! Lock order: `Shared::deleting`, `Shared::rewrite`, `Shared::index`, then this one.
+
+use super::feed::Followers;
+use crate::journal::queue::CommitQueue;
+use crate::rows::state::{FlushControl, TableState};
+use crate::samples::buffer::SampleBuffers;
+use crate::samples::topics::Topics;
+
+#[derive(Debug)]
+pub struct State {
+    pub journal: CommitQueue,
+    pub topics: Topics,
+    pub samples: SampleBuffers,
+    pub tables: TableState,
+    pub flush: FlushControl,
+    pub followers: Followers,
+    pub closing: bool,
+}
+
+impl State {
+    /// Assigns `count` seqs and returns the first.
+    pub fn take_seqs(&mut self, count: u64) -> u64 {
+        let first = self.journal.assign_seqs(count);
+        self.topics.reserve_seqs(self.journal.last_seq());
+        first
+    }
+
+    /// The smallest seq that is not in a file.
+    pub fn first_unsealed(&self) -> u64 {
+        let first = self.samples.first_seq().into_iter().chain(self.tables.first_unsealed());
+        first.min().unwrap_or(self.journal.last_seq() + 1)
+    }
+
+    pub fn is_all_in_files(&self) -> bool {
+        self.first_unsealed() > self.journal.last_seq()
+    }
+
+    /// Whether the commit thread has journal or catalog records to write.
+    pub fn has_uncommitted(&self) -> bool {
+        !self.journal.is_empty() || self.topics.has_pending()
+    }
+
+    /// Whether the seal thread and the flush thread have exited.
+    pub fn has_stopped_writing_files(&self) -> bool {
+        self.samples.worker.has_exited() && self.flush.worker.has_exited()
+    }
+}

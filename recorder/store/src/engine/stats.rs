@@ -1,0 +1,76 @@
+//! What a store has done since it was opened.
+
+use std::sync::atomic::Ordering;
+
+use super::shared::Shared;
+use crate::StoreError;
+use crate::base::layout::disk_bytes;
+
+/// Counts of an open [`crate::Store`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoreStats {
+    /// Samples appended since the store was opened.
+    pub samples: u64,
+    /// Their payload bytes.
+    pub bytes_in: u64,
+    /// Size of the whole recording on disk, journal included.
+    pub bytes_on_disk: u64,
+    /// Samples appended but not yet acknowledged.
+    pub lag: u64,
+    /// Bytes held in memory until they are in a shard.
+    pub unsealed_bytes: u64,
+    /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
+    pub rows: u64,
+    /// Why appends are refused right now, if they are.
+    pub refusal: Option<String>,
+    /// The same per topic, in order of registration.
+    pub topics: Vec<TopicStats>,
+}
+
+/// Counts of one topic of an open [`crate::Store`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicStats {
+    /// The topic's name.
+    pub name: String,
+    /// Samples appended since the store was opened.
+    pub samples: u64,
+    /// Their payload bytes.
+    pub bytes_in: u64,
+    /// Collection points it has come from, earlier sessions included.
+    pub points: usize,
+}
+
+impl Shared {
+    pub fn refusal(&self) -> Option<StoreError> {
+        let state = self.state.lock();
+        let refusal = state.journal.refusal(false);
+        refusal.map(|refusal| refusal.error(self.options.min_free_bytes))
+    }
+
+    pub fn stats(&self) -> StoreStats {
+        let state = self.state.lock();
+        let reserve = self.options.min_free_bytes;
+        let refusal = state.journal.refusal(false).or(state.samples.worker.refusal());
+        let refusal = refusal.or(state.flush.worker.refusal());
+        let topics = state.topics.all().iter().map(|topic| TopicStats {
+            name: topic.meta.name.clone(),
+            samples: topic.samples,
+            bytes_in: topic.payload_bytes,
+            points: topic.series.len(),
+        });
+        let acknowledged = self.acknowledged.load(Ordering::Acquire);
+        let mut stats = StoreStats {
+            samples: state.topics.all().iter().map(|topic| topic.samples).sum(),
+            bytes_in: state.topics.all().iter().map(|topic| topic.payload_bytes).sum(),
+            bytes_on_disk: 0,
+            lag: state.journal.last_seq().saturating_sub(acknowledged),
+            unsealed_bytes: state.samples.bytes() as u64,
+            rows: state.tables.rows(),
+            refusal: refusal.map(|r| r.error(reserve).to_string()),
+            topics: topics.collect(),
+        };
+        drop(state);
+        stats.bytes_on_disk = disk_bytes(&self.dir);
+        stats
+    }
+}

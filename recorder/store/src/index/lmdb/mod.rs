@@ -1,0 +1,8 @@
+//! LMDB environments: the index, and the shards of format 1.
+
+pub mod pages;
+pub mod read;
+pub mod write;
+
+/// LMDB's data file inside a shard.
+pub const DATA: &str = "data.mdb";

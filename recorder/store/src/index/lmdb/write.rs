@@ -1,0 +1,238 @@
+//! Writing shards through LMDB: one environment each, held by the sealing thread alone.
+
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use heed::types::Bytes;
+use heed::{CommitOrAbort, Env, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
+
+use super::pages::PageFile;
+use super::{DATA, read};
+use crate::StoreError;
+use crate::files::{Files, OsFiles, sync_names};
+
+type Database = heed::Database<'static, Bytes, Bytes>;
+
+/// A shard's LMDB environment, open for writing.
+pub struct ShardWriter {
+    /// `None` after LMDB gave it up, until the next write.
+    open: Option<(Env<WithoutTls>, Database)>,
+    map_bytes: usize,
+    dir: PathBuf,
+}
+
+/// Readers of other programs that may hold a transaction at the same time; ours hold none.
+const MAX_READERS: u32 = 510;
+
+impl ShardWriter {
+    /// Makes the shard's folder and an empty data file, and their names durable up to `recording`:
+    /// LMDB syncs what is in its file alone.
+    pub fn make(files: &dyn Files, recording: &Path, dir: &Path) -> io::Result<()> {
+        fs::create_dir_all(dir)?;
+        // Who may read it is for the user's umask to say, as with all other files of a recording.
+        OpenOptions::new().append(true).create(true).open(dir.join(DATA))?;
+        sync_names(files, recording, &dir.join(DATA))
+    }
+
+    /// Opens the environment in `dir`. LMDB makes an empty file its own; any other is looked at
+    /// before it is mapped.
+    pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, StoreError> {
+        let data = dir.join(DATA);
+        if fs::metadata(&data).map_err(StoreError::io(&data, "open"))?.len() > 0 {
+            read::check(dir)?;
+        }
+        let opened = open_env(dir, map_bytes);
+        let open = Some(opened.map_err(StoreError::shard(dir, "cannot open the shard"))?);
+        Ok(Self { open, map_bytes, dir: dir.to_owned() })
+    }
+
+    /// Runs `work` inside a write transaction and commits it: two fsyncs, after which all of it is
+    /// on disk. Grows the map and starts over when it is full.
+    pub fn write(
+        &mut self,
+        mut work: impl FnMut(&mut RwTxn<'_>, Database) -> heed::Result<()>,
+    ) -> Result<(), StoreError> {
+        let (env, db) = match self.open.take() {
+            Some(open) => open,
+            None => {
+                read::check(&self.dir)?;
+                open_env(&self.dir, self.map_bytes).map_err(self.failed("cannot open it again"))?
+            }
+        };
+        let written = self.write_to(&env, db, &mut work);
+        // After a failed write of a meta page LMDB refuses all others, until it is opened anew.
+        if matches!(
+            &written,
+            Err(StoreError::Shard { source: heed::Error::Mdb(MdbError::Panic), .. })
+        ) {
+            env.prepare_for_closing().wait();
+        } else {
+            self.map_bytes = self.map_bytes.max(env.info().map_size);
+            self.open = Some((env, db));
+        }
+        written
+    }
+
+    /// Returns once the file is closed.
+    pub fn close(self) {
+        if let Some((env, _)) = self.open {
+            env.prepare_for_closing().wait();
+        }
+    }
+
+    fn write_to(
+        &self,
+        env: &Env<WithoutTls>,
+        db: Database,
+        work: &mut dyn FnMut(&mut RwTxn<'_>, Database) -> heed::Result<()>,
+    ) -> Result<(), StoreError> {
+        // A reader that was killed inside a transaction holds on to every page freed since, and the
+        // file grows. LMDB itself looks for such readers only when it has no room for another.
+        env.clear_stale_readers().map_err(self.failed("cannot clear its readers"))?;
+        loop {
+            let result = env.write_txn().and_then(|mut txn| {
+                work(&mut txn, db)?;
+                txn.commit()
+            });
+            // 0 takes over the size that another process gave it.
+            let size = match result {
+                Ok(()) => return Ok(()),
+                Err(heed::Error::Mdb(MdbError::MapFull)) => env.info().map_size.saturating_mul(2),
+                Err(heed::Error::Mdb(MdbError::MapResized)) => 0,
+                Err(e) => return Err(self.failed("cannot write")(e)),
+            };
+            // SAFETY: LMDB demands that this process has no transaction in the environment. Only `write`
+            // begins one, which borrows `self` exclusively, and has ended its own.
+            unsafe { env.resize(size) }.map_err(self.failed("cannot grow the map"))?;
+        }
+    }
+
+    fn failed(&self, doing: &'static str) -> impl FnOnce(heed::Error) -> StoreError + use<> {
+        StoreError::shard(&self.dir, doing)
+    }
+}
+
+/// Writes an environment that nobody has open anew without its free pages, and puts that in its place at once.
+pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
+    let (path, new) = (dir.join(DATA), recording.join("shard.new"));
+    let file = PageFile::open(&path).map_err(|error| read::failed(&path, error))?;
+    let _ = fs::remove_dir_all(&new);
+    ShardWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
+    let mut writer = ShardWriter::open(&new, 1 << 24)?;
+    let mut walked = Ok(());
+    writer.write(|txn, db| {
+        let mut put = Ok(());
+        walked = file.walk(&|_| true, &mut |key, value, _| {
+            if put.is_ok() {
+                put = db.put(txn, key, value);
+            }
+        });
+        put
+    })?;
+    writer.close();
+    walked.map_err(|error| read::failed(&path, error))?;
+    let size = |dir: &Path| fs::metadata(dir.join(DATA)).map(|meta| meta.len());
+    let put = || {
+        if size(&new)? < size(dir)? {
+            fs::rename(new.join(DATA), &path)?;
+            sync_names(&OsFiles, recording, &path)?;
+        }
+        fs::remove_dir_all(&new)
+    };
+    put().map_err(StoreError::io(&path, "write"))?;
+    // Whoever opens it next makes another.
+    let lock = dir.join("lock.mdb");
+    match fs::remove_file(&lock) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(StoreError::io(&lock, "remove")(error))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// LMDB makes its lock file sparse, maps it and writes to it: on a full disk that is a SIGBUS. So its
+/// blocks are taken first, where running out of them is an error.
+fn reserve_lock(dir: &Path) -> io::Result<()> {
+    let path = dir.join("lock.mdb");
+    let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    // A header of three cache lines, and one line per reader but the first.
+    let bytes = u64::from(MAX_READERS + 2) * 64;
+    match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
+        // Not every file system can take blocks beforehand.
+        Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
+        other => Ok(other?),
+    }
+}
+
+fn open_env(dir: &Path, map_bytes: usize) -> heed::Result<(Env<WithoutTls>, Database)> {
+    reserve_lock(dir)?;
+    let mut options = EnvOpenOptions::new().read_txn_without_tls();
+    options.map_size(map_bytes.next_multiple_of(64 << 10)).max_readers(MAX_READERS);
+    // SAFETY: the map stays valid because nothing but LMDB changes a shard's file while it is open
+    // (retention removes whole folders, which keeps the inode), the recording's writer lock and
+    // LMDB's own keep two writers apart, and `check` has seen that every page the trees reach lies
+    // inside the file.
+    let env = unsafe { options.open(dir) }?;
+    let txn = env.read_txn()?;
+    let opened = env.open_databases_and_commit(txn, |opener, txn| {
+        let db = opener.open_database::<Bytes, Bytes>(txn, None)?;
+        Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(db))
+    })?;
+    match opened {
+        CommitOrAbort::Commit(Some(db)) => Ok((env, db)),
+        _ => Err(heed::Error::Mdb(MdbError::NotFound)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn open(recording: &Path, map_bytes: usize) -> Result<ShardWriter, StoreError> {
+        let dir = recording.join("shards/p/x");
+        ShardWriter::make(&OsFiles, recording, &dir).unwrap();
+        ShardWriter::open(&dir, map_bytes)
+    }
+
+    fn len(recording: &Path, key: u8) -> Option<usize> {
+        let value = read::read(&recording.join("shards/p/x"), |view| view.get(&[key])).unwrap();
+        value.map(|value| value.len())
+    }
+
+    #[test]
+    fn a_full_map_grows() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shard = open(dir.path(), 256 << 10).unwrap();
+        let value = vec![7u8; 100_000];
+        for i in 0..20u8 {
+            shard.write(|txn, db| db.put(txn, &[i], &value)).unwrap();
+            assert_eq!(len(dir.path(), i), Some(100_000));
+        }
+        // As after LMDB has refused.
+        let (env, _) = shard.open.take().unwrap();
+        env.prepare_for_closing().wait();
+        shard.write(|txn, db| db.put(txn, &[20], &value)).unwrap();
+        assert_eq!(len(dir.path(), 20), Some(100_000));
+        drop(shard);
+        open(dir.path(), 256 << 10).unwrap();
+        assert_eq!((len(dir.path(), 0), len(dir.path(), 20)), (Some(100_000), Some(100_000)));
+    }
+
+    #[test]
+    fn a_truncated_file_is_an_error_and_not_a_signal() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shard = open(dir.path(), 1 << 20).unwrap();
+        shard.write(|txn, db| (0..50u8).try_for_each(|i| db.put(txn, &[i], &[i; 5000]))).unwrap();
+        drop(shard);
+        let path = dir.path().join("shards/p/x").join(DATA);
+        let whole = fs::read(&path).unwrap();
+        for len in (1..whole.len()).step_by(4096).chain([100, whole.len() - 1]) {
+            fs::write(&path, &whole[..len]).unwrap();
+            let error = open(dir.path(), 1 << 20).err();
+            assert!(matches!(error, Some(StoreError::Damaged { .. })), "{len}: {error:?}");
+        }
+        fs::write(&path, &whole).unwrap();
+        assert!(open(dir.path(), 1 << 20).is_ok());
+    }
+}

@@ -1,0 +1,110 @@
+//! What is known of each rollup of each table, by range of time. It is in the index, so that it changes together with the files.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::{POLICY, TableName};
+
+use super::ranges::Ranges;
+use super::rollup::{PREFIX, Rollup};
+
+/// Ranges in each set. More are joined, which only makes the set larger.
+const MAX_RANGES: usize = 64;
+
+/// One rollup of one table or topic. Rows that are newer than [`Rollup::through`] make windows dirty, too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Marks {
+    /// The rollup may differ from the rows, and has to be built again.
+    #[serde(skip_serializing_if = "Ranges::is_empty")]
+    pub dirty: Ranges,
+    /// The rows have what a rollup cannot represent, such as NaN. They are read as long as they exist.
+    #[serde(skip_serializing_if = "Ranges::is_empty")]
+    pub inexact: Ranges,
+    /// Rows may have expired, after they were rolled up.
+    #[serde(skip_serializing_if = "Ranges::is_empty")]
+    pub expired: Ranges,
+    /// Rows may have expired that the rollup lacks, or that it has although they were deleted.
+    #[serde(skip_serializing_if = "Ranges::is_empty")]
+    pub lost: Ranges,
+    /// Rows had expired before rollups counted them.
+    #[serde(skip_serializing_if = "Ranges::is_empty")]
+    pub uncounted: Ranges,
+}
+
+/// The rollups of one table or topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Rolled {
+    /// Its key in the index.
+    pub(crate) number: u32,
+    /// A table that has the name of a topic has no rollups.
+    pub is_topic: bool,
+    /// Grows whenever windows are marked dirty.
+    pub version: u64,
+    /// By the length of their windows in ns.
+    pub rollups: BTreeMap<i64, Marks>,
+}
+
+/// By table. A topic counts as a table of the default database.
+pub type AllMarks = BTreeMap<TableName, Rolled>;
+
+impl Marks {
+    /// Those of a rollup that has nothing yet.
+    pub(crate) fn unbuilt(lost: Ranges) -> Self {
+        Self { dirty: Ranges::all(), lost, ..Self::default() }
+    }
+
+    /// Those of a rollup of which nothing is known but its rows. The rows of its table are complete from some time on.
+    pub(crate) fn adopted(rollup: &Rollup, complete_from: i64) -> Self {
+        let expired = Ranges::from(i64::MIN..complete_from.max(rollup.fixed));
+        let lost = expired.within(&(i64::MIN..rollup.from).into());
+        Self { uncounted: expired.clone(), expired, ..Self::unbuilt(lost) }
+    }
+
+    /// Where rows may have expired.
+    pub fn gone(&self) -> Ranges {
+        self.expired.union(&self.lost)
+    }
+
+    /// The rollup's own rows of some time are removed.
+    pub(crate) fn forget(&mut self, times: &Ranges) {
+        add(&mut self.dirty, times);
+        add(&mut self.lost, &self.expired.within(times));
+    }
+}
+
+/// Adds to one of the sets.
+pub(crate) fn add(to: &mut Ranges, more: &Ranges) {
+    *to = to.union(more).coarsened(MAX_RANGES);
+}
+
+impl Rolled {
+    /// Where rows may have expired.
+    pub fn gone(&self) -> Ranges {
+        self.rollups
+            .values()
+            .flat_map(|marks| marks.gone().iter().collect::<Vec<Range<i64>>>())
+            .collect()
+    }
+}
+
+/// The table that has one rollup of another.
+pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {
+    Rollup::new("", every).table(source)
+}
+
+/// Whose rollup a table is by its name.
+pub(crate) fn named_source(table: &TableName) -> Option<TableName> {
+    let policy = table.policy.strip_prefix(PREFIX)?.split_once('_').map_or(POLICY, |(_, it)| it);
+    Some(TableName::of(&*table.database, policy, &*table.name))
+}
+
+/// Whose rollup a table is, and the length of its windows.
+pub(crate) fn source_of(marks: &AllMarks, table: &TableName) -> Option<(TableName, i64)> {
+    let source = named_source(table)?;
+    let mut lengths = marks.get(&source)?.rollups.keys().copied();
+    lengths.find(|every| rollup_table(&source, *every) == *table).map(|every| (source, every))
+}

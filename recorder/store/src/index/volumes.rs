@@ -1,0 +1,225 @@
+//! `volumes.json`: the bounds of each volume, and which volumes are offloaded.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Entry, Kind};
+use crate::files::{self, Files};
+use crate::{StoreError, json};
+
+/// Which volumes there are.
+pub(crate) const FILE: &str = "volumes.json";
+
+/// What a recording had before some time when the volume was begun, and no earlier volume has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    /// Tells it from others. Later ones have higher numbers.
+    pub id: u64,
+    /// The last journal seq then: what is newer is in later volumes, or in none.
+    pub seq: u64,
+    /// The first time that it has nothing of, in ns since the Unix epoch.
+    pub until: i64,
+    /// What it had when it was given away. `None`: it is here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub away: Option<Content>,
+}
+
+/// What is in a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Content {
+    /// First time, in ns since the Unix epoch.
+    pub first: i64,
+    /// Last time.
+    pub last: i64,
+    /// Rows of tables. One that was written twice may count twice.
+    pub rows: u64,
+    /// Samples of topics.
+    pub samples: u64,
+    /// Bytes on disk.
+    pub bytes: u64,
+}
+
+impl Default for Content {
+    fn default() -> Self {
+        Self { first: i64::MAX, last: i64::MIN, rows: 0, samples: 0, bytes: 0 }
+    }
+}
+
+/// A volume as it is in one recording.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VolumeState {
+    /// Its number and bounds.
+    pub volume: Volume,
+    /// What it has.
+    pub content: Content,
+    /// Whether its files are here and have nothing else, so that they can be lent.
+    pub is_ready: bool,
+}
+
+/// All volumes, the oldest first. Their seqs and times only grow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volumes {
+    volumes: Vec<Volume>,
+}
+
+/// Tells versions of the file apart.
+pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
+
+/// Whether a recording has volumes that another one of the cluster does not have.
+///
+/// # Errors
+/// One of them cannot be read.
+pub fn has_more(recording: &Path, other: &Path) -> Result<bool, StoreError> {
+    let (own, other) = (Volumes::read(recording)?, Volumes::read(other)?);
+    let lacks = |volume: &Volume| other.get(volume.id).is_some_and(|other| other.away.is_some());
+    Ok(own.iter().any(|volume| volume.away.is_none() && lacks(volume)))
+}
+
+impl Volumes {
+    /// Those of a recording. Most have none.
+    pub(crate) fn read(dir: &Path) -> Result<Self, StoreError> {
+        let path = path(dir);
+        let bytes = match std::fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
+            Err(e) => return Err(StoreError::io(&path, "read")(e)),
+        };
+        json::decode(&bytes).map_err(|what| StoreError::damaged(&path, 0, what))
+    }
+
+    /// Returns once they are on disk.
+    pub(crate) fn write(&self, dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
+        let path = path(dir);
+        files::replace(files, &path, &json::encode(self)).map_err(StoreError::io(&path, "write"))
+    }
+
+    pub(crate) fn stamp(dir: &Path) -> Stamp {
+        let meta = std::fs::metadata(path(dir)).ok()?;
+        Some((meta.ino(), meta.mtime(), meta.mtime_nsec(), meta.len()))
+    }
+
+    /// All of them.
+    pub fn iter(&self) -> impl Iterator<Item = &Volume> {
+        self.volumes.iter()
+    }
+
+    /// Those up to one of them.
+    pub(crate) fn through(&self, last: Option<u64>) -> Self {
+        let volumes = self.volumes.iter().filter(|volume| Some(volume.id) <= last);
+        Self { volumes: volumes.copied().collect() }
+    }
+
+    pub(crate) fn get(&self, id: u64) -> Option<&Volume> {
+        self.volumes.binary_search_by_key(&id, |volume| volume.id).ok().map(|at| &self.volumes[at])
+    }
+
+    pub(crate) fn set(&mut self, id: u64, away: Option<Content>) {
+        if let Ok(at) = self.volumes.binary_search_by_key(&id, |volume| volume.id) {
+            self.volumes[at].away = away;
+        }
+    }
+
+    /// Adds one, unless it would have nothing.
+    pub(crate) fn add(&mut self, volume: Volume) -> bool {
+        let is_new =
+            self.volumes.last().is_none_or(|last| last.id < volume.id && last.until < volume.until);
+        if is_new {
+            self.volumes.push(volume);
+        }
+        is_new
+    }
+
+    /// Whose it is what has a seq and a time.
+    pub(crate) fn of(&self, seq: u64, time: i64) -> Option<&Volume> {
+        // Most of what comes is newer than all volumes.
+        self.volumes.last().filter(|last| seq <= last.seq && time < last.until)?;
+        let by_seq = self.volumes.partition_point(|volume| volume.seq < seq);
+        let by_time = self.volumes.partition_point(|volume| volume.until <= time);
+        self.volumes.get(by_seq.max(by_time))
+    }
+
+    /// The volume of a file, or of its first part.
+    pub(crate) fn of_file(&self, entry: &Entry) -> Option<&Volume> {
+        self.of(entry.seq, entry.min)
+    }
+
+    /// Where a file reaches beyond its volume, if it does.
+    pub(crate) fn cut(&self, entry: &Entry) -> Option<i64> {
+        let volume = self.of_file(entry)?;
+        (entry.max >= volume.until).then_some(volume.until)
+    }
+
+    pub(crate) fn is_away(&self, entry: &Entry) -> bool {
+        self.of_file(entry).is_some_and(|volume| volume.away.is_some())
+    }
+
+    /// The volumes that are not here.
+    pub(crate) fn away(&self) -> impl Iterator<Item = (&Volume, Content)> {
+        self.volumes.iter().filter_map(|volume| Some((volume, volume.away?)))
+    }
+
+    /// Times at which files have to end that have nothing newer than a seq.
+    pub(crate) fn ends(&self, seq: u64) -> impl Iterator<Item = i64> {
+        let from = self.volumes.partition_point(|volume| volume.seq < seq);
+        self.volumes[from..].iter().map(|volume| volume.until)
+    }
+
+    /// Seqs after which another file has to begin.
+    pub(crate) fn seqs(&self) -> impl Iterator<Item = u64> {
+        self.volumes.iter().map(|volume| volume.seq)
+    }
+}
+
+impl Content {
+    pub(crate) fn add(&mut self, entry: &Entry) {
+        self.first = self.first.min(entry.min);
+        self.last = self.last.max(entry.max);
+        self.bytes += entry.bytes;
+        match entry.kind {
+            Kind::Tables => self.rows += entry.rows,
+            Kind::Samples => self.samples += entry.rows,
+        }
+    }
+}
+
+fn path(dir: &Path) -> PathBuf {
+    dir.join(FILE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn everything_is_in_the_first_volume_that_can_have_it() {
+        let mut volumes = Volumes::default();
+        for (id, seq, until) in [(3, 10, 100), (5, 10, 200), (9, 30, 300)] {
+            assert!(volumes.add(Volume { id, seq, until, away: None }));
+        }
+        assert!(!volumes.add(Volume { id: 10, seq: 40, until: 300, away: None }));
+        assert!(!volumes.add(Volume { id: 9, seq: 40, until: 400, away: None }));
+        let of = |seq, time| volumes.of(seq, time).map(|volume| volume.id);
+        assert_eq!(
+            [of(1, 0), of(10, 99), of(10, 100), of(10, 250)],
+            [Some(3), Some(3), Some(5), Some(9)]
+        );
+        // Late rows, and what nobody has yet.
+        assert_eq!(
+            [of(11, 0), of(30, 299), of(30, 300), of(31, 0)],
+            [Some(9), Some(9), None, None]
+        );
+        let cut = |seq, min, max| {
+            volumes.cut(&Entry { kind: Kind::Tables, number: 1, seq, min, max, rows: 1, bytes: 1 })
+        };
+        assert_eq!(
+            [cut(10, 0, 99), cut(10, 0, 100), cut(10, 100, 500)],
+            [None, Some(100), Some(200)]
+        );
+        assert_eq!([cut(11, 0, 299), cut(11, 0, 300), cut(11, 300, 500)], [None, Some(300), None]);
+        assert_eq!(volumes.ends(11).collect::<Vec<_>>(), [300]);
+        assert_eq!(volumes.ends(31).count(), 0);
+    }
+}

@@ -1,0 +1,120 @@
+//! Sequence numbers, and the records that wait for the next group commit.
+
+use std::time::Instant;
+
+use super::record::{MARK_BODY, PREFIX};
+use crate::base::worker::{Refusal, WorkerStatus};
+
+/// Room for the mark at the head of every group commit.
+pub const MARK: usize = PREFIX + MARK_BODY;
+
+/// A group commit that has not begun.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// Journal records behind room for a mark; empty when there is nothing to commit.
+    pub bytes: Vec<u8>,
+    pub first_seq: u64,
+    pub last_seq: u64,
+    pub since: Option<Instant>,
+}
+
+/// The journal's part of the engine state.
+#[derive(Debug, Default)]
+pub struct CommitQueue {
+    /// The commit thread. Its requests are topic registrations.
+    pub worker: WorkerStatus,
+    last_seq: u64,
+    batch: Batch,
+    /// Bytes that are not on disk yet, including the batch that is being written.
+    backlog: usize,
+    /// Bytes queued since the store was opened.
+    total_bytes: u64,
+    /// A thread waits for the next commit: do not wait for the interval.
+    is_urgent: bool,
+    /// Set while free space is below `StoreOptions::min_free_bytes`.
+    low_space: Option<Refusal>,
+}
+
+impl CommitQueue {
+    pub fn after(last_seq: u64) -> Self {
+        Self { last_seq, ..Self::default() }
+    }
+
+    /// The last seq that was assigned.
+    pub fn last_seq(&self) -> u64 {
+        self.last_seq
+    }
+
+    /// Assigns `count` seqs and returns the first. The caller reserves them in the catalog.
+    pub fn assign_seqs(&mut self, count: u64) -> u64 {
+        let first = self.last_seq + 1;
+        self.last_seq += count;
+        first
+    }
+
+    /// Appends a record to the group commit that comes next; whether to wake its thread.
+    pub fn push(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Vec<u8>)) -> bool {
+        let batch = &mut self.batch;
+        let idle = batch.bytes.is_empty();
+        if idle {
+            batch.bytes.resize(MARK, 0);
+            batch.first_seq = seq;
+            batch.since = Some(Instant::now());
+        }
+        batch.last_seq = seq;
+        let before = batch.bytes.len();
+        put(&mut batch.bytes);
+        let waiting = batch.bytes.len();
+        self.backlog += waiting - before;
+        self.total_bytes += (waiting - before) as u64;
+        // The committing thread sleeps through the interval; a full batch wakes it once.
+        idle || (waiting >= full && before < full)
+    }
+
+    /// The records of the next group commit.
+    pub fn batch(&self) -> &Batch {
+        &self.batch
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.batch.bytes.is_empty()
+    }
+
+    pub fn total_bytes(&self) -> u64 {
+        self.total_bytes
+    }
+
+    /// Whether a record of `bytes` has to wait. An empty backlog accepts any record, however large.
+    pub fn is_backlogged(&self, bytes: usize, max_bytes: usize) -> bool {
+        self.backlog > 0 && self.backlog + bytes > max_bytes
+    }
+
+    pub fn hurry(&mut self) {
+        self.is_urgent = true;
+    }
+
+    pub fn is_urgent(&self) -> bool {
+        self.is_urgent
+    }
+
+    /// Hands the batch to the commit thread. The next one reuses the empty `buffer`.
+    pub fn take(&mut self, buffer: Vec<u8>) -> Batch {
+        self.is_urgent = false;
+        std::mem::replace(&mut self.batch, Batch { bytes: buffer, ..Batch::default() })
+    }
+
+    /// Removes a batch that is on disk from the backlog.
+    pub fn committed(&mut self, batch: &Batch) {
+        self.backlog -= batch.bytes.len().saturating_sub(MARK);
+    }
+
+    /// Returns the previous value.
+    pub fn set_low_space(&mut self, refusal: Option<Refusal>) -> Option<Refusal> {
+        std::mem::replace(&mut self.low_space, refusal)
+    }
+
+    /// Why new records are refused, if they are.
+    pub fn refusal(&self, may_use_reserve: bool) -> Option<&Refusal> {
+        self.worker.refusal().or(self.low_space.as_ref().filter(|_| !may_use_reserve))
+    }
+}

@@ -1,0 +1,191 @@
+//! Size-tiered selection of the files to compact.
+
+use std::time::Duration;
+
+use crate::base::time::DAY;
+use crate::index::Entry;
+use crate::index::volumes::Volumes;
+use crate::rows::windows::longest;
+
+/// Which files are worth writing their rows again.
+#[derive(Clone, Copy, Debug)]
+pub struct Worth {
+    /// So many at least.
+    count: usize,
+    /// Only if the largest has no more than all others.
+    alike: bool,
+}
+
+impl Worth {
+    /// What is done in the background.
+    pub const USUAL: Self = Self { count: 4, alike: true };
+    /// As soon as two are about as large.
+    pub const ALIKE: Self = Self { count: 2, alike: true };
+    /// A small one beside a large one, too.
+    pub const ANY: Self = Self { count: 2, alike: false };
+}
+
+/// More at a time take no less time in all.
+const MOST: usize = 32;
+
+/// Rows of a file that is never written again.
+pub const FULL: u64 = 1 << 25;
+
+/// Up to here a file may span many days.
+const FEW: u64 = 1 << 18;
+
+/// A file that may be joined with others.
+pub struct Candidate {
+    entry: Entry,
+    /// Its volume, if it is in one.
+    volume: Option<u64>,
+    age: Option<Duration>,
+    /// `None` if nobody knows: it may have any.
+    tables: Option<Vec<u32>>,
+}
+
+impl Candidate {
+    pub fn new(
+        volumes: &Volumes,
+        entry: Entry,
+        age: Option<Duration>,
+        tables: Option<Vec<u32>>,
+    ) -> Self {
+        Self { volume: volumes.of_file(&entry).map(|volume| volume.id), entry, age, tables }
+    }
+}
+
+/// The places of files that have to be looked into, since some of them may be joined; none if no
+/// others than the index are needed to know that there is nothing to do.
+pub fn worth_it(entries: &[Entry], volumes: &Volumes, limit: u64, worth: Worth) -> Vec<usize> {
+    let alike = |entry: &Entry| Candidate::new(volumes, *entry, None, Some(Vec::new()));
+    let files: Vec<Candidate> = entries.iter().map(alike).collect();
+    let Some(chosen) = choose(&files, limit, worth) else { return Vec::new() };
+    let first = chosen.iter().map(|at| entries[*at].min).min().unwrap_or(i64::MIN);
+    let last = chosen.iter().map(|at| entries[*at].max).max().unwrap_or(i64::MAX);
+    let near = |entry: &Entry| {
+        entry.min <= last.saturating_add(DAY) && entry.max >= first.saturating_sub(DAY)
+    };
+    (0..entries.len()).filter(|at| near(&entries[*at])).collect()
+}
+
+/// Which files to join, by their places: several of about one size that lie close in time. A row is
+/// written again only when its file grows several times over, so the work grows with the logarithm
+/// of the rows.
+pub fn choose(files: &[Candidate], limit: u64, worth: Worth) -> Option<Vec<usize>> {
+    let small = (0..files.len()).filter(|at| files[*at].entry.rows < FULL);
+    // Files that came one after the other; or, where old data comes beside new, those of one time.
+    let (mut by_seq, mut by_time): (Vec<usize>, Vec<usize>) = small.map(|at| (at, at)).unzip();
+    let kind = |at: &usize| (files[*at].age, files[*at].volume);
+    by_seq.sort_by_key(|at| (kind(at), files[*at].entry.seq, files[*at].entry.number));
+    by_time.sort_by_key(|at| (kind(at), files[*at].entry.min, files[*at].entry.seq));
+    let mut best: Option<(usize, u64, Vec<usize>)> = None;
+    for order in [by_seq, by_time] {
+        for from in 0..order.len() {
+            let (age, volume) = kind(&order[from]);
+            let (mut rows, mut bytes, mut largest) = (0, 0, 0);
+            let (mut first, mut last) = (i64::MAX, i64::MIN);
+            for to in from..order.len().min(from + MOST) {
+                let entry = &files[order[to]].entry;
+                (first, last) = (first.min(entry.min), last.max(entry.max));
+                (rows, bytes) = (rows + entry.rows, bytes + entry.bytes);
+                largest = entry.bytes.max(largest);
+                let days = (i128::from(last) - i128::from(first)) / i128::from(DAY);
+                let short = days < 1 || (rows <= FEW && days < i128::from(longest(age)));
+                if kind(&order[to]) != (age, volume) || rows > FULL || !short || bytes > limit {
+                    break;
+                }
+                let (count, members) = (to - from + 1, &order[from..=to]);
+                let better = best.as_ref().is_none_or(|(most, least, _)| {
+                    (count, std::cmp::Reverse(bytes)) > (*most, std::cmp::Reverse(*least))
+                });
+                let worth_it = count >= worth.count && (!worth.alike || largest * 2 <= bytes);
+                if worth_it && better && in_order(files, members) {
+                    best = Some((count, bytes, members.to_vec()));
+                }
+            }
+        }
+    }
+    let mut members = best?.2;
+    members.sort_unstable();
+    Some(members)
+}
+
+/// Whether files can become one: it counts as the newest of all with the seq of the newest of them, so none of the
+/// others may lie between them in age and share times with them.
+fn in_order(files: &[Candidate], members: &[usize]) -> bool {
+    let place = |file: &Candidate| (file.entry.seq, file.entry.number);
+    let own = || members.iter().map(|at| &files[*at]);
+    let newest = own().map(|file| file.entry.seq).max();
+    let shares = |a: &Candidate, b: &Candidate| {
+        let (ours, theirs) = (&a.entry, &b.entry);
+        let together = ours.min <= theirs.max && ours.max >= theirs.min;
+        let one = a.tables.as_ref().zip(b.tables.as_ref());
+        together && one.is_none_or(|(a, b)| a.iter().any(|table| b.contains(table)))
+    };
+    let mut others = (0..).zip(files).filter(|(at, _)| !members.contains(at)).map(|(_, file)| file);
+    others.all(|other| {
+        Some(other.entry.seq) > newest
+            || own().all(|file| place(file) > place(other) || !shares(file, other))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::Kind;
+
+    fn file(number: u64, hours: std::ops::Range<i64>, rows: u64) -> Candidate {
+        let hour = 3_600_000_000_000;
+        let (min, max) = (hours.start * hour, hours.end * hour - 1);
+        let entry =
+            Entry { kind: Kind::Tables, number, seq: number, min, max, rows, bytes: rows * 3 };
+        Candidate { entry, volume: None, age: None, tables: Some(vec![1]) }
+    }
+
+    #[test]
+    fn small_neighbours_are_joined_until_a_day_is_one_file() {
+        let mut files: Vec<Candidate> = Vec::new();
+        let mut written = 0;
+        for quarter in 0..96 {
+            files.push(file(quarter as u64, quarter / 4..quarter / 4 + 1, 90_000));
+            while let Some(chosen) = choose(&files, u64::MAX, Worth::USUAL) {
+                let rows = chosen.iter().map(|at| files[*at].entry.rows).sum();
+                let min = chosen.iter().map(|at| files[*at].entry.min).min().unwrap();
+                let max = chosen.iter().map(|at| files[*at].entry.max).max().unwrap();
+                let seq = chosen.iter().map(|at| files[*at].entry.seq).max().unwrap();
+                written += rows;
+                chosen.iter().rev().for_each(|at| drop(files.remove(*at)));
+                let number = 1000 + written;
+                let entry =
+                    Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes: rows * 3 };
+                files.push(Candidate { entry, volume: None, age: None, tables: Some(vec![1]) });
+            }
+            assert!(files.len() < 16, "{} files", files.len());
+        }
+        assert!(written < 5 * 96 * 90_000, "{written} rows were written again");
+    }
+
+    #[test]
+    fn a_newer_file_in_between_stays_newer() {
+        let mut files: Vec<_> = (0..4).map(|number| file(number * 10, 0..1, 1000)).collect();
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
+        // Full, so that it is no member, and between them in age and time.
+        files.push(file(15, 0..1, FULL));
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        // Written by the same flush, and with a higher number than the last member.
+        files[4].entry.seq = files[3].entry.seq;
+        files[4].entry.number = 31;
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        files[4].tables = None;
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        files[4].tables = Some(vec![2]);
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
+        files[4] = file(15, 5..6, FULL);
+        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
+        // Files far apart stay apart.
+        let far: Vec<_> =
+            (0..5).map(|i| file(i, i as i64 * 9000..i as i64 * 9000 + 1, 1000)).collect();
+        assert_eq!(choose(&far, u64::MAX, Worth::USUAL), None);
+    }
+}

@@ -1,0 +1,94 @@
+//! Merges row files into one, optionally without some rows.
+
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
+
+use tidewire_table::{Layer, Table, part};
+
+use crate::StoreError;
+use crate::engine::shared::Shared;
+use crate::index::Entry;
+use crate::rows::file::{File, failed};
+
+/// The rows of a table that a new file leaves out: all, or those of some series in a range of time.
+pub enum Gone<'a> {
+    All,
+    Some(part::Without<'a>),
+}
+
+impl Shared {
+    /// Puts one file in the place of several, less some rows. `false` if it was interrupted.
+    pub fn rewrite<'a>(
+        &self,
+        files: &[Arc<File>],
+        gone: impl Fn(&Table) -> Option<Gone<'a>>,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<bool, StoreError> {
+        let seq = files.iter().map(|file| file.entry.seq).max().unwrap_or_default();
+        let numbers = files.iter().map(|file| file.entry.number).collect();
+        let all = i64::MIN..=i64::MAX;
+        let Some(entry) = self.join_rows(files, &all, seq, numbers, gone, interrupted)? else {
+            return Ok(false);
+        };
+        let old: Vec<Entry> = files.iter().map(|file| file.entry).collect();
+        self.publish(
+            |listing| {
+                listing.parts.retain(|entry| !old.contains(entry));
+                listing.parts.extend(entry);
+            },
+            |_| {},
+        )?;
+        Ok(true)
+    }
+
+    /// Writes a file that has what others have in a range of time, less some rows; it is not yet listed. There is none if no
+    /// rows are left. `None` if it was interrupted.
+    pub fn join_rows<'a>(
+        &self,
+        files: &[Arc<File>],
+        times: &RangeInclusive<i64>,
+        seq: u64,
+        numbers: Vec<u64>,
+        gone: impl Fn(&Table) -> Option<Gone<'a>>,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<Option<Option<Entry>>, StoreError> {
+        let mut open = Vec::with_capacity(files.len());
+        for file in files {
+            open.push(file.open(&self.registry, &self.cache)?);
+        }
+        let mut tables: Vec<(Arc<Table>, Vec<Layer>)> = Vec::new();
+        for own in open.iter().flat_map(|part| part.tables()) {
+            let layer = Layer::Part(own.clone());
+            match tables.iter_mut().find(|(table, _)| table.id == own.table().id) {
+                Some((_, layers)) => layers.push(layer),
+                None => tables.push((own.table().clone(), vec![layer])),
+            }
+        }
+        tables.sort_by(|a, b| a.0.name.cmp(&b.0.name));
+        let mut whole = true;
+        let entry = self.write_part(seq, numbers, |writer, output| {
+            for (table, layers) in tables {
+                let without = match gone(&table) {
+                    Some(Gone::All) => continue,
+                    Some(Gone::Some(without)) => Some(without),
+                    None => None,
+                };
+                let each = &mut |writer: &mut part::PartWriter| {
+                    whole &= !interrupted();
+                    if whole { output.drain(writer) } else { ControlFlow::Break(()) }
+                };
+                part::merge(writer, &table, layers, times, without.as_ref(), each)
+                    .map_err(failed)?;
+            }
+            Ok(())
+        })?;
+        if !whole || self.is_abandoned() {
+            // A file that is listed nowhere.
+            if let Some(entry) = entry {
+                File::new(&self.dir, entry).remove();
+            }
+            return Ok(None);
+        }
+        Ok(Some(entry))
+    }
+}

@@ -1,0 +1,41 @@
+//! A whole copy of a recording beside it, in which files that never change are linked.
+
+use std::fs;
+use std::path::Path;
+
+use crate::base::layout::{INDEX, JOURNAL, PARTS};
+use crate::engine::shared::Shared;
+use crate::index::Index;
+use crate::manifest::Manifest;
+use crate::{StoreError, catalog};
+
+impl Shared {
+    pub fn copy_to(&self, dir: &Path) -> Result<(), StoreError> {
+        // A volume that begins while files are written may not be whole in them. The copy's log begins it again.
+        let before = self.state.lock().tables.volumes.iter().last().map(|volume| volume.id);
+        self.seal_all()?;
+        let files = &*self.options.files;
+        for dir in [dir, &dir.join(PARTS), &dir.join(JOURNAL)] {
+            fs::create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
+        }
+        let (listing, volumes) = {
+            // IMPORTANT: no file that is listed goes while this is held, and no volume.
+            let index = self.index.lock();
+            let volumes = self.state.lock().tables.volumes.through(before);
+            for entry in &index.listing.parts {
+                let to = entry.path(dir);
+                fs::hard_link(entry.path(&self.dir), &to).map_err(StoreError::io(&to, "link"))?;
+            }
+            (index.listing.clone(), volumes)
+        };
+        let (from, to) = (catalog::path(&self.dir), catalog::path(dir));
+        if from.exists() {
+            fs::copy(&from, &to).map_err(StoreError::io(&to, "copy"))?;
+        }
+        if volumes.iter().next().is_some() {
+            volumes.write(dir, files)?;
+        }
+        Index::create(dir, &dir.join(INDEX), files, &listing)?;
+        Manifest::read(&self.dir)?.write(files, dir)
+    }
+}

@@ -1,0 +1,128 @@
+//! The journal: what is lost of it. The next opening takes over the rest.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use super::{Damage, Work, log};
+use crate::StoreError;
+use crate::base::layout::JOURNAL;
+use crate::files::{OsFiles, replace};
+use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};
+use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
+
+/// A segment with its flipped bits put right.
+pub struct Segment {
+    path: PathBuf,
+    first_seq: u64,
+    pub bytes: Vec<u8>,
+}
+
+impl Segment {
+    fn head(&self) -> Head {
+        segment::read_header(&self.bytes, JOURNAL_MAGIC)
+    }
+}
+
+impl Work<'_> {
+    pub fn read_journal(&mut self) -> Result<Vec<Segment>, StoreError> {
+        let mut segments = Vec::new();
+        for file in segment::list(&self.dir.join(JOURNAL))? {
+            let path = file.path;
+            let mut bytes = fs::read(&path).map_err(StoreError::io(&path, "read"))?;
+            self.advance(bytes.len() as u64);
+            let flips = log::mend(&mut bytes);
+            let mended = flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)).collect();
+            if !flips.is_empty() && self.takes_out(&path, mended)? {
+                replace(&OsFiles, &path, &bytes).map_err(StoreError::io(&path, "write"))?;
+            }
+            segments.push(Segment { path, first_seq: file.first_seq, bytes });
+        }
+        Ok(segments)
+    }
+
+    pub fn journal(&mut self, segments: &[Segment]) -> Result<(), StoreError> {
+        let mut last_seq = 0;
+        for (at, segment) in segments.iter().enumerate() {
+            let mut damage = Vec::new();
+            match segment.head() {
+                Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
+                Head::Good { .. } => {
+                    let what = "the file has another name than its header says";
+                    damage.push(Damage::new(&segment.path, 16, what));
+                }
+                Head::Short => continue,
+                Head::Bad(what) => damage.push(Damage::new(&segment.path, 0, what)),
+            }
+            let follows = segments.get(at + 1).and_then(|next| match next.head() {
+                Head::Good { follows, .. } => Some(follows),
+                _ => None,
+            });
+            let before = last_seq.max(segment.first_seq.saturating_sub(1));
+            let mut lost: BTreeMap<u32, Damage> = BTreeMap::new();
+            let walk = segment::walk(&segment.bytes, HEADER, before, follows, |offset, record| {
+                let Record::Sample { head, .. } = record else { return };
+                let known = self.catalog.series.get(head.series as usize);
+                if known.is_none_or(|series| series.is_lost()) {
+                    let what = format!("series {} is in no catalog", head.series);
+                    let new = || Damage::new(&segment.path, offset, what);
+                    let own = lost.entry(head.series).or_insert_with(new);
+                    own.samples += 1;
+                    spread(own, head.source_time);
+                }
+            });
+            last_seq = walk.last_seq;
+            damage.extend(lost.into_values());
+            damage.extend(walk.damage.iter().map(|gap| self.gap(segment, gap)));
+            if walk.torn > 0 {
+                let what = format!(
+                    "the last {} bytes are no whole record: a write that was interrupted before anybody relied on it",
+                    walk.torn
+                );
+                damage.push(Damage::new(&segment.path, walk.end, what));
+            }
+            if !damage.is_empty() {
+                self.replays |= self.takes_out(&segment.path, damage)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whose the records of a damaged place were, as far as that can be told.
+    fn gap(&self, segment: &Segment, gap: &segment::Damage) -> Damage {
+        let mut damage = Damage::new(&segment.path, gap.offset, gap.what.clone());
+        damage.samples = gap.lost;
+        let bytes = segment.bytes.get(gap.offset as usize + PREFIX..).unwrap_or_default();
+        // The first of them may be readable but for its payload.
+        if bytes.len() > SAMPLE_FIXED && bytes[0] == 1 && gap.lost > 0 {
+            let (series, seq) = (u32_at(bytes, 4), u64_at(bytes, 8));
+            if gap.what.contains(&format!("journal seq {seq} to ")) {
+                damage.names.extend(self.name_of(series));
+                spread(&mut damage, u64_at(bytes, 16) as i64);
+            }
+        }
+        if damage.first.is_none() && gap.lost > 0 {
+            // They came between these two.
+            let (mut before, mut after) = (None, None);
+            segment::walk(&segment.bytes, HEADER, 0, None, |offset, record| {
+                if let Record::Sample { head, .. } = record {
+                    match offset < gap.offset {
+                        true => before = Some(head.source_time),
+                        false => after = after.or(Some(head.source_time)),
+                    }
+                }
+            });
+            before.into_iter().chain(after).for_each(|time| spread(&mut damage, time));
+        }
+        damage
+    }
+}
+
+/// What one flipped bit under a checksum is called.
+pub const FLIPPED: &str = "a flipped bit; it is put right";
+
+/// Adds a time to those that something lost has.
+pub fn spread(damage: &mut Damage, time: i64) {
+    damage.first = Some(damage.first.map_or(time, |first| first.min(time)));
+    damage.last = Some(damage.last.map_or(time, |last| last.max(time)));
+}

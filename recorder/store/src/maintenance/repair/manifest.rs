@@ -1,0 +1,31 @@
+//! A manifest that is damaged or missing, made anew.
+
+use std::path::Path;
+
+use super::Damage;
+use crate::base::layout::{INDEX, JOURNAL, MANIFEST, PARTS};
+use crate::base::time::now_ns;
+use crate::catalog::CATALOG;
+use crate::manifest::{Manifest, WITH_EXCERPTS};
+use crate::{StoreError, StoreOptions};
+
+/// The manifest, and what was wrong with it.
+pub fn read(dir: &Path) -> Result<(Manifest, Option<Damage>), StoreError> {
+    let what = match Manifest::read(dir) {
+        Ok(manifest) => return Ok((manifest, None)),
+        Err(StoreError::Manifest { what, .. }) => what,
+        // Nothing else has these names side by side.
+        Err(StoreError::NotARecording { .. })
+            if dir.join(CATALOG).is_file()
+                && [JOURNAL, PARTS, INDEX].iter().any(|own| dir.join(own).is_dir()) =>
+        {
+            "it is missing".to_owned()
+        }
+        Err(other) => return Err(other),
+    };
+    let mut manifest = Manifest::new(&StoreOptions::default(), now_ns());
+    // Nobody knows any more what the files have: older releases might take some of it for damage.
+    manifest.format = WITH_EXCERPTS;
+    let what = format!("{what}; it is made anew, as `tidewire record` makes it");
+    Ok((manifest, Some(Damage::new(&dir.join(MANIFEST), 0, what))))
+}

@@ -1,0 +1,206 @@
+//! Reading everything back and saying what is wrong, where, and what to do.
+//!
+//! ```
+//! use tidewire_store::{Store, StoreOptions, verify};
+//!
+//! let dir = tempfile::tempdir()?;
+//! Store::open(dir.path(), StoreOptions::default())?.close()?;
+//! let report = verify(dir.path(), |_| {})?;
+//! assert!(report.is_clean());
+//!
+//! std::fs::write(dir.path().join("catalog.twl"), "something else entirely, forty bytes or more")?;
+//! let report = verify(dir.path(), |_| {})?;
+//! assert_eq!(report.problems[0].file, dir.path().join("catalog.twl"));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+pub(crate) mod files;
+mod journal;
+mod metadata;
+pub(crate) mod scrub;
+pub(crate) mod shard;
+
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+
+use crate::base::layout::{JOURNAL, PARTS, disk_bytes};
+use crate::catalog::{self, Catalog};
+use crate::manifest::Manifest;
+use crate::v1::path::{self, period_ns};
+use crate::{StoreError, index};
+
+pub use crate::base::problem::Problem;
+pub use scrub::Scrub;
+
+/// What a verification has read and found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VerifyReport {
+    /// Samples in sealed blocks, each decoded.
+    pub sealed_samples: u64,
+    /// Samples that only the journal has.
+    pub journal_samples: u64,
+    /// Blocks decoded.
+    pub blocks: u64,
+    /// Rows of tables in files, each decoded.
+    pub rows: u64,
+    /// Files of samples and of tables read.
+    pub files: u64,
+    /// Shards of format 1 read.
+    pub shards: u64,
+    /// Journal segments read.
+    pub segments: u64,
+    /// Bytes after the journal's last whole record: a write that a crash tore and that was never
+    /// acknowledged, or one that is going on now. No damage.
+    pub torn_bytes: u64,
+    /// Everything that is not as it was written.
+    pub problems: Vec<Problem>,
+}
+
+impl VerifyReport {
+    /// Whether nothing is wrong.
+    pub fn is_clean(&self) -> bool {
+        self.problems.is_empty()
+    }
+
+    /// All samples that can be read.
+    pub fn samples(&self) -> u64 {
+        self.sealed_samples + self.journal_samples
+    }
+}
+
+/// How far a verification has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// Bytes read.
+    pub done: u64,
+    /// Bytes of the recording when it began.
+    pub total: u64,
+}
+
+/// Reads a whole recording back with plain reads, so that no damage can crash the process: the
+/// manifest and the other metadata files, the catalog, every journal record's checksum, gaps in the journal, every page, index entry and block of
+/// every shard, every block of every file, and whether counts, watermarks and blocks agree. A writer may go on meanwhile.
+///
+/// # Errors
+/// Only where there is nothing to verify: no manifest, or one of a newer version. All else is a
+/// [`Problem`] in the report.
+pub fn verify(
+    dir: impl AsRef<Path>,
+    mut progress: impl FnMut(Progress),
+) -> Result<VerifyReport, StoreError> {
+    let dir = dir.as_ref();
+    let manifest = Manifest::read(dir)?;
+    let period_ns = period_ns(&manifest);
+    let mut report = VerifyReport::default();
+    let total = disk_bytes(dir);
+    let mut done = 0;
+    // Journal first: what is sealed while this runs is then found in its shard as well, and
+    // counted where the watermark says.
+    let segments = journal::read(dir, &mut report)?;
+    done += segments.iter().map(|s| s.bytes.len() as u64).sum::<u64>();
+    progress(Progress { done: done.min(total), total });
+    let catalog = read_catalog(dir, &mut report);
+    let mut marks = shard::Marks::new();
+    for key in path::list(dir, period_ns, !segments.is_empty())? {
+        let shard = key.dir(dir, period_ns);
+        done += shard::verify(&shard, &key, catalog.as_ref(), &mut marks, &mut report);
+        progress(Progress { done: done.min(total), total });
+    }
+    // A writer may join files meanwhile: then the new ones are read as well as those that are left.
+    let mut done_files = HashSet::new();
+    let mut listing = files::list(dir, &mut report)?;
+    let listing = loop {
+        let next = listing.parts.iter().find(|entry| !done_files.contains(&entry.number)).copied();
+        let Some(entry) = next else {
+            let known = report.problems.len();
+            listing = files::list(dir, &mut report)?;
+            // Once is enough to say that the index is damaged.
+            report.problems.truncate(known);
+            match listing.parts.iter().all(|entry| done_files.contains(&entry.number)) {
+                true => break listing,
+                false => continue,
+            }
+        };
+        done_files.insert(entry.number);
+        let before = report.clone();
+        if !files::verify(dir, entry, catalog.as_ref(), &mut report) {
+            report = before;
+            if files::list(dir, &mut report)?.parts.contains(&entry) {
+                let remedy = "restore the file from a copy";
+                let path = entry.path(dir);
+                report.problems.push(Problem::new(&path, 0, "the file is missing", remedy));
+            }
+            continue;
+        }
+        report.files += 1;
+        done += entry.bytes;
+        progress(Progress { done: done.min(total), total });
+    };
+    set_aside(dir, &mut report);
+    metadata::verify(dir, &mut report.problems);
+    journal::continuity(dir, &segments, &listing, &mut report)?;
+    journal::verify(&segments, &manifest, catalog.as_ref(), &marks, listing.sealed, &mut report);
+    progress(Progress { done: total, total });
+    Ok(report)
+}
+
+/// Damage in the journal, the catalog and the metadata files.
+pub(crate) fn logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, StoreError> {
+    let (manifest, mut report) = (Manifest::read(dir)?, VerifyReport::default());
+    let segments = journal::read(dir, &mut report)?;
+    let catalog = read_catalog(dir, &mut report);
+    let sealed = files::list(dir, &mut report)?.sealed;
+    metadata::verify(dir, &mut report.problems);
+    journal::verify(
+        &segments,
+        &manifest,
+        catalog.as_ref(),
+        &shard::Marks::new(),
+        sealed,
+        &mut report,
+    );
+    Ok(report.problems)
+}
+
+/// What could not be read when the recording was last opened for writing.
+fn set_aside(dir: &Path, report: &mut VerifyReport) {
+    for folder in [PARTS, JOURNAL] {
+        let files = std::fs::read_dir(dir.join(folder)).into_iter().flatten().flatten();
+        let damaged = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "damaged");
+        let mut files: Vec<PathBuf> = files.map(|file| file.path()).filter(damaged).collect();
+        files.sort();
+        for path in files {
+            let what = "it could not be read whole, and was set aside";
+            let remedy = match folder {
+                PARTS => index::RESTORE,
+                _ => {
+                    "what could be read of it is in the recording; remove it once you have looked at it"
+                }
+            };
+            report.problems.push(Problem::new(&path, 0, what, remedy));
+        }
+    }
+}
+
+fn read_catalog(dir: &Path, report: &mut VerifyReport) -> Option<Catalog> {
+    let path = catalog::path(dir);
+    let remedy = "topics and series after that place may be unknown; restore the file from a copy";
+    match Catalog::read(dir) {
+        Ok(catalog) => {
+            let damage = catalog.damage.iter();
+            report
+                .problems
+                .extend(damage.map(|d| Problem::new(&path, d.offset, d.what.clone(), remedy)));
+            report.torn_bytes += catalog.torn;
+            Some(catalog)
+        }
+        Err(StoreError::Damaged { offset, what, .. }) => {
+            report.problems.push(Problem::new(&path, offset, what, remedy));
+            None
+        }
+        Err(error) => {
+            report.problems.push(Problem::new(&path, 0, error.to_string(), remedy));
+            None
+        }
+    }
+}

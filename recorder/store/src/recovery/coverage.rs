@@ -1,0 +1,75 @@
+//! Whether the journal has everything that the index lacks.
+//!
+//! After a crash it has: a segment is removed only when the index lists files with its records. In a copy of a running recording,
+//! or behind an index that has lost its last commits, it may not. Then a file that is not listed can hold the only copy of rows.
+
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tidewire_table::Registry;
+use tidewire_table::part::{Cache, Part};
+
+use crate::StoreError;
+use crate::base::layout::PARTS;
+use crate::index::{self, Entry, Kind, Listing};
+use crate::journal::record::Record;
+use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
+use crate::samples::file::SampleFile;
+
+/// Exists in `parts/` while a load lists its files. Their samples are in no journal, and the import can be repeated.
+pub const LOADING: &str = "loading.tmp";
+
+/// The last seq before the first segment, if the index does not reach it: the records between are missing.
+pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
+    match segment::read_header(segments.first()?, JOURNAL_MAGIC) {
+        Head::Good { follows, .. } if follows > listing.through.max(listing.sealed) => {
+            Some(follows)
+        }
+        _ => None,
+    }
+}
+
+/// A file that is newer than the index, and whose rows or samples the journal does not have.
+pub fn only_copy(
+    dir: &Path,
+    listing: &Listing,
+    segments: &[&[u8]],
+) -> Result<Option<PathBuf>, StoreError> {
+    let listed: HashSet<u64> = listing.parts.iter().map(|entry| entry.number).collect();
+    let is_loading = dir.join(PARTS).join(LOADING).exists();
+    for path in index::files(dir)? {
+        let Some(number) = index::number(&path).filter(|it| !listed.contains(it)) else { continue };
+        let (kind, in_files, seq) = match path.extension().and_then(|it| it.to_str()) {
+            Some("twp") => {
+                let part = Part::open(&path, number, &Registry::default(), Arc::new(Cache::new(0)));
+                (Kind::Tables, listing.through, part.ok().map(|part| part.seq()))
+            }
+            Some("tws") if !is_loading => {
+                let kind = Kind::Samples;
+                let entry = Entry { kind, number, seq: 0, min: 0, max: 0, rows: 0, bytes: 0 };
+                (kind, listing.sealed, SampleFile::at(&path, entry).ok().map(|it| it.entry.seq))
+            }
+            _ => continue,
+        };
+        let is_newer = seq.map_or(number >= listing.next, |seq| seq > in_files);
+        if is_newer && (gap(listing, segments).is_some() || !has_after(segments, kind, in_files)) {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether the journal has rows or samples beyond a seq.
+fn has_after(segments: &[&[u8]], kind: Kind, seq: u64) -> bool {
+    let mut found = false;
+    for bytes in segments.iter().filter(|bytes| bytes.len() >= HEADER) {
+        segment::walk(bytes, HEADER, seq, None, |_, record| {
+            found |= matches!(
+                (record, kind),
+                (Record::Rows { .. }, Kind::Tables) | (Record::Sample { .. }, Kind::Samples)
+            );
+        });
+    }
+    found
+}

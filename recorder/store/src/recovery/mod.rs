@@ -1,0 +1,268 @@
+//! Opening a recording: what a crash left is found, cut, replayed and reported.
+
+pub mod coverage;
+mod index;
+
+use std::fmt::Debug;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tidewire_table::{Registry, wire};
+
+use crate::base::layout::JOURNAL;
+use crate::base::problem::Problem;
+use crate::catalog::{self, Catalog};
+use crate::index::rollup::Rollup;
+use crate::index::volumes::Volumes;
+use crate::index::{Index, Kind};
+use crate::journal::record::Record;
+use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
+use crate::rows::file::Parts;
+use crate::rows::remote::Borrowed;
+use crate::rows::state::TableState;
+use crate::samples::buffer::SampleBuffers;
+use crate::samples::file::SampleFile;
+use crate::v1::path::{ShardKey, period_of};
+use crate::v1::watermarks::{Marks, highest_watermark, last_series};
+use crate::{StoreError, StoreOptions};
+use index::open_index;
+
+/// What [`crate::Store::open`] found and did.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Recovery {
+    /// Samples taken over from the journal because no shard had them yet.
+    pub replayed: u64,
+    /// Samples in the journal that shards had already.
+    pub skipped: u64,
+    /// Bytes of torn writes that were cut; no commit had acknowledged them.
+    pub torn_bytes: u64,
+    /// Damage: never expected after a crash, always a reason to look at the disk.
+    pub problems: Vec<Problem>,
+}
+
+/// What the threads start from.
+pub struct Recovered {
+    /// The last seq that may have been assigned.
+    pub floor: u64,
+    pub catalog: Catalog,
+    pub samples: SampleBuffers,
+    pub tables: TableState,
+    pub registry: Arc<Registry>,
+    pub index: Index,
+    pub segments: Vec<SegmentFile>,
+    /// Segments to keep as evidence when they are sealed.
+    pub damaged: Vec<PathBuf>,
+    /// The catalog had damage or a torn tail: write it anew.
+    pub rewrite_catalog: bool,
+    /// Last seq the journal holds.
+    pub last_seq: u64,
+    pub report: Recovery,
+}
+
+pub fn recover(
+    dir: &Path,
+    options: &StoreOptions,
+    period_ns: i64,
+) -> Result<Recovered, StoreError> {
+    let mut report = Recovery::default();
+    let mut catalog = Catalog::read(dir)?;
+    let catalog_path = catalog::path(dir);
+    let mut rewrite_catalog = catalog.torn > 0 || !catalog.damage.is_empty() || catalog.len == 0;
+    report.torn_bytes += catalog.torn;
+    for damage in &catalog.damage {
+        report.problems.push(Problem::journal(&catalog_path, damage));
+    }
+    let journal = dir.join(JOURNAL);
+    let mut segments = segment::list(&journal)?;
+    let mut files = Vec::new();
+    for segment in &segments {
+        let path = &segment.path;
+        let bytes = fs::read(path).map_err(StoreError::io(path, "read"))?;
+        files.push((segment::read_header(&bytes, JOURNAL_MAGIC), bytes));
+    }
+    let registry = Arc::new(Registry::default());
+    let volumes = Volumes::read(dir)?;
+    let contents: Vec<&[u8]> = files.iter().map(|(_, bytes)| &bytes[..]).collect();
+    let index = open_index(dir, options, &registry, &volumes, &contents, &mut report)?;
+    let mut lacks = false;
+    for entry in index.listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
+        if let Ok(file) = SampleFile::open(dir, *entry, false) {
+            lacks |= catalog.adopt(&file.directory.series);
+        }
+    }
+    if lacks {
+        rewrite_catalog = true;
+        report.problems.push(Problem::new(&catalog_path, 0, catalog::LACKS, catalog::RESTORE));
+    }
+    if rewrite_catalog {
+        let mut last = last_series(dir, period_ns)?;
+        for (_, bytes) in &files {
+            segment::walk(bytes, HEADER, 0, None, |_, record| {
+                if let Record::Sample { head, .. } = record {
+                    last = last.max(Some(head.series));
+                }
+            });
+        }
+        catalog.reserve(last);
+    }
+    let mut tables = TableState {
+        volumes: volumes.into(),
+        borrowed: Borrowed::of(dir),
+        rollups: Rollup::read(dir).into(),
+        marks: index.listing.marks.clone(),
+        catalog: index.listing.catalog().into(),
+        parts: Parts::default().next(dir, &index.listing.parts).into(),
+        ..TableState::default()
+    };
+    let mut samples = SampleBuffers::default();
+    let mut damaged = Vec::new();
+    let mut marks = Marks::new(dir, period_ns);
+    let mut last_seq = 0;
+    for (i, segment) in segments.iter().enumerate() {
+        let path = &segment.path;
+        let (head, bytes) = &files[i];
+        let next_follows = files.get(i + 1).and_then(|(head, _)| match head {
+            Head::Good { follows, .. } => Some(*follows),
+            _ => None,
+        });
+        match head {
+            Head::Good { .. } => {}
+            Head::Short => {
+                report.torn_bytes += bytes.len() as u64;
+                continue;
+            }
+            Head::Bad(what) => {
+                report.problems.push(Problem::new(path, 0, what.clone(), DAMAGED_JOURNAL));
+                damaged.push(path.clone());
+            }
+        }
+        let mut failure = None;
+        let before = last_seq.max(segment.first_seq.saturating_sub(1));
+        let walk = segment::walk(bytes, HEADER, before, next_follows, |offset, record| {
+            if let Record::Rows { seq, batch } = record {
+                if seq <= index.listing.through {
+                    report.skipped += 1;
+                    return;
+                }
+                match wire::get(batch, &registry) {
+                    Ok(runs) => {
+                        let runs = runs.into_iter().map(|(table, run)| (table, Arc::new(run)));
+                        tables.add(seq, runs.collect());
+                        // Nobody knows any more whose they were.
+                        Arc::make_mut(&mut tables.active).is_own = true;
+                        report.replayed += 1;
+                    }
+                    Err(what) => {
+                        report.problems.push(Problem::new(path, offset, what, DAMAGED_JOURNAL));
+                    }
+                }
+            }
+            let Record::Sample { head, payload } = record else { return };
+            if failure.is_some() {
+                return;
+            }
+            let series = catalog.series.get(head.series as usize);
+            let Some(series) = series.filter(|series| !series.is_lost()) else {
+                let what = format!(
+                    "journal seq {} is of series {}, which the catalog lacks",
+                    head.seq, head.series
+                );
+                report.problems.push(Problem::new(path, offset, what, DAMAGED_JOURNAL));
+                return;
+            };
+            if head.seq <= index.listing.sealed {
+                report.skipped += 1;
+                return;
+            }
+            let partition = options.partition.name(&series.point).into();
+            let shard = ShardKey { period: period_of(head.source_time, period_ns), partition };
+            match marks.get(shard, head.series) {
+                Ok(mark) if head.seq <= mark => report.skipped += 1,
+                Ok(_) => {
+                    samples.push(&tables.volumes, options.block_bytes, &head, payload);
+                    report.replayed += 1;
+                }
+                Err(error) => failure = Some(error),
+            }
+        });
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        // The next segment follows the last record, not the name of a segment that has none.
+        if walk.last_seq > before {
+            last_seq = walk.last_seq;
+        }
+        if !walk.damage.is_empty() {
+            damaged.push(path.clone());
+        }
+        report.problems.extend(walk.damage.iter().map(|d| Problem::journal(path, d)));
+        report.torn_bytes += walk.torn;
+        settle(options, path, walk.end, walk.torn)?;
+    }
+    // A segment without a whole header holds nothing; a new one may want its name.
+    let mut kept = Vec::new();
+    for (segment, (head, _)) in segments.drain(..).zip(&files) {
+        if *head == Head::Short {
+            let path = &segment.path;
+            options.files.remove(path).map_err(StoreError::io(path, "remove"))?;
+        } else {
+            kept.push(segment);
+        }
+    }
+    // Seqs are never used twice: a fresh reservation begins above all that were given out, and
+    // where the catalog cannot be trusted for that, above everything any shard knows.
+    let mut floor =
+        last_seq.max(catalog.reserved).max(index.listing.through).max(index.listing.sealed);
+    if let Some(segment) = kept.last() {
+        floor = floor.max(segment.first_seq);
+    }
+    if rewrite_catalog {
+        floor = floor.max(highest_watermark(dir, period_ns)?);
+    }
+
+    catalog.reserved = floor;
+    Ok(Recovered {
+        floor,
+        catalog,
+        samples,
+        tables,
+        registry,
+        index,
+        segments: kept,
+        damaged,
+        rewrite_catalog,
+        last_seq,
+        report,
+    })
+}
+
+const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
+     *.damaged for inspection, check the disk";
+
+/// Cuts a torn tail and makes what was recovered durable before it counts as acknowledged: the
+/// crash may have come between a write and its fdatasync.
+fn settle(options: &StoreOptions, path: &Path, end: u64, torn: u64) -> Result<(), StoreError> {
+    let mut file = options.files.open(path).map_err(StoreError::io(path, "open"))?;
+    if torn > 0 {
+        file.truncate(end).map_err(StoreError::io(path, "truncate"))?;
+    }
+    if options.fsync {
+        file.sync().map_err(StoreError::io(path, "sync"))?;
+    }
+    Ok(())
+}
+
+pub fn log_recovery(dir: &Path, recovery: &Recovery) {
+    if recovery.replayed > 0 || recovery.torn_bytes > 0 {
+        tracing::info!(
+            dir = %dir.display(),
+            replayed = recovery.replayed,
+            torn_bytes = recovery.torn_bytes,
+            "recovered from the journal"
+        );
+    }
+    for problem in &recovery.problems {
+        tracing::error!("{problem}");
+    }
+}

@@ -1,0 +1,244 @@
+//! Beginning volumes, giving them away and taking them back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::local::Present;
+use crate::StoreError;
+use crate::base::layout::PARTS;
+use crate::catalog::TopicMeta;
+use crate::engine::shared::Shared;
+use crate::files::sync_names;
+use crate::index::remote_file::{Item, Loans, TopicName};
+use crate::index::volumes::{Content, Volume, VolumeState, Volumes};
+use crate::index::{Entry, Kind, Known};
+use crate::maintenance::compaction::picker::FULL;
+use crate::manifest::{Manifest, WITH_VOLUMES};
+use crate::rows::file::File;
+use crate::samples::block::encode::Sealed;
+use crate::samples::file::SampleFile;
+
+impl Shared {
+    pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
+        // IMPORTANT: the list must not change while somebody else writes it.
+        let _rewrite = self.rewrite.foreground();
+        let volumes = {
+            let mut state = self.state.lock();
+            let volume = Volume { id, seq: state.journal.last_seq(), until, away: None };
+            if Arc::make_mut(&mut state.tables.volumes).add(volume) {
+                // A block has nothing of two volumes.
+                state.samples.close_blocks();
+                // Nobody can rely on it before all of it is in files.
+                state.samples.worker.request();
+                state.flush.worker.request();
+            }
+            state.tables.volumes.clone()
+        };
+        if Volumes::read(&self.dir)? == *volumes {
+            return Ok(());
+        }
+        // IMPORTANT: what a crash takes back comes again under another seq, and would be in no volume.
+        self.sync_to(volumes.iter().map(|volume| volume.seq).max().unwrap_or_default())?;
+        // Older releases would put files of several volumes together.
+        Manifest::raise(&*self.options.files, &self.dir, WITH_VOLUMES)?;
+        volumes.write(&self.dir, &*self.options.files)?;
+        self.seal.notify_one();
+        self.flush.notify_one();
+        self.merge.notify_all();
+        Ok(())
+    }
+
+    pub fn lend(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
+        if !self.volumes().iter().any(|own| own.volume.id == id && own.is_ready) {
+            return Ok(None);
+        }
+        // IMPORTANT: no file that is listed goes while this is held.
+        let index = self.index.lock();
+        let volumes = self.state.lock().tables.volumes.clone();
+        let own = |entry: &&Entry| volumes.of_file(entry).is_some_and(|volume| volume.id == id);
+        let lend = |entry: &Entry| {
+            let path = entry.path(&self.dir);
+            let file = std::fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
+            let topics = match entry.kind {
+                Kind::Tables => Vec::new(),
+                Kind::Samples => self.topics_of(&*SampleFile::open(&self.dir, *entry, false)?),
+            };
+            let Entry { number, min: first, max: last, rows, bytes, .. } = *entry;
+            let samples = entry.kind == Kind::Samples;
+            let (tables, series) = Default::default();
+            Ok((Item { number, samples, first, last, rows, bytes, topics, tables, series }, file))
+        };
+        index.listing.parts.iter().filter(own).map(lend).collect::<Result<_, _>>().map(Some)
+    }
+
+    pub fn give(&self, id: u64, known: Option<(&Present, Content)>) -> Result<bool, StoreError> {
+        let _rewrite = self.rewrite.foreground();
+        let all = self.volumes();
+        let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
+            return Ok(false);
+        };
+        let files = &*self.options.files;
+        let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
+        let mut content = own.content;
+        if let Some((known, told)) = known {
+            content = told;
+            let index = self.index.lock();
+            let is_own = |entry: &&Entry| volumes.of_file(entry).is_some_and(|it| it.id == id);
+            if !index.listing.parts.iter().filter(is_own).eq(&known.entries) {
+                return Ok(false);
+            }
+        }
+        volumes.set(id, Some(content));
+        // IMPORTANT: first, so that a crash leaves files that do not count, and no gap.
+        volumes.write(&self.dir, files)?;
+        let new = Arc::new(volumes);
+        let gone = new.clone();
+        self.publish(
+            |listing| listing.parts.retain(|entry| !gone.is_away(entry)),
+            |tables| tables.volumes = new,
+        )?;
+        Ok(true)
+    }
+
+    pub fn take_back(&self, id: u64, loans: &Loans, changed: u64) -> Result<bool, StoreError> {
+        let volumes = self.state.lock().tables.volumes.clone();
+        let Some(volume) = volumes.get(id).filter(|volume| volume.away.is_some()) else {
+            return Ok(true);
+        };
+        let mut entries = Vec::new();
+        let copied = self.copy(volume, loans, &mut entries);
+        let known = copied.inspect_err(|_| self.discard(&entries))?;
+        let _rewrite = self.rewrite.foreground();
+        if self.changed.load(Ordering::Acquire) != changed || self.is_abandoned() {
+            self.discard(&entries);
+            return Ok(false);
+        }
+        let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
+        volumes.set(id, None);
+        let new = entries.clone();
+        // Until the volumes say that they count, they do not.
+        self.publish(
+            |listing| {
+                listing.parts.extend(new);
+                listing.know(known);
+            },
+            |_| {},
+        )?;
+        if let Err(error) = volumes.write(&self.dir, &*self.options.files) {
+            self.publish(|listing| listing.parts.retain(|it| !entries.contains(it)), |_| {})?;
+            return Err(error);
+        }
+        self.state.lock().tables.volumes = volumes.into();
+        Ok(true)
+    }
+
+    /// Writes the files of a volume, on disk when this returns, and not yet listed.
+    fn copy(
+        &self,
+        volume: &Volume,
+        loans: &Loans,
+        entries: &mut Vec<Entry>,
+    ) -> Result<Vec<Known>, StoreError> {
+        let mut tables = BTreeMap::new();
+        let files = loans.iter().filter(|loan| !loan.item.samples);
+        let files: Vec<Arc<File>> =
+            files.map(|loan| File::borrowed(loan.entry(volume.seq), loan)).collect();
+        // IMPORTANT: of files that share times, the later one counts. Here all have one seq, so none may share any.
+        for times in windows(&files) {
+            let within = files.iter().filter(|file| file.touches(*times.start(), *times.end()));
+            let within: Vec<Arc<File>> = within.cloned().collect();
+            for file in &within {
+                for table in file.open(&self.registry, &self.cache)?.tables() {
+                    tables.insert(table.table().id, Known::of(table.table()));
+                }
+            }
+            let stop = || self.is_abandoned();
+            let written =
+                self.join_rows(&within, &times, volume.seq, Vec::new(), |_| None, &stop)?;
+            entries.extend(written.ok_or(StoreError::Closed)?);
+        }
+        for loan in loans.iter().filter(|loan| loan.item.samples) {
+            let mut failed = None;
+            let file = loan.samples(loan.entry(volume.seq), &mut |topic, named| {
+                let known = self.series_of(topic, &named.point);
+                known.map_err(|error| failed = Some(error)).ok()
+            });
+            let file = file.map_err(|error| failed.unwrap_or(error))?;
+            let blocks = 0..file.directory.blocks.len();
+            let blocks = blocks.map(|at| Ok((file.directory.blocks[at].series, file.copy(at)?)));
+            let blocks = blocks.collect::<Result<Vec<_>, StoreError>>()?;
+            let blocks: Vec<(u32, &Sealed)> =
+                blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
+            entries.extend(self.write_samples(volume.seq, &[], &blocks)?);
+        }
+        if self.options.fsync {
+            let dir = self.dir.join(PARTS);
+            let synced = sync_names(&*self.options.files, &self.dir, &dir);
+            synced.map_err(StoreError::io(&dir, "sync"))?;
+        }
+        Ok(tables.into_values().collect())
+    }
+
+    /// The number of a topic's series at a point.
+    fn series_of(&self, topic: &TopicName, point: &str) -> Result<u32, StoreError> {
+        let TopicName { name, type_name, keyed, sum } = topic;
+        let meta = TopicMeta { keyed: *keyed, ..TopicMeta::raw(name.clone(), type_name.clone()) };
+        let topic = self.topic_of(&meta, Some(*sum))?;
+        self.state.lock().topics.series_at(topic, &point.into())
+    }
+
+    pub fn volumes(&self) -> Vec<VolumeState> {
+        let index = self.index.lock();
+        let state = self.state.lock();
+        let volumes = state.tables.volumes.clone();
+        if volumes.iter().next().is_none() {
+            return Vec::new();
+        }
+        // What is in memory may be of any volume that was begun since.
+        let first = state.first_unsealed();
+        drop(state);
+        let state = |volume: &Volume| VolumeState {
+            volume: *volume,
+            content: volume.away.unwrap_or_default(),
+            is_ready: volume.away.is_none() && volume.seq < first,
+        };
+        let mut all: Vec<VolumeState> = volumes.iter().map(state).collect();
+        for entry in &index.listing.parts {
+            let own = volumes.of_file(entry).filter(|volume| volume.away.is_none());
+            let own = own.map(|own| all.partition_point(|other| other.volume.id < own.id));
+            if let Some(own) = own.and_then(|at| all.get_mut(at)) {
+                own.content.add(entry);
+                own.is_ready &= entry.max < own.volume.until;
+            }
+        }
+        all
+    }
+
+    /// The topics of a file, with what others know them by.
+    fn topics_of(&self, file: &SampleFile) -> Vec<(u32, TopicName)> {
+        let ids: BTreeSet<u32> = file.directory.series.iter().map(|named| named.topic).collect();
+        let state = self.state.lock();
+        let meta = |id: u32| Some((id, state.topics.meta(id)?));
+        let metas: Vec<_> = ids.into_iter().filter_map(meta).collect();
+        drop(state);
+        metas.into_iter().map(|(id, meta)| (id, TopicName::of(&meta))).collect()
+    }
+}
+
+/// Ranges of time that get a file each, with not too many rows.
+fn windows(files: &[Arc<File>]) -> Vec<RangeInclusive<i64>> {
+    let mut entries: Vec<&Entry> = files.iter().map(|file| &file.entry).collect();
+    entries.sort_by_key(|entry| entry.min);
+    let (mut starts, mut rows) = (vec![i64::MIN], 0);
+    for entry in entries {
+        if rows > 0 && rows + entry.rows > FULL && starts.last() < Some(&entry.min) {
+            starts.push(entry.min);
+            rows = 0;
+        }
+        rows += entry.rows;
+    }
+    let ends = starts.iter().skip(1).map(|start| start - 1).chain([i64::MAX]);
+    starts.iter().zip(ends).map(|(start, end)| *start..=end).collect()
+}

@@ -1,0 +1,126 @@
+//! Leaves that have one value a sample, and what a payload may hold that does not decode as its type.
+
+use tidewire_idl::{Primitive, TypeRef};
+
+use super::values::Column;
+use super::{Kind, Op, Plan};
+
+/// A leaf with one value a sample.
+#[derive(Clone, Debug)]
+pub struct Leaf {
+    /// Nested members as `a.b`, array elements as `a[0]`.
+    pub name: String,
+    pub column: usize,
+    pub is: Is,
+}
+
+/// What a leaf's column does not say itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Is {
+    Number,
+    /// `int8`; the column has its bits.
+    Signed,
+    Bool,
+    Text,
+}
+
+/// What the values of a column must be so that each payload decodes.
+#[derive(Clone, Copy, Debug)]
+pub enum Check {
+    /// Each byte 0 or 1.
+    Flags,
+    /// Each text ends in NUL, after so many bytes at most. One without any bytes is empty.
+    Text(usize),
+    /// At most so many bytes or elements.
+    Most(usize),
+}
+
+impl Plan {
+    /// Notes a primitive. Characters are no leaves: nobody draws them.
+    pub(super) fn primitive(&mut self, name: Option<&String>, column: usize, of: Primitive) {
+        let is = match of {
+            Primitive::Char => return,
+            Primitive::Bool => {
+                self.check(name.is_some(), column, Check::Flags);
+                Is::Bool
+            }
+            Primitive::I8 => Is::Signed,
+            _ => Is::Number,
+        };
+        self.leaves.extend(name.map(|name| Leaf { name: name.clone(), column, is }));
+    }
+
+    /// Notes a string.
+    pub(super) fn string(&mut self, name: Option<String>, column: usize, bound: Option<u32>) {
+        let most = bound.map_or(usize::MAX, |bound| bound as usize);
+        self.check(name.is_some(), column, Check::Text(most));
+        self.leaves.extend(name.map(|name| Leaf { name, column, is: Is::Text }));
+    }
+
+    /// Notes a sequence or an array of single bytes.
+    pub(super) fn bytes(
+        &mut self,
+        single: bool,
+        column: usize,
+        element: &TypeRef,
+        bound: Option<u32>,
+    ) {
+        if matches!(element, TypeRef::Primitive(Primitive::Bool)) {
+            self.check(single, column, Check::Flags);
+        }
+        if let Some(bound) = bound {
+            self.check(single, column, Check::Most(bound as usize));
+        }
+    }
+
+    /// Notes what a column must be like. Only those with one value a sample can be looked at.
+    pub(super) fn check(&mut self, single: bool, column: usize, check: Check) {
+        match single {
+            true => self.checks.push((column, check)),
+            false => self.sure = false,
+        }
+    }
+
+    /// A leaf by its name.
+    pub fn leaf(&self, name: &str) -> Option<&Leaf> {
+        self.leaves.iter().find(|leaf| leaf.name == name)
+    }
+
+    /// Whether leaves of a block can be read without its payloads.
+    pub fn has(&self, names: &[&str]) -> bool {
+        self.sure && names.iter().all(|name| self.leaf(name).is_some())
+    }
+
+    /// What tells whether all payloads of a block decode, by column. `None` if its columns do not.
+    pub fn checks(&self) -> Option<&[(usize, Check)]> {
+        self.sure.then_some(&self.checks[..])
+    }
+
+    /// An empty column.
+    pub(in crate::samples::block) fn empty(&self, column: usize) -> Column {
+        Column::new(self.kinds[column])
+    }
+
+    /// How many columns there are.
+    pub fn width(&self) -> usize {
+        self.kinds.len()
+    }
+
+    /// How many bytes payloads lack to a multiple of 4, if it is the same for all.
+    pub fn lacking(&self) -> Option<usize> {
+        let mut end = Some(0usize);
+        for op in &self.ops {
+            end = match op {
+                Op::Number { column } => match self.kinds[*column] {
+                    Kind::U8 => end.map(|at| at + 1),
+                    Kind::I16 | Kind::U16 => end.map(|at| at.next_multiple_of(2) + 2),
+                    // Whatever was before.
+                    _ => Some(0),
+                },
+                Op::Octets { len, .. } => end.map(|at| at + len % 4),
+                Op::Text { .. } | Op::Sequence { .. } | Op::Repeat { .. } => None,
+            };
+        }
+        end.map(|end| end.next_multiple_of(4) - end)
+    }
+}

@@ -1,0 +1,146 @@
+//! The topics and series of an open store, and the catalog records that wait for the next group commit.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::block::plan::Plan;
+use crate::StoreError;
+use crate::catalog::series::Named;
+use crate::catalog::{Catalog, SeriesMeta, TopicId, TopicMeta, put_topic};
+use crate::journal::record;
+
+/// Seqs are reserved in the catalog in steps of this many, one fdatasync each.
+const RESERVE: u64 = 1 << 24;
+
+/// A topic while it is recorded.
+#[derive(Debug)]
+pub struct Topic {
+    pub meta: Arc<TopicMeta>,
+    pub plan: Option<Arc<Plan>>,
+    pub series: HashMap<Arc<str>, u32>,
+    pub samples: u64,
+    pub payload_bytes: u64,
+}
+
+impl Topic {
+    fn new(meta: Arc<TopicMeta>) -> Self {
+        let plan = meta.descriptor.as_ref().and_then(Plan::new).map(Arc::new);
+        Self { meta, plan, series: Default::default(), samples: 0, payload_bytes: 0 }
+    }
+}
+
+/// The catalog's part of the engine state.
+#[derive(Debug)]
+pub struct Topics {
+    topics: Vec<Topic>,
+    catalog: Catalog,
+    /// Catalog records that are not written yet.
+    pending: Vec<u8>,
+}
+
+impl Topics {
+    pub fn new(catalog: Catalog) -> Self {
+        let mut topics: Vec<Topic> = catalog.topics.iter().cloned().map(Topic::new).collect();
+        for (id, series) in (0..).zip(&catalog.series) {
+            if let Some(topic) = topics.get_mut(series.topic.0 as usize) {
+                topic.series.insert(series.point.clone(), id);
+            }
+        }
+        Self { topics, catalog, pending: Vec::new() }
+    }
+
+    /// In order of their ids.
+    pub fn all(&self) -> &[Topic] {
+        &self.topics
+    }
+
+    pub fn meta(&self, topic: u32) -> Option<Arc<TopicMeta>> {
+        self.topics.get(topic as usize).map(|topic| topic.meta.clone())
+    }
+
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    /// Adds or updates a topic. Returns its id, and whether the catalog has changed.
+    pub fn register(&mut self, meta: &TopicMeta) -> (TopicId, bool) {
+        let known = self.topics.iter().position(|t| t.meta.same_type(meta));
+        // A topic whose type was lost with the catalog gets it back, unless it had several types.
+        let lost = |t: &Topic| t.meta.name == meta.name && t.meta.type_name.is_empty();
+        let alone = self.topics.iter().filter(|t| lost(t)).count() == 1;
+        let known = known.or_else(|| self.topics.iter().position(lost).filter(|_| alone));
+        let id = known.unwrap_or(self.topics.len());
+        let same = |t: &Topic| t.meta.same_type(meta) && t.meta.qos == meta.qos;
+        let changed = !self.topics.get(id).is_some_and(same);
+        if changed {
+            let meta = Arc::new(meta.clone());
+            put_topic(&mut self.pending, id as u32, &meta);
+            match known {
+                Some(_) => {
+                    self.topics[id].plan = Topic::new(meta.clone()).plan;
+                    self.topics[id].meta = meta.clone();
+                    self.catalog.topics[id] = meta;
+                }
+                None => {
+                    self.catalog.topics.push(meta.clone());
+                    self.topics.push(Topic::new(meta));
+                }
+            }
+        }
+        (TopicId(id as u32), changed)
+    }
+
+    /// The series of a topic at a collection point. Creates it if it is new.
+    pub fn series_at(&mut self, topic: TopicId, point: &Arc<str>) -> Result<u32, StoreError> {
+        let Some(known) = self.topics.get_mut(topic.0 as usize) else {
+            return Err(StoreError::UnknownTopicId(topic.0));
+        };
+        if let Some(series) = known.series.get(point) {
+            return Ok(*series);
+        }
+        let series = self.catalog.series.len() as u32;
+        known.series.insert(point.clone(), series);
+        record::put_series(&mut self.pending, series, topic.0, point);
+        self.catalog.series.push(SeriesMeta { topic, point: point.clone() });
+        Ok(series)
+    }
+
+    /// Adds to the statistics of a topic.
+    pub fn count(&mut self, topic: TopicId, samples: u64, payload_bytes: u64) -> &Topic {
+        let topic = &mut self.topics[topic.0 as usize];
+        topic.samples += samples;
+        topic.payload_bytes += payload_bytes;
+        topic
+    }
+
+    pub fn of_series(&self, series: u32) -> Option<&Topic> {
+        self.topics.get(self.catalog.series.get(series as usize)?.topic.0 as usize)
+    }
+
+    /// The topic name of a series.
+    pub fn name_of(&self, series: u32) -> String {
+        self.of_series(series).map_or("(lost topic)", |topic| &topic.meta.name).to_owned()
+    }
+
+    pub fn named(&self, id: u32) -> Named {
+        let meta = &self.catalog.series[id as usize];
+        let name = self.of_series(id).map_or("", |topic| &topic.meta.name);
+        Named { id, topic: meta.topic.0, name: name.to_owned(), point: meta.point.to_string() }
+    }
+
+    /// Makes sure that no seq up to `last` is assigned again after the next opening.
+    pub fn reserve_seqs(&mut self, last: u64) {
+        if last > self.catalog.reserved {
+            self.catalog.reserved = last + RESERVE;
+            record::put_reserve(&mut self.pending, self.catalog.reserved);
+        }
+    }
+
+    pub fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    pub fn take_pending(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.pending)
+    }
+}

@@ -1,0 +1,107 @@
+//! Deleting from an open store, on all replicas.
+
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
+
+use tidewire_table::TableName;
+
+use super::Store;
+use crate::StoreError;
+use crate::deletion::Selected;
+use crate::deletion::predicate::{Deletion, Predicate};
+use crate::replication::command::deletion as resolved;
+use crate::rollups::expiry::Expiring;
+
+/// How long a deletion that keeps rollups waits for them to be built.
+const ROLLUP_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl Store {
+    /// Deletes rows and samples, on all recorders of a cluster, and corrects their rollups.
+    ///
+    /// # Errors
+    /// The disk refuses, a file that has some of them is damaged, or rollups that are to stay have not been built.
+    pub fn delete_where(&self, deletion: &Deletion) -> Result<(), StoreError> {
+        let predicate = Predicate::new(deletion)?;
+        self.mark_before_deleting()?;
+        if deletion.targets.iter().any(|target| target.keeps_rollups) {
+            self.await_rollups(&predicate)?;
+        }
+        let Some(others) = self.others() else {
+            return self.shared.delete_where(&predicate, false).map(drop);
+        };
+        let selected = self.shared.select(&self.tables(), &predicate, true)?;
+        let tables = selected.iter().filter(|it| !it.is_topic && !it.series.is_empty());
+        let change =
+            |it: &Selected| resolved(&self.shared, &it.table, &it.series, &deletion.times());
+        others.delete(deletion.clone(), tables.filter_map(change).collect())
+    }
+
+    /// Applies a deletion that all recorders have agreed on.
+    ///
+    /// # Errors
+    /// The disk refuses, or a file that has some of the rows is damaged.
+    pub fn take_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
+        self.shared.delete_where(&Predicate::new(deletion)?, true).map(drop)
+    }
+
+    /// Removes the samples of a topic whose source time is in a range, and says how many there were. The topic stays known
+    /// with its type. Other recorders of a cluster keep theirs.
+    ///
+    /// # Errors
+    /// The disk refuses, or a file that has some of them is damaged.
+    pub fn delete_samples(
+        &self,
+        topic: &str,
+        times: &RangeInclusive<i64>,
+    ) -> Result<u64, StoreError> {
+        let deletion = Deletion::of(&TableName::new(topic), true, times);
+        self.mark_before_deleting()?;
+        self.shared.delete_where(&Predicate::new(&deletion)?, self.is_agreed())
+    }
+
+    /// Rollups of an earlier release have no marks yet. A recorder of a cluster has set them when it started.
+    fn mark_before_deleting(&self) -> Result<(), StoreError> {
+        if self.is_agreed() { Ok(()) } else { self.mark_sources() }
+    }
+
+    fn await_rollups(&self, predicate: &Predicate<'_>) -> Result<(), StoreError> {
+        let (seq, began, now) = (self.sync()?, Instant::now(), predicate.deletion.now);
+        let closed = self.rollups().iter().map(|rollup| rollup.window(now)).min().unwrap_or(now);
+        let selected = self.shared.select(&self.tables(), predicate, false)?;
+        for Selected { table, is_topic, extent, .. } in
+            selected.into_iter().filter(|it| it.keeps_rollups)
+        {
+            let Some(times) = extent.hull() else { continue };
+            let rows = Expiring { table, is_topic, times: times.start..times.end.min(closed), seq };
+            while self.tables().rolled_up(&rows)?.iter().any(|(_, has)| !has) {
+                if began.elapsed() > ROLLUP_TIMEOUT {
+                    let what = format!(
+                        "the rollups of `{}` lack some of these rows; try again later",
+                        rows.table.name
+                    );
+                    return Err(StoreError::Option { option: "deletion", what });
+                }
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the rows of some series (numbers of the table's view) in a range of time. A table
+    /// without rows is no longer listed. Its rollups are built again from the rows that are left: see also [`Self::delete_where`].
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn delete(
+        &self,
+        name: &TableName,
+        series: &[u32],
+        times: &RangeInclusive<i64>,
+    ) -> Result<(), StoreError> {
+        let Some(others) = self.others() else { return self.shared.delete(name, series, times) };
+        match resolved(&self.shared, name, series, times) {
+            Some(change) => others.change(change),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! What the store does for the thread that builds rollups.
+
+use std::cell::LazyCell;
+use std::collections::HashSet;
+use std::sync::atomic::Ordering;
+
+use tidewire_table::{Batch, TableName};
+
+use super::Store;
+use crate::catalog::retention::Keep;
+use crate::index::marks::{AllMarks, Marks, Rolled, add, rollup_table};
+use crate::index::ranges::Ranges;
+use crate::index::rollup::{ROWS, Rollup};
+use crate::rollups::coverage::configured;
+use crate::rollups::{Basis, Built};
+use crate::rows::batch::bytes;
+use crate::{StoreError, StoreReader};
+
+impl Store {
+    /// Sets which rollups there are, as patterns and lengths of windows in ns, and with them what is kept. From then on no row expires
+    /// before it is in its rollups. Other rollups are not updated any more.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn configure_rollups(
+        &self,
+        wanted: &[(String, i64)],
+        keep: Option<Keep>,
+    ) -> Result<(), StoreError> {
+        let _rewrite = self.shared.rewrite.foreground();
+        // Before retention is set: after a refusal no rollup would hold rows back.
+        let known = self.rollups();
+        for (_, every) in wanted.iter().filter(|it| known.iter().all(|own| own.every != it.1)) {
+            self.require_free(&Rollup::new("", *every).policy())?;
+        }
+        if let Some(keep) = keep {
+            self.keep(keep);
+        }
+        // IMPORTANT: first. The old entries say where rows may have expired.
+        self.mark(true)?;
+        let (before, last_seq) = (self.rollups(), self.last_seq());
+        let entry = |(tables, every): &(String, i64)| {
+            let known = before.iter().find(|it| it.tables == *tables && it.every == *every);
+            // One that is ahead of the journal is of other files.
+            match known.filter(|known| known.through <= last_seq) {
+                Some(known) => Rollup { fixed: i64::MIN, ..known.clone() },
+                None => Rollup::new(&**tables, *every),
+            }
+        };
+        let after: Vec<Rollup> = wanted.iter().map(entry).collect();
+        if after != before {
+            self.set_rollups(after)?;
+        }
+        self.mark(true)
+    }
+
+    /// A rollup must not take over a retention policy in which users have written.
+    fn require_free(&self, policy: &str) -> Result<(), StoreError> {
+        let tables = self.tables();
+        for table in tables.catalog.tables.iter().filter(|table| table.policy == policy) {
+            let Ok(Some(view)) = tables.view(table, &(i64::MIN..=i64::MAX)) else { continue };
+            let is_own = |name: &str| name == ROWS || name.starts_with("count_");
+            if !view.fields().is_empty() && !view.fields().iter().any(|field| is_own(&field.name)) {
+                let what = format!(
+                    "the retention policy `{policy}` of `{}` has the table `{}`, which is no rollup; drop that policy, or choose windows of another length",
+                    table.database, table.name
+                );
+                return Err(StoreError::Option { option: "rollup", what });
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives marks to the tables and topics that have just begun to match a rollup. Those that match no more have to be built again
+    /// if they ever do.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn mark_sources(&self) -> Result<(), StoreError> {
+        // In a cluster, a rollup that has appeared since the start is another recorder's of the same rows.
+        self.mark(!self.is_agreed())
+    }
+
+    /// With `adopts`, a rollup that exists without marks may stand for expired rows.
+    fn mark(&self, adopts: bool) -> Result<(), StoreError> {
+        let (tables, shared) = (self.tables(), &*self.shared);
+        if tables.rollups.is_empty() && tables.marks.is_empty() {
+            return Ok(());
+        }
+        let (topics, keep) = (shared.topic_names(), shared.state.lock().tables.keep.clone());
+        let topics: HashSet<TableName> = topics.into_iter().map(TableName::new).collect();
+        let reader = LazyCell::new(|| StoreReader::open_among(self.dir(), self.others()));
+        let rows =
+            tables.catalog.tables.iter().filter(|it| !Rollup::is_one(it) && !topics.contains(it));
+        let mut changes = Vec::new();
+        for source in rows.chain(&topics) {
+            let is_topic = topics.contains(source);
+            let title = if is_topic { source.name.clone() } else { tables.catalog.title(source) };
+            let (wanted, known) = (configured(&tables.rollups, &title), tables.marks.get(source));
+            let is_other_kind = known.is_some_and(|known| known.is_topic != is_topic);
+            for (every, marks) in known.iter().flat_map(|known| &known.rollups) {
+                if is_other_kind || !wanted.contains_key(every) && marks.dirty != Ranges::all() {
+                    changes.push((source, is_topic, *every, None));
+                }
+            }
+            let is_new = |every: &i64| known.is_none_or(|known| !known.rollups.contains_key(every));
+            for (every, rollup) in wanted.into_iter().filter(|(every, _)| is_new(every)) {
+                let target = rollup_table(source, every);
+                let adopted = (adopts && tables.catalog.tables.contains(&target)).then(|| {
+                    let (first, age) = match is_topic {
+                        true => (
+                            reader.as_ref().ok().and_then(|it| it.first_time(&title)),
+                            keep.age(&title),
+                        ),
+                        false => (tables.first_time(source), shared.age(&keep, source)),
+                    };
+                    // A limit on size may have cut the first window.
+                    let may_be_cut = keep.max_bytes.is_some() || keep.min_free.is_some();
+                    let first = first.map(|it| {
+                        if may_be_cut { it.saturating_add(1) } else { rollup.window(it) }
+                    });
+                    let now = rollup.window(self.now());
+                    let old = i64::MIN..shared.cutoff(age).min(now);
+                    let expired = || -> Result<i64, StoreError> {
+                        let rows = match is_topic.then(|| reader.as_ref()) {
+                            Some(Ok(reader)) => reader.windows(&title, every, old.clone())?,
+                            Some(Err(_)) => return Ok(old.end),
+                            None => tables.windows(source, every, old.clone())?,
+                        };
+                        // Rows have expired up to the last window without any, and maybe in the next one.
+                        let windows = tables.windows(&target, every, old.clone())?;
+                        let last = windows.iter().rev().find(|start| !rows.contains(start));
+                        let next =
+                            last.map(|last| windows.range(last + 1..).next().unwrap_or(last));
+                        Ok(next.map_or(i64::MIN, |next| next.saturating_add(every).min(old.end)))
+                    };
+                    let complete = first.unwrap_or(now).max(expired().unwrap_or(old.end)).min(now);
+                    let has_older = tables.first_time(&target).is_none_or(|own| own < complete);
+                    Marks::adopted(rollup, if has_older { complete } else { i64::MIN })
+                });
+                changes.push((source, is_topic, every, adopted));
+            }
+        }
+        if changes.is_empty() {
+            return Ok(());
+        }
+        shared.update_marks(|all| {
+            let mut next = all.values().map(|rolled| rolled.number + 1).max().unwrap_or(0);
+            // Those that are adopted first: they tell the others what has expired.
+            changes.sort_by_key(|(.., adopted)| adopted.is_none());
+            for (source, is_topic, every, adopted) in changes {
+                let rolled = all.entry(source.clone()).or_insert_with(|| {
+                    next += 1;
+                    Rolled { number: next - 1, ..Rolled::default() }
+                });
+                let new = adopted.unwrap_or_else(|| Marks::unbuilt(rolled.gone()));
+                rolled.rollups.entry(every).or_insert(new).dirty = Ranges::all();
+                (rolled.is_topic, rolled.version) = (is_topic, rolled.version + 1);
+            }
+        })
+    }
+
+    /// Lets `snapshot` run while nothing is being deleted.
+    pub fn between_deletions<T>(&self, snapshot: impl FnOnce() -> T) -> T {
+        let _deleting = self.shared.deleting.lock();
+        snapshot()
+    }
+
+    /// The state now, for [`Self::write_rollups`]. Snapshots that are taken afterwards have all rows up to it.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn rollup_basis(&self) -> Result<Basis, StoreError> {
+        let entry = self.others().map_or(0, |others| others.reached());
+        let deletions = self.between_deletions(|| self.shared.deletions.load(Ordering::Acquire));
+        self.sync().map(|_| Basis { deletions, entry })
+    }
+
+    /// Writes rows of rollups, on disk when this returns. `false` if rows were deleted since `basis`, or another recorder of the
+    /// cluster has written rollups: then they have to be computed again.
+    ///
+    /// # Errors
+    /// As [`Store::write`].
+    pub fn write_rollups(&self, batch: Batch, basis: &mut Basis) -> Result<bool, StoreError> {
+        let deleting = self.shared.deleting.lock();
+        if self.shared.deletions.load(Ordering::Acquire) != basis.deletions {
+            return Ok(false);
+        }
+        match self.others() {
+            None => drop(self.shared.write(batch)?),
+            Some(others) => {
+                // IMPORTANT: the log may have a deletion before these rows.
+                drop(deleting);
+                let Some(batch) = bytes(batch)? else { return Ok(true) };
+                self.refusal().map_or(Ok(()), Err)?;
+                match others.rollups(batch, basis.entry)? {
+                    Some(entry) => basis.entry = entry,
+                    None => return Ok(false),
+                }
+            }
+        }
+        self.sync().map(|_| true)
+    }
+
+    /// Clears the marks of windows that were built, and keeps the others dirty.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn finish_rollups(&self, built: &[(TableName, Built)]) -> Result<(), StoreError> {
+        let after = |all: &AllMarks, (source, built): &(TableName, Built)| {
+            let rolled = all.get(source)?;
+            let before = rolled.rollups.get(&built.every)?;
+            let mut marks = before.clone();
+            let is_current = rolled.version == built.version;
+            let done = if is_current { built.done.clone() } else { Ranges::default() };
+            (marks.dirty, marks.inexact) = (marks.dirty.minus(&done), marks.inexact.minus(&done));
+            add(&mut marks.dirty, &built.due.minus(&done));
+            add(&mut marks.inexact, &built.inexact);
+            (marks != *before).then_some(marks)
+        };
+        let (_deleting, now) = (self.shared.deleting.lock(), self.tables().marks);
+        if built.iter().all(|one| after(&now, one).is_none()) {
+            return Ok(());
+        }
+        self.shared.update_marks(|all| {
+            for one in built {
+                if let (Some(marks), Some(rolled)) = (after(all, one), all.get_mut(&one.0)) {
+                    rolled.rollups.insert(one.1.every, marks);
+                }
+            }
+        })
+    }
+
+    /// How far the recording's rollups have come.
+    pub fn rollups(&self) -> Vec<Rollup> {
+        self.shared.state.lock().tables.rollups.to_vec()
+    }
+
+    /// Says how far they have come, on disk when this returns. What it says of them has to be there by then.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn set_rollups(&self, rollups: Vec<Rollup>) -> Result<(), StoreError> {
+        Rollup::write(&rollups, self.dir(), &*self.shared.options.files)?;
+        self.shared.state.lock().tables.rollups = rollups.into();
+        Ok(())
+    }
+}

@@ -1,0 +1,116 @@
+//! Where a shard lives: `shards/<start of the period>/<partition>/`.
+//!
+//! The period comes first so that retention can drop a whole period by removing one folder.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::StoreError;
+use crate::base::time::{format_utc, parse_utc};
+use crate::index::lmdb::DATA;
+use crate::manifest::Manifest;
+
+/// Folder of the shards inside a recording.
+pub const SHARDS: &str = "shards";
+
+/// Identifies a shard inside its recording.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ShardKey {
+    /// Source time divided by the period, rounded down.
+    pub period: i64,
+    /// Folder name of the partition.
+    pub partition: Arc<str>,
+}
+
+impl ShardKey {
+    /// The shard's folder.
+    pub fn dir(&self, recording: &Path, period_ns: i64) -> PathBuf {
+        let seconds = i128::from(self.period) * i128::from(period_ns) / 1_000_000_000;
+        recording.join(SHARDS).join(format_utc(seconds as i64)).join(&*self.partition)
+    }
+}
+
+/// The period a source time falls into.
+pub fn period_of(source_time: i64, period_ns: i64) -> i64 {
+    source_time.div_euclid(period_ns)
+}
+
+/// All shards of a recording in (period, partition) order.
+///
+/// `growing`: it has a journal. Then a shard without a byte is one that is being made, or whose
+/// writer died before it put anything there; else its bytes are lost, and it is listed.
+pub fn list(recording: &Path, period_ns: i64, growing: bool) -> Result<Vec<ShardKey>, StoreError> {
+    let mut keys = Vec::new();
+    for period_dir in folders(&recording.join(SHARDS))? {
+        let name = period_dir.file_name().and_then(|n| n.to_str());
+        let Some(seconds) = name.and_then(parse_utc) else { continue };
+        let period = (i128::from(seconds) * 1_000_000_000).div_euclid(period_ns.into()) as i64;
+        for shard in folders(&period_dir)? {
+            match fs::metadata(shard.join(DATA)) {
+                Ok(data) if growing && data.len() == 0 => continue,
+                // A shard that is just being made has a folder but no data yet.
+                Err(e) if e.kind() == std::io::ErrorKind::NotFound => continue,
+                // What else is wrong is told when it is read.
+                _ => {}
+            }
+            if let Some(partition) = shard.file_name().and_then(|n| n.to_str()) {
+                keys.push(ShardKey { period, partition: partition.into() });
+            }
+        }
+    }
+    keys.sort();
+    Ok(keys)
+}
+
+fn folders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries,
+        // Not made yet, or just dropped by retention.
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(e) => return Err(StoreError::io(dir, "list")(e)),
+    };
+    let mut folders = Vec::new();
+    for entry in entries {
+        let path = entry.map_err(StoreError::io(dir, "list"))?.path();
+        if path.is_dir() {
+            folders.push(path);
+        }
+    }
+    Ok(folders)
+}
+
+/// Nanoseconds of a shard's period.
+pub fn period_ns(manifest: &Manifest) -> i64 {
+    i64::try_from(manifest.period_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn utc_names_round_trip_over_the_whole_range() {
+        assert_eq!(format_utc(0), "19700101T000000Z");
+        assert_eq!(format_utc(1_795_305_600), "20261122T000000Z");
+        assert_eq!(format_utc(-1), "19691231T235959Z");
+        let (low, high) = (i64::MIN / 1_000_000_000 - 1, i64::MAX / 1_000_000_000);
+        for step in 0..20_000 {
+            let seconds = low + (high - low) / 20_000 * step;
+            assert_eq!(parse_utc(&format_utc(seconds)), Some(seconds));
+        }
+        assert_eq!(parse_utc("lost+found"), None);
+    }
+
+    #[test]
+    fn folders_and_periods_match() {
+        let hour = 3_600_000_000_000;
+        for time in [i64::MIN, -1, 0, 1, 1_795_305_600_000_000_000, i64::MAX] {
+            let key = ShardKey { period: period_of(time, hour), partition: "p".into() };
+            let dir = key.dir(Path::new("/r"), hour);
+            let name = dir.parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
+            let seconds = i128::from(parse_utc(&name).unwrap());
+            assert_eq!((seconds * 1_000_000_000).div_euclid(hour.into()) as i64, key.period);
+        }
+    }
+}
