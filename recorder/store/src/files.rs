@@ -102,9 +102,6 @@ pub(crate) fn sync_names(files: &dyn Files, root: &Path, path: &Path) -> io::Res
 }
 
 /// Makes a folder, and its name durable with those of the folders made for it.
-///
-/// # Errors
-/// The disk refuses.
 pub fn make_root(files: &dyn Files, dir: &Path) -> io::Result<()> {
     let missing = dir.ancestors().take_while(|d| !d.as_os_str().is_empty() && !d.exists()).count();
     fs::create_dir_all(dir)?;
@@ -120,9 +117,6 @@ pub fn make_root(files: &dyn Files, dir: &Path) -> io::Result<()> {
 }
 
 /// Writes a file so that a crash leaves either the old or the new content.
-///
-/// # Errors
-/// The disk refuses.
 pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     if temporary.exists() {

@@ -1,4 +1,4 @@
-//! The decoders of untrusted bytes, for `tests/fuzz` alone: no part of the interface.
+//! Entry points for `tests/fuzz` to the decoders of untrusted bytes. They are not part of the API.
 
 use tidewire_idl::{Guid, InstanceState, KeyHash, TypeDescriptor};
 
@@ -6,10 +6,10 @@ use crate::journal::record::SampleHead;
 use crate::journal::segment::{HEADER, Head, JOURNAL_MAGIC, read_header, walk};
 use crate::samples::block::header::BlockHeader;
 use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::Rows;
+use crate::samples::block::rows::OpenBlock;
 use crate::samples::block::{decode, encode, pick};
 
-/// Walks a journal segment; how many records it holds and where the last one ends.
+/// Walks a journal segment. Returns the number of records and the end of the last one.
 pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> {
     let Head::Good { follows, .. } = read_header(bytes, JOURNAL_MAGIC) else { return None };
     let mut records = 0;
@@ -17,7 +17,6 @@ pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> 
     Some((records, walk.end))
 }
 
-/// The payloads of a block.
 pub fn open(
     header: &BlockHeader,
     data: &[u8],
@@ -33,9 +32,9 @@ pub fn open(
     Ok(samples.into_iter().map(|sample| sample.payload.to_vec()).collect())
 }
 
-/// A block of these payloads, one a nanosecond.
+/// Encodes a block with one payload per nanosecond.
 pub fn seal(payloads: &[Vec<u8>], ty: Option<&TypeDescriptor>) -> (BlockHeader, Vec<u8>) {
-    let mut rows = Rows::new(1, (0, 0));
+    let mut rows = OpenBlock::new(1, (0, 0));
     for (seq, payload) in (1..).zip(payloads) {
         let head = SampleHead {
             seq,
@@ -54,7 +53,7 @@ pub fn seal(payloads: &[Vec<u8>], ty: Option<&TypeDescriptor>) -> (BlockHeader, 
     (sealed.header, sealed.data)
 }
 
-/// Bytes and checksum of a header, as an index entry has them.
+/// Encodes a header and decodes it again.
 pub fn header_round_trip(header: &BlockHeader) -> Result<BlockHeader, String> {
     BlockHeader::read(&header.write())
 }

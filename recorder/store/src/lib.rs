@@ -1,10 +1,14 @@
-//! Keeps samples safe and finds them again: a checksummed journal with group commit in front of
-//! LMDB shards of compressed blocks, one shard per collection point and period.
+//! The storage engine of Tidewire, a time-series database.
 //!
-//! It may use `tidewire-idl` and `tidewire-qos` only, and opens with no bus and no network.
-//! [`Store`] is the writing end and [`StoreReader`] the reading end, in this process or another;
-//! [`fn@verify`] reads everything back. The bytes on disk and why a crash at any point loses nothing
-//! acknowledged are drawn in `docs/format.md`: start there, then `store/mod.rs`.
+//! A recording is a folder with samples of DDS topics and rows of tables. Writes go to a write-ahead log, the *journal*, and into
+//! memory. Background threads flush them to immutable columnar files, which an LMDB index lists. Compaction merges small files, and
+//! retention removes old ones.
+//!
+//! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and [`fn@verify`] checks it.
+//! `docs/format.md` has the bytes on disk, and shows why a crash loses nothing that was acknowledged.
+//!
+//! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`, `catalog`, `index`, `samples`,
+//! `v1`, `rows`, `recovery`, `reader`, `engine`, `rollups`, `maintenance`, `deletion`, `replication`, `store`, `load`.
 //!
 //! ```
 //! use tidewire_store::{Store, StoreOptions, TopicMeta};
@@ -19,6 +23,7 @@
 mod base;
 pub mod catalog;
 pub mod deletion;
+mod deprecated;
 mod engine;
 pub mod files;
 #[doc(hidden)]
@@ -39,7 +44,7 @@ mod v1;
 
 pub use base::{error, json, manifest, mount, options};
 pub use maintenance::{checkpoint, repair};
-pub use replication as agree;
+
 pub use replication::volumes;
 
 pub use base::error::StoreError;
@@ -48,6 +53,8 @@ pub use base::options::{PartitionBy, StoreOptions};
 pub use catalog::offers::Offers;
 pub use catalog::schema::Schema;
 pub use catalog::{TopicId, TopicMeta};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use load::Load;
 pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
 pub use reader::latched::MAX_LATCHED_DEPTH;
@@ -56,15 +63,15 @@ pub use reader::{
 };
 pub use rollups::Rollup;
 pub use samples::block::header::{BlockHeader, Encoding, Stats};
-pub use store::write_hook::{Gate, Inspect};
-pub use store::{Feed, News, Recovery, Store, StoreStats, TopicStats};
+pub use store::write_hook::{Inspect, WriteHook};
+pub use store::{Feed, FeedEvent, Recovery, Store, StoreStats, TopicStats};
 pub use tables::Tables;
 pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
 
-/// The tables of a recording: what is in memory and in the journal, and the files behind it.
+/// Tables: snapshots, databases, retention and compaction.
 ///
 /// ```
 /// use tidewire_store::{Store, StoreOptions, TableName, Value};
@@ -87,11 +94,24 @@ pub use tidewire_table::{
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub mod tables {
-    pub use crate::catalog::retention::{Free, Keep, Rule, fits, names_database};
+    pub use crate::catalog::retention::{Free, Retention, Rule, matches_pattern, names_database};
     pub use crate::catalog::tables::{Catalog, Database, Named, Policy};
     pub use crate::maintenance::compaction::full::{Compacted, compact};
-    pub use crate::rows::memtable::Memory;
-    pub use crate::rows::shipping::{OnPacked, Packed, PackedFile, Parcel};
+    pub use crate::rows::memtable::Memtable;
+    pub use crate::rows::shipping::{OnPacked, Packed, PackedFile, ShippedFile};
     pub use crate::rows::snapshot::Tables;
     pub use crate::rows::state::TableState;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Retention`")]
+    pub type Keep = Retention;
+    #[doc(hidden)]
+    #[deprecated(note = "use `Memtable`")]
+    pub type Memory = Memtable;
+    #[doc(hidden)]
+    #[deprecated(note = "use `ShippedFile`")]
+    pub type Parcel = ShippedFile;
+    #[doc(hidden)]
+    #[deprecated(note = "use `matches_pattern`")]
+    pub use matches_pattern as fits;
 }

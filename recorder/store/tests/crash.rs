@@ -28,15 +28,15 @@ fn victim() {
     let raw = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();
     let mut out = std::io::stdout();
     let mut appended: Vec<(u64, u64)> = Vec::new();
-    let mut told = 0;
+    let mut reported = 0;
     for i in start.. {
         let point = ["a", "b", "c"][i as usize % 3];
         let s = sample(point, i as i64 * 50_000_000, i, &vibration_payload(point, i));
         let topic = if i % 5 == 0 { raw } else { known };
         appended.push((store.append(topic, &s).unwrap(), i));
         let acknowledged = store.acknowledged();
-        if acknowledged > told {
-            told = acknowledged;
+        if acknowledged > reported {
+            reported = acknowledged;
             let done = appended.partition_point(|(seq, _)| *seq <= acknowledged);
             if let Some((_, last)) = appended.drain(..done).next_back() {
                 // Past the test harness's capture: a line must be whole or absent.
@@ -112,7 +112,7 @@ fn killed_at_random_moments_nothing_acknowledged_is_lost_or_doubled() {
     let mut next = 0;
     // All numbers of earlier rounds that must be there for good.
     let mut kept: BTreeSet<u64> = BTreeSet::new();
-    // Where processors are scarce a victim may be killed before it says anything: then there are more.
+    // On few cores a victim may be killed before it prints anything. Then there are more rounds.
     for round in 0..40 {
         if round >= 10 && next > 100 {
             break;

@@ -25,7 +25,7 @@ fn sealed(dir: &Path) {
     store.close().unwrap();
 }
 
-/// One journal segment and no shard, as a kill leaves it.
+/// One journal segment and no data file, as a kill leaves it.
 fn unsealed(dir: &Path, samples: u64) -> PathBuf {
     let store = Store::open(dir, lazy()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("raw", "Raw")).unwrap();

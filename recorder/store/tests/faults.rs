@@ -1,5 +1,5 @@
-//! A disk that fails: full, with I/O errors, half-way through a write. Nothing acknowledged is lost,
-//! appends are refused with a place and a remedy, and recording goes on when the disk does.
+//! A disk that fails: full, with I/O errors, half-way through a write. Nothing acknowledged is lost, appends are refused with a
+//! place and a remedy, and recording resumes when the disk recovers.
 
 use std::io;
 use std::path::Path;
@@ -17,7 +17,7 @@ use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TopicId, Topi
 #[derive(Debug, Default)]
 struct Faults {
     /// Bytes that may still be written before the disk is full; `u64::MAX` for no limit.
-    room: AtomicU64,
+    capacity: AtomicU64,
     fail_sync: AtomicBool,
     fail_truncate: AtomicBool,
     fail_create: AtomicBool,
@@ -43,16 +43,16 @@ const EIO: i32 = 5;
 
 impl LogFile for FaultyFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let room = self.faults.room.load(Ordering::SeqCst);
-        if (bytes.len() as u64) <= room {
-            if room != u64::MAX {
-                self.faults.room.fetch_sub(bytes.len() as u64, Ordering::SeqCst);
+        let capacity = self.faults.capacity.load(Ordering::SeqCst);
+        if (bytes.len() as u64) <= capacity {
+            if capacity != u64::MAX {
+                self.faults.capacity.fetch_sub(bytes.len() as u64, Ordering::SeqCst);
             }
             return self.inner.append(bytes);
         }
         // As a real full disk: what fits is written.
-        self.faults.room.store(0, Ordering::SeqCst);
-        self.inner.append(&bytes[..room as usize])?;
+        self.faults.capacity.store(0, Ordering::SeqCst);
+        self.inner.append(&bytes[..capacity as usize])?;
         Err(errno(ENOSPC))
     }
 
@@ -75,7 +75,7 @@ impl LogFile for FaultyFile {
 impl Faulty {
     fn new() -> Self {
         let faults = Faults::default();
-        faults.room.store(u64::MAX, Ordering::SeqCst);
+        faults.capacity.store(u64::MAX, Ordering::SeqCst);
         faults.free.store(u64::MAX, Ordering::SeqCst);
         Self(Arc::new(faults))
     }
@@ -114,17 +114,17 @@ impl Files for Faulty {
     }
 }
 
-struct Bench {
+struct Fixture {
     dir: tempfile::TempDir,
     files: Faulty,
     store: Store,
     topic: TopicId,
-    /// Sequence numbers taken in, with their journal seq.
+    /// The accepted sequence numbers, with their journal seqs.
     taken: Vec<(u64, u64)>,
     next: u64,
 }
 
-impl Bench {
+impl Fixture {
     fn new(options: StoreOptions) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let files = Faulty::new();
@@ -177,31 +177,31 @@ impl Bench {
 }
 
 #[test]
-fn a_full_disk_refuses_with_place_and_remedy_and_recovers_when_there_is_room() {
-    let mut bench = Bench::new(lazy());
+fn a_full_disk_refuses_with_place_and_remedy_and_recovers_when_space_is_free() {
+    let mut fixture = Fixture::new(lazy());
     for _ in 0..100 {
-        bench.append().unwrap();
+        fixture.append().unwrap();
     }
-    bench.store.sync().unwrap();
-    for room in [0, 1, 70, 131, 5000] {
-        bench.files.0.room.store(room, Ordering::SeqCst);
-        bench.files.0.free.store(12_345, Ordering::SeqCst);
-        let error = bench.append_until_refused();
+    fixture.store.sync().unwrap();
+    for capacity in [0, 1, 70, 131, 5000] {
+        fixture.files.0.capacity.store(capacity, Ordering::SeqCst);
+        fixture.files.0.free.store(12_345, Ordering::SeqCst);
+        let error = fixture.append_until_refused();
         let text = error.to_string();
         assert!(matches!(error, StoreError::DiskFull { free: 12_345, .. }), "{text}");
-        assert!(text.contains("journal") && text.contains("make room"), "{text}");
-        assert!(bench.store.stats().refusal.is_some());
-        let acknowledged = bench.acknowledged();
-        let found = bench.found();
+        assert!(text.contains("journal") && text.contains("free some space"), "{text}");
+        assert!(fixture.store.stats().refusal.is_some());
+        let acknowledged = fixture.acknowledged();
+        let found = fixture.found();
         assert!(acknowledged.iter().all(|i| found.contains(i)));
-        bench.files.0.room.store(u64::MAX, Ordering::SeqCst);
-        bench.files.0.free.store(u64::MAX, Ordering::SeqCst);
-        bench.append_until_taken();
-        bench.store.sync().unwrap();
-        // What was taken in before the refusal is there too, once.
-        assert_eq!(bench.found(), bench.all());
+        fixture.files.0.capacity.store(u64::MAX, Ordering::SeqCst);
+        fixture.files.0.free.store(u64::MAX, Ordering::SeqCst);
+        fixture.append_until_taken();
+        fixture.store.sync().unwrap();
+        // What was accepted before the refusal is there too, once.
+        assert_eq!(fixture.found(), fixture.all());
     }
-    let Bench { dir, store, next, .. } = bench;
+    let Fixture { dir, store, next, .. } = fixture;
     store.close().unwrap();
     assert_eq!(read_all(dir.path(), "raw").len() as u64, next);
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
@@ -210,39 +210,39 @@ fn a_full_disk_refuses_with_place_and_remedy_and_recovers_when_there_is_room() {
 #[test]
 fn failed_syncs_and_cuts_never_lose_or_double_an_acknowledged_sample() {
     let mut random = StdRng::seed_from_u64(11);
-    let mut bench = Bench::new(StoreOptions { segment_bytes: 4 << 10, ..fast() });
+    let mut fixture = Fixture::new(StoreOptions { segment_bytes: 4 << 10, ..fast() });
     for round in 0..25 {
         for _ in 0..random.random_range(1..60) {
-            bench.append_until_taken();
+            fixture.append_until_taken();
         }
         if random.random_bool(0.5) {
-            bench.store.sync().unwrap();
+            fixture.store.sync().unwrap();
         }
-        let faults = bench.files.0.clone();
+        let faults = fixture.files.0.clone();
         faults.fail_sync.store(random.random_bool(0.7), Ordering::SeqCst);
         faults.fail_truncate.store(random.random_bool(0.5), Ordering::SeqCst);
         faults.fail_create.store(random.random_bool(0.3), Ordering::SeqCst);
         if random.random_bool(0.5) {
-            faults.room.store(random.random_range(0..3000), Ordering::SeqCst);
+            faults.capacity.store(random.random_range(0..3000), Ordering::SeqCst);
         }
         for _ in 0..random.random_range(1..30) {
-            let _ = bench.append();
+            let _ = fixture.append();
         }
-        let _ = bench.store.sync();
-        let acknowledged = bench.acknowledged();
-        let found = bench.found();
+        let _ = fixture.store.sync();
+        let acknowledged = fixture.acknowledged();
+        let found = fixture.found();
         assert!(acknowledged.iter().all(|i| found.contains(i)), "round {round}");
         assert!(found.is_sorted_by(|a, b| a < b), "doubled in round {round}: {found:?}");
         faults.fail_sync.store(false, Ordering::SeqCst);
         faults.fail_truncate.store(false, Ordering::SeqCst);
         faults.fail_create.store(false, Ordering::SeqCst);
-        faults.room.store(u64::MAX, Ordering::SeqCst);
-        bench.append_until_taken();
-        bench.store.sync().unwrap();
-        assert_eq!(bench.found(), bench.all(), "round {round}");
+        faults.capacity.store(u64::MAX, Ordering::SeqCst);
+        fixture.append_until_taken();
+        fixture.store.sync().unwrap();
+        assert_eq!(fixture.found(), fixture.all(), "round {round}");
     }
-    let (dir, all) = (bench.dir, bench.taken.len());
-    bench.store.abandon();
+    let (dir, all) = (fixture.dir, fixture.taken.len());
+    fixture.store.abandon();
     let store = Store::open(dir.path(), fast()).unwrap();
     assert_eq!(store.recovery().problems, []);
     store.close().unwrap();
@@ -254,23 +254,23 @@ fn failed_syncs_and_cuts_never_lose_or_double_an_acknowledged_sample() {
 fn a_crash_while_the_disk_fails_keeps_what_was_acknowledged() {
     for (seed, truncate) in [(1, false), (2, true), (3, false), (4, true)] {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut bench = Bench::new(lazy());
+        let mut fixture = Fixture::new(lazy());
         for _ in 0..50 {
-            bench.append().unwrap();
+            fixture.append().unwrap();
         }
-        bench.store.sync().unwrap();
-        bench.files.0.fail_truncate.store(truncate, Ordering::SeqCst);
-        bench.files.0.room.store(random.random_range(0..4000), Ordering::SeqCst);
-        let error = bench.append_until_refused();
+        fixture.store.sync().unwrap();
+        fixture.files.0.fail_truncate.store(truncate, Ordering::SeqCst);
+        fixture.files.0.capacity.store(random.random_range(0..4000), Ordering::SeqCst);
+        let error = fixture.append_until_refused();
         assert!(matches!(error, StoreError::DiskFull { .. }));
-        let acknowledged = bench.acknowledged();
-        let taken = bench.all();
-        bench.store.abandon();
-        let store = Store::open(bench.dir.path(), lazy()).unwrap();
+        let acknowledged = fixture.acknowledged();
+        let taken = fixture.all();
+        fixture.store.abandon();
+        let store = Store::open(fixture.dir.path(), lazy()).unwrap();
         assert_eq!(store.recovery().problems, []);
         store.close().unwrap();
         let found: Vec<u64> =
-            read_all(bench.dir.path(), "raw").iter().map(|s| s.info.sequence).collect();
+            read_all(fixture.dir.path(), "raw").iter().map(|s| s.info.sequence).collect();
         assert!(acknowledged.iter().all(|i| found.contains(i)));
         assert!(found.iter().all(|i| taken.contains(i)), "nothing is invented");
         assert!(found.is_sorted_by(|a, b| a < b), "nothing is doubled");
@@ -279,34 +279,34 @@ fn a_crash_while_the_disk_fails_keeps_what_was_acknowledged() {
 
 #[test]
 fn a_disk_down_to_its_reserve_refuses_before_it_is_full() {
-    let mut bench = Bench::new(StoreOptions { min_free_bytes: 1 << 20, ..lazy() });
-    bench.append().unwrap();
-    bench.store.sync().unwrap();
-    bench.files.0.free.store(1 << 19, Ordering::SeqCst);
+    let mut fixture = Fixture::new(StoreOptions { min_free_bytes: 1 << 20, ..lazy() });
+    fixture.append().unwrap();
+    fixture.store.sync().unwrap();
+    fixture.files.0.free.store(1 << 19, Ordering::SeqCst);
     let error = loop {
-        match bench.append() {
+        match fixture.append() {
             Ok(_) => std::thread::sleep(Duration::from_millis(5)),
             Err(error) => break error,
         }
     };
     let text = error.to_string();
     assert!(text.contains("524288 bytes free, 1048576 kept in reserve"), "{text}");
-    bench.files.0.free.store(1 << 30, Ordering::SeqCst);
-    bench.append_until_taken();
-    bench.store.sync().unwrap();
-    assert_eq!(bench.found(), bench.all());
+    fixture.files.0.free.store(1 << 30, Ordering::SeqCst);
+    fixture.append_until_taken();
+    fixture.store.sync().unwrap();
+    assert_eq!(fixture.found(), fixture.all());
 }
 
 #[test]
 fn closing_on_a_dead_disk_says_so_and_the_next_opening_goes_on() {
-    let mut bench = Bench::new(lazy());
+    let mut fixture = Fixture::new(lazy());
     for _ in 0..20 {
-        bench.append().unwrap();
+        fixture.append().unwrap();
     }
-    bench.store.sync().unwrap();
-    bench.files.0.fail_sync.store(true, Ordering::SeqCst);
-    bench.append().unwrap();
-    let Bench { dir, store, .. } = bench;
+    fixture.store.sync().unwrap();
+    fixture.files.0.fail_sync.store(true, Ordering::SeqCst);
+    fixture.append().unwrap();
+    let Fixture { dir, store, .. } = fixture;
     let error = store.close().unwrap_err();
     assert!(matches!(error, StoreError::Refusing { .. }), "{error}");
     let store = Store::open(dir.path(), lazy()).unwrap();
@@ -316,45 +316,45 @@ fn closing_on_a_dead_disk_says_so_and_the_next_opening_goes_on() {
 
 #[test]
 fn a_file_that_cannot_be_made_leaves_its_samples_in_the_journal() {
-    let mut bench = Bench::new(fast());
+    let mut fixture = Fixture::new(fast());
     // A file stands where the folder should be.
-    std::fs::remove_dir(bench.dir.path().join("parts")).unwrap();
-    std::fs::write(bench.dir.path().join("parts"), "in the way").unwrap();
+    std::fs::remove_dir(fixture.dir.path().join("parts")).unwrap();
+    std::fs::write(fixture.dir.path().join("parts"), "in the way").unwrap();
     for _ in 0..200 {
-        bench.append().unwrap();
+        fixture.append().unwrap();
     }
-    bench.store.sync().unwrap();
-    let error = bench.store.seal().unwrap_err();
+    fixture.store.sync().unwrap();
+    let error = fixture.store.seal().unwrap_err();
     assert!(error.to_string().contains("parts"), "{error}");
-    std::fs::remove_file(bench.dir.path().join("parts")).unwrap();
-    while bench.store.seal().is_err() {
+    std::fs::remove_file(fixture.dir.path().join("parts")).unwrap();
+    while fixture.store.seal().is_err() {
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert_eq!(bench.found(), bench.all());
-    let reader = StoreReader::open(bench.dir.path()).unwrap();
+    assert_eq!(fixture.found(), fixture.all());
+    let reader = StoreReader::open(fixture.dir.path()).unwrap();
     assert_eq!(reader.topics()[0].samples, 200);
 }
 
 #[test]
 fn a_sample_that_is_too_large_is_refused_alone() {
-    let mut bench = Bench::new(lazy());
+    let mut fixture = Fixture::new(lazy());
     let huge = sample("p", 0, 0, &vec![0; (256 << 20) + 1]);
-    let error = bench.store.append(bench.topic, &huge).unwrap_err();
+    let error = fixture.store.append(fixture.topic, &huge).unwrap_err();
     assert!(matches!(error, StoreError::TooLarge { .. }));
-    bench.append().unwrap();
-    bench.store.sync().unwrap();
-    assert_eq!(bench.found(), bench.all());
+    fixture.append().unwrap();
+    fixture.store.sync().unwrap();
+    assert_eq!(fixture.found(), fixture.all());
 }
 
 #[test]
 fn appends_wait_for_a_slow_disk_and_none_is_lost() {
     let options = StoreOptions { max_backlog_bytes: 2000, max_unsealed_bytes: 20_000, ..fast() };
-    let mut bench = Bench::new(options);
+    let mut fixture = Fixture::new(options);
     for _ in 0..2000 {
-        bench.append().unwrap();
+        fixture.append().unwrap();
     }
-    bench.store.sync().unwrap();
-    assert_eq!(bench.found().len(), 2000);
+    fixture.store.sync().unwrap();
+    assert_eq!(fixture.found().len(), 2000);
 }
 
 /// One more row of a table; its time is its number.
@@ -370,11 +370,11 @@ fn write_row(store: &Store, number: i64) -> Result<u64, StoreError> {
 
 #[test]
 fn rows_wait_for_a_full_disk_and_none_is_lost() {
-    let bench = Bench::new(fast());
-    let (store, faults) = (&bench.store, &bench.files.0);
+    let fixture = Fixture::new(fast());
+    let (store, faults) = (&fixture.store, &fixture.files.0);
     let (mut next, mut refused) = (0, 0);
     for round in 0..6 {
-        faults.room.store(400 * round, Ordering::SeqCst);
+        faults.capacity.store(400 * round, Ordering::SeqCst);
         // Some are taken, then the disk is full and says so.
         let error = loop {
             match write_row(store, next).and_then(|seq| store.wait(seq).map(|()| seq)) {
@@ -384,8 +384,8 @@ fn rows_wait_for_a_full_disk_and_none_is_lost() {
         };
         assert!(matches!(error, StoreError::DiskFull { .. }), "{error}");
         refused += 1;
-        faults.room.store(u64::MAX, Ordering::SeqCst);
-        // What was refused may have been taken in: writing it again changes nothing.
+        faults.capacity.store(u64::MAX, Ordering::SeqCst);
+        // A refused row may have been accepted: writing it again changes nothing.
         while write_row(store, next).and_then(|seq| store.wait(seq)).is_err() {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -393,8 +393,8 @@ fn rows_wait_for_a_full_disk_and_none_is_lost() {
         store.seal().unwrap();
     }
     assert_eq!(refused, 6);
-    let dir = bench.dir;
-    bench.store.close().unwrap();
+    let dir = fixture.dir;
+    fixture.store.close().unwrap();
     let reader = StoreReader::open(dir.path()).unwrap();
     let all = i64::MIN..=i64::MAX;
     let view =
@@ -412,18 +412,18 @@ fn rows_wait_for_a_full_disk_and_none_is_lost() {
 
 #[test]
 fn samples_that_come_while_the_disk_hesitates_are_there_once() {
-    let mut bench = Bench::new(StoreOptions { max_unsealed_bytes: 64 << 10, ..fast() });
-    // The file that is due waits for the journal, while full blocks go on coming.
-    bench.files.0.slow.store(230, Ordering::SeqCst);
+    let mut fixture = Fixture::new(StoreOptions { max_unsealed_bytes: 64 << 10, ..fast() });
+    // The file that is due waits for the journal, while more full blocks arrive.
+    fixture.files.0.slow.store(230, Ordering::SeqCst);
     for _ in 0..600 {
-        bench.append().unwrap();
+        fixture.append().unwrap();
         std::thread::sleep(Duration::from_millis(2));
     }
-    bench.files.0.slow.store(0, Ordering::SeqCst);
-    bench.store.sync().unwrap();
-    assert_eq!(bench.found(), bench.all());
-    std::mem::replace(&mut bench.store, other()).abandon();
-    assert_eq!(bench.found(), bench.all());
+    fixture.files.0.slow.store(0, Ordering::SeqCst);
+    fixture.store.sync().unwrap();
+    assert_eq!(fixture.found(), fixture.all());
+    std::mem::replace(&mut fixture.store, other()).abandon();
+    assert_eq!(fixture.found(), fixture.all());
 }
 
 /// A store to put in the place of another.

@@ -62,7 +62,7 @@ fn what_may_not_decode_is_left_to_the_samples() {
         assert_eq!(leaves(change, state, &Scan::topic("vibration")), None);
     };
     refused(|_| {}, InstanceState::Disposed);
-    // Cut short, a text without its end, and padding that is told of but not there.
+    // Truncated, a string without its NUL, and padding that is declared but absent.
     refused(|payload| payload.truncate(20), InstanceState::Alive);
     refused(|payload| payload[4 + 4 + 5] = b'!', InstanceState::Alive);
     refused(|payload| payload[3] = 1, InstanceState::Alive);

@@ -120,7 +120,7 @@ fn frames_are_kept_as_they_are_and_give_back_what_is_in_them() {
     widths.sort_unstable();
     assert_eq!(widths, (0..30).collect::<Vec<i64>>());
 
-    // What is written anew is as before.
+    // A rewrite keeps the samples.
     assert_eq!(store.delete_samples("pictures", &(0..=0)).unwrap(), 1);
     all[0].remove(0);
     store.close().unwrap();
@@ -158,7 +158,7 @@ fn what_is_recorded_meanwhile_is_safe() {
         store.sync().unwrap();
         store.abandon();
         if round == 2 {
-            // It is made anew from the files, which must not hide what only the journal has.
+            // The index is rebuilt from the files, which must not hide what only the journal has.
             std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         }
         expected.extend((0..=3000).map(|at| round as i64 * 10_000 + at));

@@ -114,10 +114,10 @@ fn what_can_be_read_stays_and_what_cannot_is_counted() {
         let after = readable(&own);
         let what = format!("round {round}, {}: {before:?} {after:?} {repaired:#?}", file.display());
         assert!(after.0 >= before.0 && after.1 >= before.1, "{what}");
-        let told: u64 = repaired.damage.iter().map(|damage| damage.samples).sum();
-        // Nobody can tell that the end of the journal is missing.
+        let reported: u64 = repaired.damage.iter().map(|damage| damage.samples).sum();
+        // A missing end of the journal cannot be detected.
         let is_journal = file.extension().is_some_and(|kind| kind == "twj");
-        assert!(is_journal || after.0 + told >= SAMPLES, "{what}");
+        assert!(is_journal || after.0 + reported >= SAMPLES, "{what}");
         // What it was is there.
         if let Some(aside) = repaired.aside.as_ref().filter(|_| is_there) {
             assert!(aside.join(file.strip_prefix(&own).unwrap()).exists(), "{what}");
@@ -131,7 +131,7 @@ fn what_can_be_read_stays_and_what_cannot_is_counted() {
 }
 
 #[test]
-fn a_recording_that_somebody_writes_is_left_alone() {
+fn a_recording_that_is_being_written_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), fast()).unwrap();
     for dry_run in [true, false] {
@@ -209,7 +209,7 @@ fn a_lost_type_is_found_again() {
 }
 
 #[test]
-fn a_missing_manifest_is_made_anew() {
+fn a_missing_manifest_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     recording(dir.path());
     let before = readable(dir.path());

@@ -97,7 +97,7 @@ fn databases_and_policies_outlive_the_writer() {
 }
 
 #[test]
-fn a_damaged_index_is_made_anew_from_the_files() {
+fn a_damaged_index_is_rebuilt_from_the_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(5);
     let mut model = Model::new();
@@ -162,7 +162,7 @@ fn no_flipped_byte_of_the_index_costs_a_file() {
 
 #[test]
 fn old_rows_go_by_age_and_by_size() {
-    use tidewire_store::tables::{Keep, Rule};
+    use tidewire_store::tables::{Retention, Rule};
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions { min_free_bytes: 0, ..fast() }).unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
@@ -198,10 +198,10 @@ fn old_rows_go_by_age_and_by_size() {
         }
     };
     let rule = Rule { tables: "cpu".into(), age: Duration::from_secs(30 * 86_400) };
-    store.keep(Keep { rules: vec![rule], ..Keep::default() });
+    store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
     until((100, 100));
-    // The newest rows stay, however little room there is.
-    store.keep(Keep { max_bytes: Some(1), ..Keep::default() });
+    // The newest rows stay, however low the limit is.
+    store.set_retention(Retention { max_bytes: Some(1), ..Retention::default() });
     let left = || count().0 + count().1;
     while left() >= 100 {
         std::thread::sleep(Duration::from_millis(10));
@@ -228,7 +228,7 @@ fn many_short_sessions_leave_few_files() {
 
 #[test]
 fn a_block_that_is_old_in_part_stays_and_is_not_written_again_and_again() {
-    use tidewire_store::tables::{Keep, Rule};
+    use tidewire_store::tables::{Retention, Rule};
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), common::lazy()).unwrap();
     let topic = store.register_topic(&tidewire_store::TopicMeta::raw("slow", "Slow")).unwrap();
@@ -247,8 +247,11 @@ fn a_block_that_is_old_in_part_stays_and_is_not_written_again_and_again() {
     };
     let before = names();
     let age = Duration::from_nanos((now - start - 10 * 24 * HOUR) as u64);
-    store.keep(Keep { rules: vec![Rule { tables: "*".into(), age }], ..Keep::default() });
-    // Dropping waits for the thread that looks at ages to have had its turn.
+    store.set_retention(Retention {
+        rules: vec![Rule { tables: "*".into(), age }],
+        ..Retention::default()
+    });
+    // Dropping waits until the maintenance thread has finished its run.
     std::thread::sleep(Duration::from_millis(300));
     store.drop_table(&TableName::new("none")).unwrap();
     assert_eq!(names(), before);

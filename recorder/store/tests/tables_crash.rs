@@ -1,5 +1,4 @@
-//! Kill -9 while rows are written, flushed, joined, deleted and let go: every acknowledged row is
-//! there exactly once.
+//! Kill -9 while rows are written, flushed, compacted, deleted and expired: every acknowledged row is there exactly once.
 //!
 //! The victim is this test binary itself, started again with a folder in its environment.
 

@@ -1,4 +1,4 @@
-//! Stores that take in the same and keep old volumes for each other, beside a map that cannot be wrong.
+//! Replicas that hold old volumes for each other, checked against a map.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
@@ -14,30 +14,30 @@ use parking_lot::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
-use tidewire_store::agree::{Agree, Change, Key, Samples, Told};
-use tidewire_store::volumes::{Loan, Loans};
+use tidewire_store::replication::{Change, IdempotencyKey, Replicator, Samples, WriteOutcome};
+use tidewire_store::volumes::{RemoteFile, RemoteFiles};
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TableName};
 
 /// Payloads by point, time and sequence number.
-type Heard = BTreeMap<(String, i64, u64), Vec<u8>>;
+type SeriesSummary = BTreeMap<(String, i64, u64), Vec<u8>>;
 
 #[derive(Debug, Default)]
-struct Friends {
+struct Peers {
     stores: Vec<RwLock<Option<Arc<Store>>>>,
     /// Counts changes of what is there, as a cluster's log does.
     epoch: AtomicU64,
 }
 
-/// One store's way to the others.
+/// One store's access to its peers.
 #[derive(Debug)]
-struct Lender {
-    friends: Arc<Friends>,
+struct PeerAccess {
+    peers: Arc<Peers>,
     own: usize,
-    known: Mutex<HashMap<u64, (u64, Loans)>>,
+    known: Mutex<HashMap<u64, (u64, RemoteFiles)>>,
 }
 
-impl Agree for Lender {
-    fn rows(&self, _: Vec<u8>, _: Option<Key>) -> Result<Told, StoreError> {
+impl Replicator for PeerAccess {
+    fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
         Err(StoreError::Alone { what: "not here".into() })
     }
 
@@ -45,36 +45,35 @@ impl Agree for Lender {
         Err(StoreError::Alone { what: "not here".into() })
     }
 
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
-        let epoch = self.friends.epoch.load(Ordering::Acquire);
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
+        let epoch = self.peers.epoch.load(Ordering::Acquire);
         let mut known = self.known.lock();
-        if let Some((_, loans)) = known.get(&volume).filter(|(then, _)| *then == epoch) {
-            return Ok(loans.clone());
+        if let Some((_, remote_files)) = known.get(&volume).filter(|(then, _)| *then == epoch) {
+            return Ok(remote_files.clone());
         }
-        for (at, store) in self.friends.stores.iter().enumerate().filter(|(at, _)| *at != self.own)
-        {
+        for (at, store) in self.peers.stores.iter().enumerate().filter(|(at, _)| *at != self.own) {
             let store = store.read().clone();
-            let lent = store.map(|store| store.lend(volume).unwrap());
-            if let Some(lent) = lent.flatten() {
-                let loan = |(item, file)| Loan {
+            let served = store.map(|store| store.serve_volume(volume).unwrap());
+            if let Some(served) = served.flatten() {
+                let remote = |(item, file)| RemoteFile {
                     item,
                     path: format!("store {at}, volume {volume}").into(),
                     file: Arc::new(file),
                 };
-                let loans: Loans = Arc::new(lent.into_iter().map(loan).collect());
-                known.insert(volume, (epoch, loans.clone()));
-                return Ok(loans);
+                let remote_files: RemoteFiles = Arc::new(served.into_iter().map(remote).collect());
+                known.insert(volume, (epoch, remote_files.clone()));
+                return Ok(remote_files);
             }
         }
-        Err("nobody has it".into())
+        Err("no peer has it".into())
     }
 }
 
 struct Group {
-    friends: Arc<Friends>,
+    peers: Arc<Peers>,
     dirs: Vec<TempDir>,
     rows: Model,
-    heard: Heard,
+    heard: SeriesSummary,
     volumes: u64,
     until: i64,
 }
@@ -82,28 +81,34 @@ struct Group {
 impl Group {
     fn new(count: usize) -> Self {
         let stores = (0..count).map(|_| RwLock::default()).collect();
-        let friends = Arc::new(Friends { stores, epoch: AtomicU64::new(0) });
+        let peers = Arc::new(Peers { stores, epoch: AtomicU64::new(0) });
         let dirs = (0..count).map(|_| tempfile::tempdir().unwrap()).collect();
-        let group =
-            Self { friends, dirs, rows: Model::new(), heard: Heard::new(), volumes: 0, until: 0 };
+        let group = Self {
+            peers,
+            dirs,
+            rows: Model::new(),
+            heard: SeriesSummary::new(),
+            volumes: 0,
+            until: 0,
+        };
         (0..count).for_each(|at| group.open(at));
         group.change(&Change::Topic { meta: vibration_topic().into() });
         group
     }
 
-    fn lender(&self, own: usize) -> Arc<dyn Agree> {
-        Arc::new(Lender { friends: self.friends.clone(), own, known: Mutex::default() })
+    fn source(&self, own: usize) -> Arc<dyn Replicator> {
+        Arc::new(PeerAccess { peers: self.peers.clone(), own, known: Mutex::default() })
     }
 
     fn open(&self, at: usize) {
         let store = Store::open(self.dirs[at].path(), fast()).unwrap();
         assert_eq!(store.recovery().problems, []);
-        store.agree(Some(self.lender(at)));
-        *self.friends.stores[at].write() = Some(store.into());
+        store.set_replicator(Some(self.source(at)));
+        *self.peers.stores[at].write() = Some(store.into());
     }
 
     fn store(&self, at: usize) -> Arc<Store> {
-        self.friends.stores[at].read().clone().unwrap()
+        self.peers.stores[at].read().clone().unwrap()
     }
 
     fn stores(&self) -> impl Iterator<Item = Arc<Store>> {
@@ -111,7 +116,7 @@ impl Group {
     }
 
     fn restart(&self, at: usize, killed: bool) {
-        let store = Arc::into_inner(self.friends.stores[at].write().take().unwrap()).unwrap();
+        let store = Arc::into_inner(self.peers.stores[at].write().take().unwrap()).unwrap();
         if killed {
             store.sync().unwrap();
             store.abandon();
@@ -127,7 +132,7 @@ impl Group {
         fill(&mut batch, &mut self.rows, rng, rows, times);
         let bytes = store.pack(batch).unwrap().unwrap();
         drop(store);
-        self.stores().for_each(|store| assert!(store.take_rows(&bytes).unwrap() > 0));
+        self.stores().for_each(|store| assert!(store.apply_rows(&bytes).unwrap() > 0));
     }
 
     fn hear(&mut self, rng: &mut StdRng, samples: usize, times: RangeInclusive<i64>) {
@@ -146,14 +151,14 @@ impl Group {
         let bytes = packed.into_bytes();
         for store in self.stores() {
             for (topic, sample) in store.unpack(bytes.clone().into()).unwrap() {
-                store.take_sample(topic, &sample).unwrap();
+                store.apply_sample(topic, &sample).unwrap();
             }
         }
     }
 
     fn change(&self, change: &Change) {
-        self.stores().for_each(|store| store.take_change(change.clone()).unwrap());
-        self.friends.epoch.fetch_add(1, Ordering::AcqRel);
+        self.stores().for_each(|store| store.apply_change(change.clone()).unwrap());
+        self.peers.epoch.fetch_add(1, Ordering::AcqRel);
     }
 
     fn begin(&mut self, until: i64) {
@@ -162,7 +167,7 @@ impl Group {
         self.stores().for_each(|store| store.begin_volume(id, until).unwrap());
     }
 
-    /// Whether a store can lend a volume.
+    /// Whether a store can serve a volume.
     fn has(&self, at: usize, id: u64) -> bool {
         self.store(at).volumes().iter().any(|own| own.volume.id == id && own.is_ready)
     }
@@ -173,7 +178,7 @@ impl Group {
             same(&read(&store.tables()), &self.rows, &format!("store {at}, {what}"));
             store.sync().unwrap();
             let mut reader =
-                StoreReader::open_among(self.dirs[at].path(), Some(self.lender(at))).unwrap();
+                StoreReader::open_among(self.dirs[at].path(), Some(self.source(at))).unwrap();
             assert_eq!(reader.problems(), [], "beside store {at}, {what}");
             same(&read(&reader.tables()), &self.rows, &format!("beside store {at}, {what}"));
             same(&listen(&reader), &self.heard, &format!("samples of store {at}, {what}"));
@@ -195,8 +200,8 @@ fn same<K: Ord + Debug, V: PartialEq + Debug>(
     assert!(wrong.is_empty() && lacks.is_empty(), "{what}: has {wrong:?}, lacks {lacks:?}");
 }
 
-fn listen(reader: &StoreReader) -> Heard {
-    let mut heard = Heard::new();
+fn listen(reader: &StoreReader) -> SeriesSummary {
+    let mut heard = SeriesSummary::new();
     for chunk in reader.scan(&Scan::topic("vibration")).unwrap() {
         for sample in chunk.unwrap().samples().unwrap() {
             let info = &sample.info;
@@ -217,7 +222,7 @@ fn until(what: &str, mut is: impl FnMut() -> bool) {
 }
 
 #[test]
-fn everything_is_read_once_whoever_keeps_it() {
+fn everything_is_read_once_wherever_it_is() {
     let mut rng = StdRng::seed_from_u64(11);
     let (mut group, mut given) = (Group::new(3), 0);
     for round in 0..120 {
@@ -239,26 +244,26 @@ fn everything_is_read_once_whoever_keeps_it() {
                             until("a volume's files", || group.has(at, id));
                         }
                         if has(giver) {
-                            assert!(group.store(giver).give_away(id).unwrap());
+                            assert!(group.store(giver).offload_volume(id).unwrap());
                             given += 1;
                         }
                     }
                 }
-                "a volume is given away"
+                "a volume is offloaded"
             }
             4 => {
                 let taker = group.store(rng.random_range(0..3));
                 let away = taker.volumes().into_iter().find(|own| own.volume.away.is_some());
                 if let Some(id) = away.map(|own| own.volume.id) {
                     let changed = taker.changed();
-                    let lender = group
-                        .lender((0..3).find(|at| Arc::ptr_eq(&group.store(*at), &taker)).unwrap());
-                    let mut loans = Err(String::new());
-                    until("a lender", || {
-                        loans = lender.borrow(id);
-                        loans.is_ok()
+                    let source = group
+                        .source((0..3).find(|at| Arc::ptr_eq(&group.store(*at), &taker)).unwrap());
+                    let mut remote_files = Err(String::new());
+                    until("a holder", || {
+                        remote_files = source.borrow(id);
+                        remote_files.is_ok()
                     });
-                    assert!(taker.take_back(id, &loans.unwrap(), changed).unwrap());
+                    assert!(taker.restore_volume(id, &remote_files.unwrap(), changed).unwrap());
                 }
                 "a volume is taken back"
             }
@@ -298,13 +303,13 @@ fn everything_is_read_once_whoever_keeps_it() {
     assert!(given > 3, "too little happened");
 }
 
-/// The place of a volume among those of a store.
+/// The position of a volume among those of a store.
 fn at_of(group: &Group, store: usize, id: u64) -> usize {
     group.store(store).volumes().iter().position(|own| own.volume.id == id).unwrap()
 }
 
 #[test]
-fn without_a_lender_the_rest_is_read_and_the_error_says_what_lacks() {
+fn without_a_holder_the_rest_is_read_and_the_error_says_what_lacks() {
     let mut rng = StdRng::seed_from_u64(12);
     let mut group = Group::new(2);
     group.write(&mut rng, 50, 0..=9);
@@ -321,7 +326,7 @@ fn without_a_lender_the_rest_is_read_and_the_error_says_what_lacks() {
     assert_eq!(store.next_volume(10 * HOUR, 1), None);
     assert!((10 * HOUR + 1..=19 * HOUR + 1).contains(&store.next_volume(i64::MAX, 1).unwrap()));
     assert_eq!(store.next_volume(i64::MAX, 1 << 30), None);
-    assert!(group.store(0).give_away(3).unwrap());
+    assert!(group.store(0).offload_volume(3).unwrap());
     group.store(0).sync().unwrap();
     let reader = StoreReader::open(group.dirs[0].path()).unwrap();
     let tables = reader.tables();

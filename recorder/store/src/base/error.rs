@@ -1,4 +1,4 @@
-//! What can go wrong with a recording, where, and what to do about it.
+//! The errors of a recording. Each names the place and a remedy.
 //!
 //! ```
 //! use tidewire_store::{StoreError, StoreReader};
@@ -22,180 +22,93 @@ use super::layout::MANIFEST;
 pub enum StoreError {
     /// The folder holds no manifest.
     #[error(
-        "{}: not a recording: {}", dir.display(), what_it_is(dir)
+        "{}: not a recording: {}", dir.display(), explain_folder(dir)
     )]
-    NotARecording {
-        /// The folder that was given.
-        dir: PathBuf,
-    },
+    NotARecording { dir: PathBuf },
     /// A new recording would mix with files of something else.
     #[error(
         "{}: the folder has files but no tidewire.json, so it is not a recording; give an empty \
          or a new folder", dir.display()
     )]
-    NotEmpty {
-        /// The folder that was given.
-        dir: PathBuf,
-    },
-    /// Written by a newer Tidewire.
+    NotEmpty { dir: PathBuf },
+    /// A newer release wrote the recording: its format is `found`, and this program reads up to `supported`.
     #[error(
         "{}: the recording has format version {found}, this program reads up to {supported}; \
          open it with the Tidewire that wrote it, or a newer one", dir.display()
     )]
-    NewerVersion {
-        /// The recording.
-        dir: PathBuf,
-        /// Version in the manifest.
-        found: u64,
-        /// Highest version this program reads.
-        supported: u64,
-    },
+    NewerVersion { dir: PathBuf, found: u64, supported: u64 },
     /// The manifest cannot be understood.
     #[error("{}: {what}; restore the file from a copy of the recording", path.display())]
-    Manifest {
-        /// The manifest.
-        path: PathBuf,
-        /// What is wrong in it.
-        what: String,
-    },
-    /// Another process writes this recording.
+    Manifest { path: PathBuf, what: String },
+    /// Another process writes this recording. `pid` is from its lock file.
     #[error(
         "{}: process {pid} is recording into it; stop that one first or choose another folder \
          (reading needs no lock)", dir.display()
     )]
-    Locked {
-        /// The recording.
-        dir: PathBuf,
-        /// Who holds the lock, as far as its lock file says.
-        pid: String,
-    },
-    /// The file system refused.
+    Locked { dir: PathBuf, pid: String },
+    /// A file system operation failed. `doing` is its verb.
     #[error("{}: cannot {doing}: {source}{}", path.display(), remedy(.path, .doing, .source))]
-    Io {
-        /// The file or folder.
-        path: PathBuf,
-        /// What was tried.
-        doing: &'static str,
-        /// The system's answer.
-        source: io::Error,
-    },
-    /// The disk is full or down to its reserve. Nothing acknowledged is lost; recording resumes by
-    /// itself when there is room.
+    Io { path: PathBuf, doing: &'static str, source: io::Error },
+    /// The disk is full, or `free` bytes are less than the `reserve` of `StoreOptions::min_free_bytes`. Nothing acknowledged is
+    /// lost, and recording resumes when space is free.
     #[error(
         "{}: the disk is full ({free} bytes free, {reserve} kept in reserve): new samples are \
-         refused, acknowledged ones are safe; make room and recording goes on by itself",
+         refused, acknowledged ones are safe; free some space, and recording resumes by itself",
         path.display()
     )]
-    DiskFull {
-        /// The file that could not grow, or the recording.
-        path: PathBuf,
-        /// Bytes free for this user.
-        free: u64,
-        /// `StoreOptions::min_free_bytes`.
-        reserve: u64,
-    },
-    /// The disk does not take what is written; it is tried again until it does.
+    DiskFull { path: PathBuf, free: u64, reserve: u64 },
+    /// Writes to the disk fail. The store retries until they succeed.
     #[error(
         "{}: {what}: new samples are refused until a retry succeeds, acknowledged ones are safe; \
          check the disk (`dmesg`) and its permissions", path.display()
     )]
-    Refusing {
-        /// The file or shard that failed.
-        path: PathBuf,
-        /// What failed.
-        what: String,
-    },
-    /// Stored bytes are not what was written.
+    Refusing { path: PathBuf, what: String },
+    /// Stored bytes are corrupt, at a byte `offset` of the file.
     #[error(
         "{}, offset {offset}: {what}; run `tidewire verify` for the whole list and restore the \
          file from a copy", file.display()
     )]
-    Damaged {
-        /// The damaged file.
-        file: PathBuf,
-        /// Where in it, in bytes.
-        offset: u64,
-        /// What is wrong there.
-        what: String,
-    },
-    /// LMDB refused.
+    Damaged { file: PathBuf, offset: u64, what: String },
+    /// An LMDB operation failed, on the index or on a shard of format 1.
     #[error("{}: {doing}: {source}; run `tidewire verify`", dir.display())]
-    Shard {
-        /// The shard's folder.
-        dir: PathBuf,
-        /// What was tried.
-        doing: &'static str,
-        /// LMDB's answer.
-        source: heed::Error,
-    },
-    /// No such topic in the recording.
+    #[doc(alias = "Lmdb")]
+    Shard { dir: PathBuf, doing: &'static str, source: heed::Error },
+    /// The recording has no such topic. `known` lists those that it has.
     #[error("no topic {topic:?} in the recording; it has: {known}")]
-    UnknownTopic {
-        /// The name asked for.
-        topic: String,
-        /// The names there are.
-        known: String,
-    },
+    UnknownTopic { topic: String, known: String },
     /// A [`crate::TopicId`] that this store did not hand out.
     #[error("topic id {0} is not registered in this store; register the topic first")]
     UnknownTopicId(u32),
     /// A payload beyond the format's limit.
     #[error("a payload of {bytes} bytes is beyond the limit of {max}; split the sample")]
-    TooLarge {
-        /// Its size.
-        bytes: usize,
-        /// The limit.
-        max: usize,
-    },
-    /// An option that cannot work.
+    TooLarge { bytes: usize, max: usize },
+    /// An option or argument is invalid.
     #[error("store option {option}: {what}")]
-    Option {
-        /// Which.
-        option: &'static str,
-        /// Why not, and what would do.
-        what: String,
-    },
-    /// Rows come faster than the disk takes them.
+    Option { option: &'static str, what: String },
+    /// Backpressure: rows arrive faster than the disk takes them.
     #[error("{}: the disk is behind: send the rows again in a moment", dir.display())]
-    Busy {
-        /// The recording.
-        dir: PathBuf,
-    },
-    /// Others have to agree on what is written ([`crate::agree`]), and cannot now.
+    Busy { dir: PathBuf },
+    /// A [replicated](crate::replication) write could not be committed, as without a quorum.
     #[error(
-        "{what}; it may be done all the same: send it again in a moment, where points with a time and requests with an \
+        "{what}; it may have been applied: retry in a moment, where points with a time and requests with an \
          Idempotency-Key count once"
     )]
-    Alone {
-        /// Why.
-        what: String,
-    },
-    /// Old rows or samples that only other recorders of a cluster have.
+    #[doc(alias = "NoQuorum")]
+    Alone { what: String },
+    /// Data from `first` to `last`, in ns since the Unix epoch, is offloaded, and no
+    /// [`RemoteVolumes`](crate::volumes::RemoteVolumes) is set.
     #[error("rows and samples from {} to {} are on other recorders of the cluster: {what}", time(*first), time(*last))]
-    Away {
-        /// The first time, in ns since the Unix epoch.
-        first: i64,
-        /// The last time.
-        last: i64,
-        /// Who has them.
-        what: String,
-    },
-    /// The same while none of those recorders lends them.
-    #[error("rows and samples from {} to {} cannot be had now: {what}", time(*first), time(*last))]
-    Unlent {
-        /// The first time, in ns since the Unix epoch.
-        first: i64,
-        /// The last time.
-        last: i64,
-        /// Why not.
-        what: String,
-    },
-    /// The store was closed.
-    #[error("the store is closed; open it again to go on recording")]
+    #[doc(alias = "Offloaded")]
+    Away { first: i64, last: i64, what: String },
+    /// Data from `first` to `last` is in offloaded volumes that are unavailable now.
+    #[error("rows and samples from {} to {} are unavailable now: {what}", time(*first), time(*last))]
+    #[doc(alias = "VolumeUnavailable")]
+    Unlent { first: i64, last: i64, what: String },
+    #[error("the store is closed; open it again to resume recording")]
     Closed,
 }
 
-/// What helps where the system does not let this user: most often the recording is somebody else's.
+/// The remedy for a denied permission. Usually another user owns the recording.
 fn remedy(path: &Path, doing: &str, source: &io::Error) -> String {
     if source.kind() != io::ErrorKind::PermissionDenied {
         return String::new();
@@ -226,7 +139,7 @@ impl StoreError {
         move |source| Self::Io { path, doing, source }
     }
 
-    pub(crate) fn shard(
+    pub(crate) fn lmdb(
         dir: &Path,
         doing: &'static str,
     ) -> impl FnOnce(heed::Error) -> Self + use<> {
@@ -239,8 +152,8 @@ impl StoreError {
     }
 }
 
-/// Why a folder is no recording, and which one is.
-fn what_it_is(dir: &Path) -> String {
+/// Why a folder is not a recording, and which of its subfolders are.
+fn explain_folder(dir: &Path) -> String {
     if !dir.exists() {
         return "there is no such folder; `tidewire record -o` writes one".into();
     }

@@ -21,7 +21,7 @@ use serde_json::Value;
 
 const MEMBER: &str = ",\"crc32\":";
 
-/// The text of a value. Only an object with members gets a checksum.
+/// Serialises a value. Only an object with members gets a checksum.
 ///
 /// # Panics
 /// If the value has a map whose keys JSON cannot express.
@@ -42,7 +42,7 @@ pub(crate) fn encode_pretty(value: &impl Serialize) -> String {
     format!("{value:#}\n")
 }
 
-/// What [`encode_pretty`] has written.
+/// The inverse of [`encode_pretty`].
 pub(crate) fn decode_pretty<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let value: Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     decode(value.to_string().as_bytes())
@@ -54,17 +54,14 @@ pub(crate) fn encode_each(values: &[impl Serialize]) -> Vec<u8> {
     [b"[\n", &lines.join(&b",\n"[..])[..], b"\n]\n"].concat()
 }
 
-/// What [`encode_each`] has written, or any other array.
+/// The inverse of [`encode_each`]. It also accepts arrays without checksums.
 pub(crate) fn decode_each<T: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
     let all: Vec<Value> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     // Members keep their order, so this is the text that was written.
     all.iter().map(|value| decode(value.to_string().as_bytes())).collect()
 }
 
-/// The value of a text.
-///
-/// # Errors
-/// What is wrong with it.
+/// Parses a text and verifies its checksum.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     let checked = text.strip_suffix('}').and_then(|text| text.rsplit_once(MEMBER));

@@ -2,24 +2,21 @@
 
 use std::path::Path;
 
-/// File name of the manifest inside a recording.
 pub const MANIFEST: &str = "tidewire.json";
 
-/// Folder of the journal inside a recording.
 pub const JOURNAL: &str = "journal";
 
-/// Folder of the index inside a recording.
 pub const INDEX: &str = "index";
 
-/// Folder of the files.
+/// Folder of the data files.
 pub const PARTS: &str = "parts";
 
-/// Bytes of all files under a folder; files that vanish meanwhile count nothing.
+/// The size of all files under a folder. Files that vanish meanwhile count as empty.
 pub fn disk_bytes(dir: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     let sizes = entries.flatten().map(|entry| match entry.metadata() {
         Ok(meta) if meta.is_dir() => disk_bytes(&entry.path()),
-        // A lock file's pages are memory that happens to have a name.
+        // LMDB's lock file is shared memory, not data.
         Ok(_) if entry.file_name() == "lock.mdb" => 0,
         Ok(meta) => meta.len(),
         Err(_) => 0,

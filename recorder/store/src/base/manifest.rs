@@ -26,7 +26,8 @@ pub const FORMAT_VERSION: u64 = 2;
 /// The format version of a recording that has [volumes](crate::volumes).
 pub const WITH_VOLUMES: u64 = 3;
 
-/// The format version of a recording with blocks of which others have compressed the payloads, and the highest that this program reads.
+/// The format version of a recording with excerpts: payloads that stay compressed as they were imported. This program reads no
+/// higher one.
 pub const WITH_EXCERPTS: u64 = 4;
 
 /// The recording's fixed properties.
@@ -34,11 +35,10 @@ pub const WITH_EXCERPTS: u64 = 4;
 pub struct Manifest {
     /// Always `"tidewire recording"`.
     pub kind: String,
-    /// Version of the folder's format.
     pub format: u64,
-    /// Length of a shard's period in seconds.
+    /// The period of a shard of format 1, in seconds.
     pub period_s: u64,
-    /// Which points share a shard.
+    /// Which collection points share a shard of format 1.
     pub partition: PartitionBy,
     /// When the recording was created: ns since the Unix epoch.
     pub created_ns: i64,
@@ -70,7 +70,7 @@ impl Manifest {
         let bad = |what: String| StoreError::Manifest { path: path.clone(), what };
         let json: serde_json::Value =
             serde_json::from_slice(&text).map_err(|e| bad(format!("not JSON: {e}")))?;
-        // The version is looked at before anything else: a newer one may have other fields.
+        // Check the version first: a newer one may have other fields.
         if json["kind"] != KIND {
             return Err(bad(format!("\"kind\" is {}, not {KIND:?}", json["kind"])));
         }
@@ -90,7 +90,7 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Sees to it that programs leave the recording alone that do not know a version of the format. Returns once that is on disk.
+    /// Raises the format version, so that older releases refuse the recording. Returns once that is on disk.
     pub(crate) fn raise(files: &dyn Files, dir: &Path, format: u64) -> Result<(), StoreError> {
         let manifest = Self::read(dir)?;
         if manifest.format >= format {

@@ -1,21 +1,20 @@
-//! Which file system a folder lies on.
+//! Detects remote file systems.
 //!
-//! Shards are written through LMDB, which asks for a local file system (`lmdb.h`, "Restrictions"):
-//! it reads through a memory map what it wrote with plain writes, and not every remote file system
-//! keeps the two alike. Reading a recording makes no map and needs nothing of the kind.
+//! LMDB, which writes the index, requires a local file system (`lmdb.h`, "Restrictions"): it reads through a memory map what it
+//! wrote with plain writes, and not every remote file system keeps the two coherent. Readers of a recording use no memory map.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Remote file systems of the kernel, as the list of mounts names them.
-const KERNEL: [&str; 20] = [
+const KERNEL_TYPES: [&str; 20] = [
     "9p", "acfs", "afs", "beegfs", "ceph", "cifs", "coda", "gfs2", "gpfs", "lustre", "ncpfs",
     "nfs", "nfs4", "ocfs2", "orangefs", "prl_fs", "smb3", "smbfs", "vboxsf", "vmhgfs",
 ];
 
-/// Remote ones that a program serves: listed as `fuse.` and the name.
-const PROGRAMS: [&str; 20] = [
+/// Remote FUSE file systems, which the list of mounts prefixes with `fuse.`.
+const FUSE_TYPES: [&str; 20] = [
     "blobfuse",
     "blobfuse2",
     "ceph",
@@ -38,8 +37,7 @@ const PROGRAMS: [&str; 20] = [
     "weed",
 ];
 
-/// The kind of remote file system that an existing folder lies on, such as `nfs4`; `None` for a
-/// local one, or where the system does not say.
+/// The type of the remote file system that holds an existing folder, such as `nfs4`. `None` if it is local or unknown.
 ///
 /// ```
 /// assert_eq!(tidewire_store::mount::remote("/proc".as_ref()), None);
@@ -49,8 +47,8 @@ pub fn remote(dir: &Path) -> Option<String> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
     let kind = kind(&mounts, rustix::fs::major(device), rustix::fs::minor(device))?;
     let remote = match kind.strip_prefix("fuse.") {
-        Some(program) => PROGRAMS.contains(&program),
-        None => KERNEL.contains(&kind),
+        Some(program) => FUSE_TYPES.contains(&program),
+        None => KERNEL_TYPES.contains(&kind),
     };
     remote.then(|| kind.to_owned())
 }
@@ -67,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mount_of_a_device_tells_its_kind() {
+    fn the_mount_of_a_device_gives_its_type() {
         let mounts = "22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw\n\
             36 22 0:52 / /mnt/a\\040b rw,nosuid - nfs4 store:/plant rw,vers=4.2\n\
             37 22 0:53 / /home/x/far rw shared:9 master:2 - fuse.sshfs x@far: rw\n";

@@ -1,4 +1,4 @@
-//! How a recording is written, each setting documented where it is read.
+//! The options of a store.
 //!
 //! ```
 //! use std::time::Duration;
@@ -44,8 +44,8 @@ impl PartitionBy {
     }
 }
 
-/// File systems take 255 bytes a name; a longer one keeps its head and ends in its checksum.
-const MAX_NAME: usize = 200;
+/// File names have at most 255 bytes. A longer name is truncated and ends in its checksum.
+const MAX_NAME_BYTES: usize = 200;
 
 fn escape(text: &str) -> String {
     let mut name = String::with_capacity(text.len());
@@ -59,35 +59,34 @@ fn escape(text: &str) -> String {
     if name.is_empty() {
         name.push('%');
     }
-    if name.len() > MAX_NAME {
-        name.truncate(MAX_NAME);
+    if name.len() > MAX_NAME_BYTES {
+        name.truncate(MAX_NAME_BYTES);
         name.push_str(&format!("%%{:08x}", crc32fast::hash(text.as_bytes())));
     }
     name
 }
 
-/// Settings of [`crate::Store::open`].
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     /// Longest time a sample waits in memory before its group commit starts.
     pub commit_interval: Duration,
     /// A group commit starts early once this many journal bytes wait.
     pub commit_bytes: usize,
-    /// `append` waits while more journal bytes than this are not yet on disk.
+    /// Backpressure: `append` waits while more journal bytes than this are not yet on disk.
     pub max_backlog_bytes: usize,
-    /// `append` waits while more payload bytes than this are in no file yet, and `write` while more
-    /// bytes of rows are. Files are written at a quarter of it for samples and half of it for rows.
+    /// Backpressure: `append` waits while the sample buffers exceed this, and `write` while the memtables do. Samples are flushed
+    /// at a quarter of it and rows at half of it.
     pub max_unsealed_bytes: usize,
     /// A journal segment is closed at this size.
     pub segment_bytes: u64,
-    /// Length of a period in format 1. It shapes nothing that is written now.
+    /// The period of a shard of format 1. It has no effect on new data.
     pub period: Duration,
-    /// Which points share a shard in format 1. It shapes nothing that is written now.
+    /// Which points share a shard of format 1. It has no effect on new data.
     pub partition: PartitionBy,
     /// A block is sealed at this many payload bytes.
     pub block_bytes: usize,
-    /// Samples are in a file after three times this, however few they are, and rows of tables after
-    /// sixty times: this bounds the journal, which readers have to go through.
+    /// Samples are flushed after 3 times this at the latest, and rows after 60 times. That bounds the journal, which readers have
+    /// to scan.
     pub block_age: Duration,
     /// Of format 1. It has no effect.
     pub shard_interval: Duration,
@@ -100,7 +99,7 @@ pub struct StoreOptions {
     /// `false` skips the journal's fdatasync: acknowledged then means written to the page cache,
     /// which survives the death of the process but not of the machine.
     pub fsync: bool,
-    /// The journal's view of the file system; tests put a failing one here.
+    /// The file system. Tests inject faults here.
     pub files: Arc<dyn Files>,
 }
 
@@ -130,7 +129,7 @@ impl StoreOptions {
     pub(crate) fn check(&self) -> Result<(), StoreError> {
         let bad = |option, what: &str| Err(StoreError::Option { option, what: what.to_owned() });
         if self.period.as_secs() == 0 || self.period.subsec_nanos() != 0 {
-            return bad("period", "must be a whole number of seconds, 1 or more");
+            return bad("period", "must be an integer number of seconds, 1 or more");
         }
         if self.period.as_secs() > 366 * 86400 {
             return bad("period", "may be at most a year, 31622400 seconds");

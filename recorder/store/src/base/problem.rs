@@ -11,16 +11,12 @@ pub(crate) const UNLISTED: &str =
 pub(crate) const LIVE_COPY: &str = "this seems to be a copy of a running recording, and its last moments may be missing: the next \
      writer lists the files that are there; `tidewire backup` makes consistent copies";
 
-/// Something that is not as it was written.
+/// Damage at a byte offset of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The file.
     pub file: PathBuf,
-    /// Where in it, in bytes.
     pub offset: u64,
-    /// What is wrong there.
     pub what: String,
-    /// What to do about it.
     pub remedy: String,
 }
 

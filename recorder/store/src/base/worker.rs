@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::error::StoreError;
 use super::options::StoreOptions;
 
-/// Why appends are refused.
+/// Why writes are refused.
 #[derive(Debug, Clone)]
 pub enum Refusal {
     Full { path: PathBuf, free: u64 },
@@ -14,7 +14,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// What an error means for whoever wants to write.
+    /// Classifies the error of a failed write.
     pub fn of(options: &StoreOptions, dir: &Path, error: &StoreError) -> Self {
         let io = match error {
             StoreError::Io { source, path, .. } => Some((source, path.clone())),

@@ -1,4 +1,6 @@
-//! `catalog.twl`: the topics and series of a recording, and the journal seqs given out so far.
+//! The schema of a recording: topics, databases, tables and their retention.
+//!
+//! `catalog.twl` holds the topics, their series, and the reserved journal seqs.
 //!
 //! ```
 //! use tidewire_store::TopicMeta;
@@ -25,10 +27,9 @@ use crate::journal::record::{self, Record};
 use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, Head};
 use series::Named;
 
-/// File name of the catalog.
 pub const CATALOG: &str = "catalog.twl";
 
-/// What is wrong with a catalog that was cut, and what to do.
+/// The problem and the remedy of a truncated catalog.
 pub const LACKS: &str = "it lacks topics that files of samples have";
 pub const RESTORE: &str =
     "restore it from a copy; else the samples have no types until their topics are recorded again";
@@ -37,14 +38,11 @@ pub const RESTORE: &str =
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicId(pub u32);
 
-/// What a recording knows of a topic.
+/// The description of a topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TopicMeta {
-    /// DDS topic name.
     pub name: String,
-    /// DDS type name.
     pub type_name: String,
-    /// Whether its type has a key.
     pub keyed: bool,
     /// The type, where it was known while recording.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,20 +84,18 @@ pub struct SeriesMeta {
 }
 
 impl SeriesMeta {
-    /// Whether nobody knows whose it was.
+    /// Whether its catalog record is lost.
     pub fn is_lost(&self) -> bool {
         self.topic == TopicId(u32::MAX)
     }
 }
 
-/// The catalog's content.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     pub topics: Vec<Arc<TopicMeta>>,
     pub series: Vec<SeriesMeta>,
-    /// Highest journal seq that may have been given out.
+    /// The highest journal seq that may have been assigned.
     pub reserved: u64,
-    /// What was wrong in the file.
     pub damage: Vec<Damage>,
     /// Bytes of a torn tail.
     pub torn: u64,
@@ -107,7 +103,6 @@ pub struct Catalog {
     pub len: u64,
 }
 
-/// Path of a recording's catalog.
 pub fn path(dir: &Path) -> PathBuf {
     dir.join(CATALOG)
 }
@@ -129,7 +124,7 @@ impl Catalog {
         Ok(Self::of(&bytes))
     }
 
-    /// What the records of a catalog say, whatever its header does.
+    /// Parses the records of a catalog, ignoring its header.
     pub fn of(bytes: &[u8]) -> Self {
         let mut catalog = Self::default();
         if bytes.len() < HEADER {
@@ -141,11 +136,11 @@ impl Catalog {
                 damage.push(Damage { offset, what, lost: 0 });
             }
         });
-        // The last topics may be lost, and their series not: nobody else may get their ids.
+        // The last topics may be lost while their series are not. Their ids must not be reused.
         let named = catalog.series.iter().map(|series| series.topic.0).filter(|id| *id < MAX_ID);
         if let Some(last) = named.max() {
             while catalog.topics.len() <= last as usize {
-                catalog.topics.push(lost(catalog.topics.len()));
+                catalog.topics.push(lost_topic(catalog.topics.len()));
             }
         }
         catalog.damage = walk.damage;
@@ -155,28 +150,28 @@ impl Catalog {
         catalog
     }
 
-    /// Keeps the numbers of series up to `last` from being given out again.
+    /// Prevents the reuse of series ids up to `last`.
     pub fn reserve(&mut self, last: Option<u32>) {
         let len = last.filter(|last| *last < MAX_ID).map_or(0, |last| last as usize + 1);
         while self.series.len() < len {
-            self.series.push(nobody());
+            self.series.push(lost_series());
         }
     }
 
-    /// Takes over what it lacks from a file of samples, so that nobody else gets the ids. Whether there was any.
+    /// Restores missing topics and series from a sample file, so that their ids are not reused. Returns whether any were missing.
     pub fn adopt(&mut self, named: &[Named]) -> bool {
         let mut lacks = false;
         let named = named.iter().filter(|named| named.id < MAX_ID && named.topic < MAX_ID);
         for Named { id, topic, name, point } in named {
             let (id, topic) = (*id as usize, *topic as usize);
             while self.topics.len() <= topic {
-                self.topics.push(lost(self.topics.len()));
+                self.topics.push(lost_topic(self.topics.len()));
             }
-            if self.topics.get(topic).is_some_and(|known| known.name == lost(topic).name) {
+            if self.topics.get(topic).is_some_and(|known| known.name == lost_topic(topic).name) {
                 self.topics[topic] = Arc::new(TopicMeta::raw(name.clone(), ""));
             }
             while self.series.len() <= id {
-                self.series.push(nobody());
+                self.series.push(lost_series());
             }
             if self.series[id].is_lost() {
                 self.series[id] =
@@ -193,18 +188,18 @@ impl Catalog {
                 let meta: TopicMeta = serde_json::from_slice(json)
                     .map_err(|e| format!("topic {id} cannot be read: {e}"))?;
                 let meta = Arc::new(meta);
-                place(&mut self.topics, id, meta, lost)
+                place(&mut self.topics, id, meta, lost_topic)
             }
             Record::Series { id, topic, point } => {
                 let series = SeriesMeta { topic: TopicId(topic), point: point.into() };
-                place(&mut self.series, id, series, |_| nobody())
+                place(&mut self.series, id, series, |_| lost_series())
             }
             Record::Reserve { through } => {
                 self.reserved = self.reserved.max(through);
                 Ok(())
             }
             Record::Sample { .. } | Record::Rows { .. } | Record::Mark { .. } => {
-                Err("a journal record stands in the catalog".into())
+                Err("the catalog contains a journal record".into())
             }
         }
     }
@@ -229,23 +224,22 @@ impl Catalog {
     }
 }
 
-/// Appends a topic's record.
 pub fn put_topic(out: &mut Vec<u8>, id: u32, meta: &TopicMeta) {
     let json = serde_json::to_vec(meta).expect("plain data with string keys serialises");
     record::put_topic(out, id, &json);
 }
 
-/// What stands for a series whose record is damaged.
-fn nobody() -> SeriesMeta {
+/// The placeholder for a series whose record is damaged.
+fn lost_series() -> SeriesMeta {
     SeriesMeta { topic: TopicId(u32::MAX), point: "".into() }
 }
 
-/// What stands for a topic whose record is damaged.
-fn lost(id: usize) -> Arc<TopicMeta> {
+/// The placeholder for a topic whose record is damaged.
+fn lost_topic(id: usize) -> Arc<TopicMeta> {
     Arc::new(TopicMeta::raw(format!("(lost topic {id})"), ""))
 }
 
-/// Ids beyond this are damage: they would make a small file ask for gigabytes.
+/// Larger ids are damage: they would make a small file allocate gigabytes.
 const MAX_ID: u32 = 1 << 24;
 
 fn place<T>(list: &mut Vec<T>, id: u32, value: T, hole: impl Fn(usize) -> T) -> Result<(), String> {
@@ -264,8 +258,8 @@ fn place<T>(list: &mut Vec<T>, id: u32, value: T, hole: impl Fn(usize) -> T) -> 
     Ok(())
 }
 
-/// What tells descriptions of a type from each other; 0 if there is none.
-pub(crate) fn sum(meta: &TopicMeta) -> u32 {
+/// The checksum of a topic's type descriptor, or 0 if it has none.
+pub(crate) fn descriptor_crc(meta: &TopicMeta) -> u32 {
     let types = meta.descriptor.as_ref().map(|it| serde_json::to_vec(&it.types));
     types.map_or(0, |types| crc32fast::hash(&types.unwrap_or_default()))
 }

@@ -80,7 +80,7 @@ impl TopicMeta {
         offers
     }
 
-    /// Notes what a writer offers. Returns whether the topic has to be registered again.
+    /// Records a writer's offer. Returns whether the topic has to be registered again.
     pub fn add_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
         let (mut all, text) =
             (self.listed_offers(), format!("{:032x}", u128::from_be_bytes(writer.0)));

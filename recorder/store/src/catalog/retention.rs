@@ -1,60 +1,59 @@
-//! How long and how much a recording keeps.
+//! Retention limits, and the patterns that select tables and topics.
 
 use std::time::Duration;
 
 use tidewire_qos::names::{matches, ros_topic};
 
-/// What may go, and when: whole files, the oldest first. By default everything stays.
+/// Limits by age and size. Retention removes whole files, the oldest first. The default keeps everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Keep {
-    /// By age. The first rule whose pattern fits a table counts.
+pub struct Retention {
+    /// Limits by age. The first rule that matches a table applies.
     pub rules: Vec<Rule>,
-    /// The recording's files of blocks take no more bytes than this; its journal comes on top.
+    /// The limit for all data files, without the journal.
     pub max_bytes: Option<u64>,
-    /// The disk has at least so much room.
+    /// The free space to keep on the disk.
     pub min_free: Option<Free>,
 }
 
-/// How long some tables are kept.
+/// The retention of some tables and topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// Names of topics and tables, as a shell pattern.
     pub tables: String,
-    /// Rows older than this may go.
+    /// Older rows may be removed.
     pub age: Duration,
 }
 
-/// Room on a disk.
+/// An amount of free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Free {
-    /// So many bytes.
     Bytes(u64),
-    /// So many hundredths of the file system.
+    /// Of the file system's size.
     Percent(u8),
 }
 
-impl Keep {
-    /// How long a table is kept; `None` is for ever.
+impl Retention {
+    /// The retention of a table. `None` is unlimited.
     ///
     /// ```
     /// use std::time::Duration;
-    /// use tidewire_store::tables::{Keep, Rule};
+    /// use tidewire_store::tables::{Retention, Rule};
     ///
     /// let days = |days: u64| Duration::from_secs(days * 86_400);
     /// let rules = vec![
     ///     Rule { tables: "plant/*".into(), age: days(7) },
     ///     Rule { tables: "*".into(), age: days(30) },
     /// ];
-    /// let keep = Keep { rules, ..Keep::default() };
-    /// assert_eq!(keep.age("plant/pump"), Some(days(7)));
-    /// assert_eq!(keep.age("weather"), Some(days(30)));
+    /// let retention = Retention { rules, ..Retention::default() };
+    /// assert_eq!(retention.age("plant/pump"), Some(days(7)));
+    /// assert_eq!(retention.age("weather"), Some(days(30)));
     /// ```
     pub fn age(&self, table: &str) -> Option<Duration> {
         self.rule(table).map(|rule| rule.age)
     }
 
-    /// The same for a table that has other names, too. A change of the default retention policy changes the name that it goes by,
-    /// and must not leave it to a shorter rule for all tables.
+    /// The retention of a table that has other names too. Changing the default retention policy changes a table's name, which must
+    /// not expose it to a shorter rule for `*`.
     pub(crate) fn age_by_any(
         &self,
         title: &str,
@@ -77,7 +76,7 @@ pub(crate) fn selects(pattern: &str, name: &str) -> bool {
     pattern == "*" || matches(pattern, name)
 }
 
-/// Whether a pattern for tables names a database: it is `*`, or its part before a dot fits.
+/// Whether a table pattern names a database: it is `*`, or its part before a dot matches.
 ///
 /// ```
 /// use tidewire_store::tables::names_database;
@@ -86,16 +85,17 @@ pub(crate) fn selects(pattern: &str, name: &str) -> bool {
 /// assert!(!names_database("pl*", "plant"));
 /// ```
 pub fn names_database(pattern: &str, database: &str) -> bool {
-    pattern == "*" || pattern.match_indices('.').any(|(at, _)| fits(&pattern[..at], database))
+    pattern == "*"
+        || pattern.match_indices('.').any(|(at, _)| matches_pattern(&pattern[..at], database))
 }
 
-/// Whether a pattern with `*` fits the name of a topic or table, or what ROS 2 calls it.
-pub fn fits(pattern: &str, name: &str) -> bool {
+/// Whether a pattern with `*` matches the name of a topic or table, or its name in ROS 2.
+pub fn matches_pattern(pattern: &str, name: &str) -> bool {
     let name = ros_topic(name).filter(|_| pattern.starts_with('/')).unwrap_or(name);
     tidewire_text::pattern::star_match(pattern, name)
 }
 
-/// The first time that is still kept.
+/// The oldest time that is retained now.
 pub fn cutoff(age: Option<Duration>, now: i64) -> i64 {
     let age = age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
     age.map_or(i64::MIN, |age| now.saturating_sub(age))

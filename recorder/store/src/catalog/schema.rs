@@ -8,13 +8,10 @@ use super::TopicMeta;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Schema {
-    /// The name of the topic.
     pub topic: String,
-    /// The name of its type.
     pub name: String,
     /// `ros2msg` or `omgidl`; empty if the type is not known.
     pub encoding: &'static str,
-    /// The definition of the type.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! What people call tables, beside the topics of a recording.
+//! Databases, retention policies, tables, and the names under which users see tables.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::Debug;
@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{DATABASE, POLICY, TableName};
 
-/// A table and what SQL, replays and lists call it.
+/// A table with its short name, as SQL, replay and listings use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     /// `cpu`, `telegraf.cpu` or `telegraf.week.cpu`
@@ -16,12 +16,12 @@ pub struct Named {
 }
 
 impl Catalog {
-    /// All tables under the shortest names that nothing else has. Topics keep theirs.
+    /// All tables under their shortest unique names. Topics keep theirs.
     pub fn named<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
         named(self, topics.into_iter().map(str::to_owned).collect())
     }
 
-    /// What a table is called if no topic has its name.
+    /// The short name of a table, unless a topic has that name.
     pub fn title(&self, table: &TableName) -> String {
         let TableName { database, policy, name } = table;
         match (self.is_default(table), database == DATABASE) {
@@ -58,28 +58,27 @@ fn named(catalog: &Catalog, mut taken: HashSet<String>) -> Vec<Named> {
     tables.collect()
 }
 
-/// Which databases and tables there are.
+/// The databases and tables of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalog {
     /// By name; the default one is always there.
     pub databases: BTreeMap<String, Database>,
-    /// Those that have rows, or had some.
     pub tables: BTreeSet<TableName>,
 }
 
-/// A database: a name for tables that belong together.
+/// A namespace for tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
     /// Its retention policies by name.
     pub policies: BTreeMap<String, Policy>,
-    /// The one of everything that names none.
+    /// The default retention policy.
     pub default: String,
 }
 
-/// How long the tables of a database are kept that name this policy.
+/// A retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Nanoseconds; 0 is for ever.
+    /// In ns. 0 is unlimited.
     pub duration: i64,
 }
 
@@ -96,7 +95,6 @@ impl Default for Catalog {
     }
 }
 
-/// The full name of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub struct Table {
@@ -117,7 +115,6 @@ impl From<Table> for TableName {
     }
 }
 
-/// Replaces a database, or removes it.
 pub fn put_database(all: &mut BTreeMap<String, Database>, name: &str, database: Option<Database>) {
     match database {
         Some(database) => all.insert(name.to_owned(), database),

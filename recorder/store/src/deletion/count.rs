@@ -8,7 +8,7 @@ use super::keys::SampleFilter;
 use super::matching;
 use super::predicate::{Deletion, Predicate};
 use crate::reader::scan::Scan;
-use crate::rows::file::failed;
+use crate::rows::file::table_error;
 use crate::{StoreError, StoreReader};
 
 impl Deletion {
@@ -42,7 +42,7 @@ fn rows(
         count += piece.rows.len() as u64;
         ControlFlow::Continue(())
     });
-    read.map(|_| count).map_err(failed)
+    read.map(|_| count).map_err(table_error)
 }
 
 fn samples(

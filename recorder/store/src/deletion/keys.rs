@@ -10,11 +10,11 @@ use crate::catalog::TopicMeta;
 
 const POINT: &str = "point";
 
-/// Tells which samples a deletion means.
+/// Evaluates a deletion's condition on samples.
 pub(super) struct SampleFilter<'p> {
     predicate: &'p Predicate<'p>,
     reads_keys: bool,
-    /// With the description that they are of.
+    /// A cache of the columns of each topic description.
     columns: RefCell<Vec<(TopicMeta, Columns)>>,
 }
 
@@ -27,7 +27,7 @@ impl<'p> SampleFilter<'p> {
         }
     }
 
-    /// A sample whose key is needed and does not decode is not meant.
+    /// A sample whose key is needed and does not decode does not match.
     pub fn holds(&self, meta: &TopicMeta, point: &str, payload: &[u8]) -> bool {
         let Some(descriptor) = meta.descriptor.as_ref().filter(|_| self.reads_keys) else {
             return self.predicate.holds(|tag| if tag == POINT { point } else { "" });

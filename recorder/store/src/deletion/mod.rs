@@ -76,23 +76,23 @@ pub(crate) struct Selected {
     pub table: TableName,
     pub is_topic: bool,
     pub keeps_rollups: bool,
-    /// Of a table.
+    /// Empty for a topic.
     pub series: Vec<u32>,
-    /// Where it may have rows that are meant.
+    /// Where it may have matching rows.
     pub extent: Ranges,
 }
 
 impl Shared {
-    /// Keeps rollups from being built until the guard is dropped, and voids those that are being computed.
+    /// Blocks the building of rollups until the guard is dropped, and invalidates those that are being computed.
     pub fn begin_deletion(&self) -> MutexGuard<'_, ()> {
         let deleting = self.deleting.lock();
         self.deletions.fetch_add(1, Ordering::AcqRel);
-        // IMPORTANT: no copy of a volume that is made meanwhile may count.
+        // IMPORTANT: a concurrent restore of a volume must be discarded.
         self.changed.fetch_add(1, Ordering::AcqRel);
         deleting
     }
 
-    /// Returns how many samples went. With `is_replica`, each recorder sees to the volumes that it keeps.
+    /// Returns the number of deleted samples. With `is_replica`, offloaded volumes are left to their holders.
     pub(crate) fn delete_where(
         &self,
         predicate: &Predicate<'_>,
@@ -203,7 +203,7 @@ impl Shared {
     }
 }
 
-/// The series of a view that a deletion means, ascending.
+/// The series of a view that match a deletion, ascending.
 fn matching(view: &TableView, predicate: &Predicate<'_>, times: &RangeInclusive<i64>) -> Vec<u32> {
     let all = view.all_series();
     let mut series = view.series_in(times);

@@ -1,4 +1,4 @@
-//! Which rows a deletion means. It has names only, so that it means the same on every recorder.
+//! The predicate of a deletion. It uses only names, so that it selects the same rows on every replica.
 
 use std::collections::HashMap;
 
@@ -13,15 +13,14 @@ use crate::StoreError;
 pub struct Deletion {
     /// Topics belong to the default database.
     pub database: String,
-    /// What any of them selects is meant.
+    /// A table or topic is selected if any target matches it.
     pub targets: Vec<Target>,
-    /// A condition on tags, with each operator after its operands. If it is empty, all series are meant.
+    /// A condition on tags in postfix order. An empty one matches all series.
     pub condition: Vec<Term>,
-    /// The first time, in ns since the Unix epoch.
+    /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
-    /// The last time.
     pub last: i64,
-    /// When it was asked for.
+    /// When it was requested.
     pub now: i64,
 }
 
@@ -32,18 +31,18 @@ pub struct Target {
     pub name: Text,
     /// `None`: all retention policies.
     pub policy: Option<String>,
-    /// Whether tables are meant.
+    /// Whether it selects tables.
     pub tables: bool,
-    /// Whether topics are meant.
+    /// Whether it selects topics.
     pub topics: bool,
     /// The rows count as expired: their rollups stay.
     pub keeps_rollups: bool,
 }
 
-/// A test of a text.
+/// A test of a string.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Text {
-    /// It is this one.
+    /// Equality.
     Is(String),
     /// This regular expression of the crate `regex` matches a part of it.
     Matches(String),
@@ -52,7 +51,6 @@ pub enum Text {
 /// A part of a condition. A series that lacks a tag has an empty value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Term {
-    /// True or false.
     Constant(bool),
     /// The value of a tag passes a test.
     Tag(String, Text),
@@ -100,7 +98,7 @@ impl<'d> Predicate<'d> {
         }
     }
 
-    /// The target that selects a table or topic. One that takes the rollups along goes before the others.
+    /// The target that selects a table or topic. One that deletes the rollups too takes precedence.
     pub fn target(&self, table: &TableName, is_topic: bool, default: &str) -> Option<&'d Target> {
         let own = if is_topic { (DATABASE, default) } else { (&*table.database, &*table.policy) };
         let selects = |target: &&Target| {
@@ -120,7 +118,7 @@ impl<'d> Predicate<'d> {
         })
     }
 
-    /// Whether a series with these tags is meant.
+    /// Whether a series with these tags matches.
     pub fn holds<'v>(&self, value: impl Fn(&str) -> &'v str) -> bool {
         let mut stack = Vec::new();
         for term in &self.deletion.condition {

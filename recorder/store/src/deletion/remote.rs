@@ -6,25 +6,24 @@ use crate::index::remote::Removal;
 use crate::index::volumes::{Content, Volumes};
 
 impl Shared {
-    /// Removes something from the volumes that are not here, and says how many rows and samples went. The caller sees to it that
-    /// nobody else changes files meanwhile.
-    pub fn remove_away(&self, what: &Removal<'_>) -> Result<u64, StoreError> {
+    /// Removes data from offloaded volumes, and returns the number of rows and samples. The caller holds the rewrite lock.
+    pub fn remove_offloaded(&self, what: &Removal<'_>) -> Result<u64, StoreError> {
         let tables = self.state.lock().tables.clone();
         let mut gone = 0;
         for (volume, before) in tables.volumes.away().filter(|(_, own)| what.touches(own)) {
-            let Some(lender) = tables.borrowed.lender() else { break };
+            let Some(source) = tables.borrowed.source() else { break };
             let Content { first, last, .. } = before;
-            let after = lender.remove(volume.id, what);
+            let after = source.remove(volume.id, what);
             let after = after.map_err(|what| StoreError::Unlent { first, last, what })?;
             let Some(after) = after.filter(|after| *after != before) else { continue };
-            self.set_away(volume.id, after)?;
+            self.set_offloaded_content(volume.id, after)?;
             gone += (before.rows + before.samples).saturating_sub(after.rows + after.samples);
         }
         Ok(gone)
     }
 
-    /// Notes what a volume has that is not here.
-    pub fn set_away(&self, id: u64, content: Content) -> Result<(), StoreError> {
+    /// Records the content of an offloaded volume.
+    pub fn set_offloaded_content(&self, id: u64, content: Content) -> Result<(), StoreError> {
         let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
         if volumes.get(id).is_some_and(|volume| volume.away.is_some()) {
             volumes.set(id, Some(content));

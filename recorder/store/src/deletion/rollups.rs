@@ -1,8 +1,8 @@
-//! What a deletion does to rollups.
+//! The effect of a deletion on rollups.
 //!
-//! Windows that it covers are deleted. One that it cuts is deleted and built again from the rows that are left. If rows of that
-//! window have expired, this is not possible: then it counts where it begins, as in queries, and is marked as lost. Queries prefer
-//! another rollup there, and have a note if there is none.
+//! Windows that it covers are deleted. One that it cuts is deleted and rebuilt from the remaining rows. If rows of that window have
+//! expired, the window instead counts where it begins, as in queries, and is marked as lost. Queries prefer another rollup there,
+//! or warn.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -17,7 +17,7 @@ use crate::index::marks::{add, rollup_table, source_of};
 use crate::index::ranges::{Ranges, floor};
 use crate::index::rollup::ROWS;
 use crate::rows::batch::tags_of;
-use crate::rows::file::failed;
+use crate::rows::file::table_error;
 use crate::rows::snapshot::Tables;
 
 impl Shared {
@@ -173,7 +173,7 @@ fn with_all_rows(
         }
         ControlFlow::Continue(())
     });
-    read.map_err(failed)?;
+    read.map_err(table_error)?;
     let mut whole = Vec::new();
     for (series, tags) in series.iter().zip(tags_of(windows.all_series(), series)) {
         let own = rows.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
@@ -183,7 +183,7 @@ fn with_all_rows(
             left += piece.rows.len() as i64;
             ControlFlow::Continue(())
         });
-        read.map_err(failed)?;
+        read.map_err(table_error)?;
         whole.extend(counted.get(series).filter(|count| left >= **count).map(|_| *series));
     }
     Ok(whole)

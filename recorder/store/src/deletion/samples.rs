@@ -1,4 +1,4 @@
-//! Samples of a topic that go before their time.
+//! Removes samples of a topic from files.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -18,11 +18,11 @@ use crate::v1::path;
 use crate::v1::shard::{Content, content};
 
 /// The series of a topic, each with its description and collection point.
-type Own = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
+type TopicSeries = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
 
-/// Which samples go.
-struct Meant<'a> {
-    own: Own,
+/// Selects the samples to delete.
+struct Selection<'a> {
+    own: TopicSeries,
     times: &'a RangeInclusive<i64>,
     which: Option<&'a SampleTest<'a>>,
 }
@@ -46,9 +46,9 @@ impl Shared {
             });
             (series.collect(), state.journal.last_seq())
         };
-        let meant = Meant { own, times, which };
+        let selection = Selection { own, times, which };
         let (first, last) = (*times.start(), *times.end());
-        let mut gone = self.remove_away(&match which {
+        let mut gone = self.remove_offloaded(&match which {
             Some(which) => Removal::SomeSamples { topic, first, last, which },
             None => Removal::Samples { topic, first, last },
         })?;
@@ -62,8 +62,8 @@ impl Shared {
             let file = SampleFile::open(&self.dir, entry, true)?;
             let (mut kept, mut less) = (Vec::new(), 0);
             for (at, block) in file.directory.blocks.iter().enumerate() {
-                if meant.own.contains_key(&block.series) {
-                    let rest = self.rest(block.series, &meant, &file.copy(at)?)?;
+                if selection.own.contains_key(&block.series) {
+                    let rest = self.rest(block.series, &selection, &file.copy(at)?)?;
                     less += u64::from(block.header.count);
                     less -= rest.as_ref().map_or(0, |rest| u64::from(rest.header.count));
                     kept.extend(rest.map(|rest| (block.series, rest)));
@@ -85,12 +85,12 @@ impl Shared {
             )?;
             gone += less;
         }
-        Ok(gone + self.delete_in_shards(&meant, through)?)
+        Ok(gone + self.delete_in_shards(&selection, through)?)
     }
 
-    /// The same for what format 1 has written.
-    fn delete_in_shards(&self, meant: &Meant<'_>, through: u64) -> Result<u64, StoreError> {
-        let (mut gone, times) = (0, meant.times);
+    /// Removes samples from the shards of format 1.
+    fn delete_in_shards(&self, selection: &Selection<'_>, through: u64) -> Result<u64, StoreError> {
+        let (mut gone, times) = (0, selection.times);
         for key in path::list(&self.dir, self.period_ns, true)? {
             let start = key.period.saturating_mul(self.period_ns);
             if start > *times.end() || start.saturating_add(self.period_ns - 1) < *times.start() {
@@ -100,12 +100,12 @@ impl Shared {
             let Content { blocks, names } = content(&dir)?;
             let (mut left, mut less) = (Content { names, ..Content::default() }, 0);
             for (key, (header, data)) in blocks {
-                if !meant.own.contains_key(&key.series) {
+                if !selection.own.contains_key(&key.series) {
                     left.blocks.insert(key, (header, data));
                     continue;
                 }
                 less += u64::from(header.count);
-                let rest = self.rest(key.series, meant, &Sealed { header, data })?;
+                let rest = self.rest(key.series, selection, &Sealed { header, data })?;
                 if let Some(Sealed { header, data }) = rest {
                     less -= u64::from(header.count);
                     let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
@@ -115,7 +115,7 @@ impl Shared {
             if less == 0 {
                 continue;
             }
-            // IMPORTANT: first, else the journal would give back what the shard no longer says it has.
+            // IMPORTANT: first, or recovery would replay the samples that the shard's watermark no longer covers.
             self.publish(|listing| listing.sealed = listing.sealed.max(through), |_| {})?;
             left.put(&self.dir, &dir)?;
             gone += less;
@@ -123,11 +123,10 @@ impl Shared {
         Ok(gone)
     }
 
-    /// What is left of a block.
     fn rest(
         &self,
         series: u32,
-        Meant { own, times, which }: &Meant<'_>,
+        Selection { own, times, which }: &Selection<'_>,
         block: &Sealed,
     ) -> Result<Option<Sealed>, StoreError> {
         let Sealed { header, data } = block;

@@ -1,4 +1,4 @@
-//! What is not written but changed: databases, policies, and rows that go.
+//! Drops databases, retention policies and tables, and removes rows from files.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use crate::engine::shared::Shared;
 use crate::index::marks::{Rolled, rollup_table, source_of};
 use crate::index::ranges::Ranges;
 use crate::index::remote::Removal;
-use crate::maintenance::compaction::rewrite::Gone;
+use crate::maintenance::compaction::rewrite::Omit;
 use crate::rows::batch::tags_of;
-use crate::rows::memtable::Memory;
+use crate::rows::memtable::Memtable;
 
-/// Makes writers wait while it lives.
+/// Holds back writers of rows until it is dropped.
 struct Pause<'a>(&'a Shared);
 
 impl<'a> Pause<'a> {
@@ -38,7 +38,7 @@ impl Shared {
             if let Some(database) = database {
                 database.policies.remove(name);
                 if database.default == name {
-                    // Rows have to be somewhere.
+                    // A database always has a default policy.
                     database.default = POLICY.to_owned();
                     database.policies.entry(POLICY.to_owned()).or_default();
                 }
@@ -78,16 +78,15 @@ impl Shared {
                 }
             })?;
         }
-        self.remove_away(&Removal::Tables(&which))?;
-        // Most of the work is done while others write. What they have written to these tables
-        // meanwhile goes as well.
+        self.remove_offloaded(&Removal::Tables(&which))?;
+        // The first pass runs beside the writers. The second removes what they wrote to these tables meanwhile.
         self.drop_rows(&which)?;
         let _pause = Pause::begin(self);
         self.drop_rows(&which)?;
         self.forget(&which)
     }
 
-    /// Takes tables that have no rows out of the list.
+    /// Removes empty tables from the index and the catalog.
     fn forget(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
         self.publish(
             |listing| {
@@ -109,8 +108,8 @@ impl Shared {
         for file in self.files() {
             let part = file.open(&self.registry, &self.cache)?;
             if part.tables().iter().any(|table| which(&table.table().name)) {
-                let gone = |table: &tidewire_table::Table| which(&table.name).then_some(Gone::All);
-                self.rewrite(&[file], gone, &|| false)?;
+                let omit = |table: &tidewire_table::Table| which(&table.name).then_some(Omit::All);
+                self.rewrite(&[file], omit, &|| false)?;
             }
         }
         Ok(())
@@ -129,12 +128,12 @@ impl Shared {
         let without = part::Without { series: &series, times: times.clone() };
         let _rewrite = self.rewrite.foreground();
         if self.registry.find(name).is_none_or(|now| now.id != table.id) {
-            // Dropped meanwhile; these series are of another table by now.
+            // The table was dropped meanwhile, so these series ids are stale.
             return Ok(());
         }
         let (first, last) = (*times.start(), *times.end());
         let tags = tags_of(&table.series.read(), &series);
-        self.remove_away(&Removal::Rows { table: name, series: &tags, first, last })?;
+        self.remove_offloaded(&Removal::Rows { table: name, series: &tags, first, last })?;
         self.flush_all()?;
         for file in self.files() {
             if !file.touches(*times.start(), *times.end()) {
@@ -146,10 +145,10 @@ impl Shared {
                 .flat_map(|own| own.series())
                 .any(|own| series.binary_search(own).is_ok())
             {
-                let gone = |own: &tidewire_table::Table| {
-                    (own.id == table.id).then(|| Gone::Some(without.clone()))
+                let omit = |own: &tidewire_table::Table| {
+                    (own.id == table.id).then(|| Omit::Some(without.clone()))
                 };
-                self.rewrite(&[file], gone, &|| false)?;
+                self.rewrite(&[file], omit, &|| false)?;
             }
         }
         let tables = self.tables();
@@ -159,14 +158,14 @@ impl Shared {
         {
             return Ok(());
         }
-        // Whoever writes to it now makes another table, once this one is gone.
+        // A concurrent writer waits until this table is gone, and then creates a new one.
         let _pause = Pause::begin(self);
         if self.has_rows(table.id)? { Ok(()) } else { self.forget(&|other| other == name) }
     }
 
     fn has_rows(&self, table: u32) -> Result<bool, StoreError> {
         let tables = self.state.lock().tables.clone();
-        let has = |memory: &Arc<Memory>| memory.runs.contains_key(&table);
+        let has = |memtable: &Arc<Memtable>| memtable.runs.contains_key(&table);
         if has(&tables.active) || tables.frozen.as_ref().is_some_and(has) {
             return Ok(true);
         }

@@ -1,4 +1,4 @@
-//! Taking samples in: one lock, one checksum, two copies.
+//! The write path of samples: one lock, one checksum, two copies.
 
 use std::sync::atomic::Ordering;
 
@@ -22,16 +22,21 @@ impl Shared {
             state.journal.worker.request();
             self.commit.notify_one();
         }
-        // Rare enough to wait for the disk: readers then know the topic before its first sample.
+        // Registrations are rare enough to wait for the disk. Readers then know a topic before its first sample.
         self.await_worker(state, |state| &state.journal.worker).map(|()| id)
     }
 
-    pub fn append(&self, topic: TopicId, sample: &Sample, agreed: bool) -> Result<u64, StoreError> {
+    pub fn append(
+        &self,
+        topic: TopicId,
+        sample: &Sample,
+        is_committed: bool,
+    ) -> Result<u64, StoreError> {
         let size = sample.payload.len();
         if size > MAX_BODY - SAMPLE_FIXED {
             return Err(StoreError::TooLarge { bytes: size, max: MAX_BODY - SAMPLE_FIXED });
         }
-        let mut state = self.room(sample_len(size), agreed)?;
+        let mut state = self.wait_for_capacity(sample_len(size), is_committed)?;
         let state = &mut *state;
         let info = &sample.info;
         let series = state.topics.series_at(topic, &info.point)?;
@@ -39,7 +44,7 @@ impl Shared {
         let put = |out: &mut Vec<u8>| record::put_sample(out, &head, &sample.payload);
         let wake = state.journal.push(head.seq, self.options.commit_bytes, put);
         let topic = state.topics.count(topic, 1, size as u64);
-        state.followers.sample(head.seq, &topic.meta, sample);
+        state.subscribers.sample(head.seq, &topic.meta, sample);
         if state.samples.push(
             &state.tables.volumes,
             self.options.block_bytes,
@@ -54,11 +59,12 @@ impl Shared {
         Ok(head.seq)
     }
 
-    /// Waits until a record of `bytes` may be taken in. What others have agreed on may use what is kept in reserve.
-    pub(crate) fn room(
+    /// Backpressure: waits until there is capacity for a record of `bytes`. Committed entries of a cluster may use the disk's
+    /// reserve.
+    pub(crate) fn wait_for_capacity(
         &self,
         bytes: usize,
-        agreed: bool,
+        is_committed: bool,
     ) -> Result<MutexGuard<'_, State>, StoreError> {
         let options = &self.options;
         let mut state = self.state.lock();
@@ -66,7 +72,7 @@ impl Shared {
             if state.closing {
                 return Err(StoreError::Closed);
             }
-            if let Some(refusal) = state.journal.refusal(agreed) {
+            if let Some(refusal) = state.journal.refusal(is_committed) {
                 return Err(refusal.error(options.min_free_bytes));
             }
             let behind = state.journal.is_backlogged(bytes, options.max_backlog_bytes);
@@ -79,7 +85,7 @@ impl Shared {
                     return Err(refusal.error(options.min_free_bytes));
                 }
                 if !state.samples.has_full_blocks() && !state.samples.worker.has_requests() {
-                    // Everything is in blocks that are not yet full.
+                    // All samples are in open blocks.
                     state.samples.worker.request();
                 }
                 self.seal.notify_one();

@@ -1,4 +1,4 @@
-//! The committing thread: one group commit after the other, each one write and one fdatasync.
+//! The commit thread: group commits to the write-ahead log, each with one write and one fdatasync.
 
 use std::io;
 use std::path::PathBuf;
@@ -16,30 +16,27 @@ use crate::journal::record;
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
 
-/// Pause between attempts while the disk refuses.
-const RETRY: Duration = Duration::from_millis(100);
-/// Bytes of a journal without need that nobody minds.
-const LARGE: u64 = 64 << 10;
-/// How often free space is looked at.
-const FREE_CHECK: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// A smaller obsolete segment stays open.
+const MIN_RETIRED_BYTES: u64 = 64 << 10;
+const FREE_SPACE_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Committer {
     shared: Arc<Shared>,
     journal: JournalWriter,
-    /// Segments in which recovery found damage: kept when they are done with.
+    /// Segments in which recovery found damage. They are renamed instead of removed.
     damaged: Vec<PathBuf>,
     catalog: Option<Box<dyn LogFile>>,
     free_checked: Option<Instant>,
     /// Buffer of the last batch, for the next one.
     spare: Vec<u8>,
-    /// Last seq in the journal on disk. Not the same as `acknowledged` right after an opening, when
-    /// that stands at the end of a reservation.
+    /// The last seq in the journal on disk. Right after opening, `acknowledged` is higher: it is at the end of a reservation.
     durable: u64,
-    /// A catalog write failed: what is on disk is unknown, so the file is written anew.
+    /// The catalog on disk is damaged, or unknown after a failed write, so it has to be rewritten.
     rewrite_catalog: bool,
 }
 
-/// What there is to do.
+/// The input of one group commit.
 struct Work {
     batch: Batch,
     last_seq: u64,
@@ -87,7 +84,7 @@ impl Committer {
         self.shared.seal.notify_all();
     }
 
-    /// While closing: whether all is written. Removes the journal if all is sealed, too.
+    /// While closing: whether all is written. Removes the journal if all is in files too.
     fn finished(&mut self) -> bool {
         let state = self.shared.state.lock();
         let done = state.has_stopped_writing_files() && !state.has_uncommitted();
@@ -97,7 +94,7 @@ impl Committer {
             && sealed
             && let Err(error) = self.journal.remove_all(&mut self.damaged)
         {
-            tracing::warn!(%error, "sealed journal segments stay until the next opening");
+            tracing::warn!(%error, "obsolete journal segments stay until the next opening");
         }
         done
     }
@@ -121,8 +118,8 @@ impl Committer {
             if ready && (!state.closing || Self::closing_work(&state)) {
                 return self.take(&mut state);
             }
-            // The longest sleep bounds how long full disks and done segments go unseen.
-            let until = due.filter(|_| !state.closing).unwrap_or(now + FREE_CHECK);
+            // The timeout bounds how long a full disk or an obsolete segment goes unnoticed.
+            let until = due.filter(|_| !state.closing).unwrap_or(now + FREE_SPACE_INTERVAL);
             let timed_out = shared.commit.wait_until(&mut state, until).timed_out();
             if timed_out && state.journal.is_empty() {
                 return self.take(&mut state);
@@ -130,7 +127,7 @@ impl Committer {
         }
     }
 
-    /// While closing, the sealing thread goes first; until then there may be nothing to do.
+    /// While closing, the seal and flush threads finish first. Until then there may be nothing to commit.
     fn closing_work(state: &State) -> bool {
         state.has_stopped_writing_files() || state.journal.is_urgent() || state.has_uncommitted()
     }
@@ -145,8 +142,8 @@ impl Committer {
         }
     }
 
-    /// Tries until it is done; `false` where the store closes or dies first. While it fails,
-    /// appends are refused and the batch waits in memory.
+    /// Retries until the commit succeeds. Returns `false` if the store closes first. Meanwhile appends are refused and the batch
+    /// stays in memory.
     fn commit(&mut self, work: &mut Work) -> bool {
         let durable = self.durable;
         let has_records = !work.batch.bytes.is_empty();
@@ -165,9 +162,9 @@ impl Committer {
                     if has_records {
                         self.durable = work.batch.last_seq;
                     }
-                    // Some seqs have no record: those of samples that go straight into files.
+                    // Some seqs have no record: those of bulk loads.
                     self.shared.acknowledged.store(work.last_seq, Ordering::Release);
-                    state.followers.tell(work.last_seq);
+                    state.subscribers.publish(work.last_seq);
                     drop(state);
                     self.shared.progress.notify_all();
                     self.shared.seal.notify_one();
@@ -186,13 +183,13 @@ impl Committer {
                     if give_up || self.shared.is_abandoned() {
                         return false;
                     }
-                    std::thread::sleep(RETRY);
+                    std::thread::sleep(RETRY_INTERVAL);
                 }
             }
         }
     }
 
-    /// The catalog goes first: a journal record must never name a series that no disk knows.
+    /// The catalog goes first: a journal record must never name a series that is not on disk.
     fn write(
         &mut self,
         catalog: &[u8],
@@ -246,34 +243,34 @@ impl Committer {
         Refusal::Full { path, free }
     }
 
-    /// Removes segments that hold nothing unsealed.
+    /// Removes segments whose records are all in files.
     fn retire(&mut self) {
         let below = self.shared.sealed_below.load(Ordering::Acquire);
         if let Err(error) = self.journal.remove_before(below, &mut self.damaged) {
-            tracing::warn!(%error, "a sealed journal segment could not be removed yet");
+            tracing::warn!(%error, "an obsolete journal segment could not be removed yet");
         }
-        // The last one is only worth it if it is large: the next commit has to make another.
-        if self.journal.open_bytes() < LARGE {
+        // Remove the open segment only if it is large, since the next commit has to create another.
+        if self.journal.open_bytes() < MIN_RETIRED_BYTES {
             return;
         }
         let state = self.shared.state.lock();
         let idle = state.journal.is_empty() && state.is_all_in_files();
         drop(state);
         if idle && let Err(error) = self.journal.remove_all(&mut self.damaged) {
-            tracing::warn!(%error, "a sealed journal segment could not be removed yet");
+            tracing::warn!(%error, "an obsolete journal segment could not be removed yet");
         }
     }
 
-    /// Refuses before the disk is really full, so that LMDB and others keep their room.
+    /// Refuses writes before the disk is really full, so that the index and compaction still have space.
     fn check_free(&mut self) {
         let shared = self.shared.clone();
         let reserve = shared.options.min_free_bytes;
-        let due = self.free_checked.is_none_or(|at| at.elapsed() >= FREE_CHECK);
+        let due = self.free_checked.is_none_or(|at| at.elapsed() >= FREE_SPACE_INTERVAL);
         if reserve == 0 || !due {
             return;
         }
         self.free_checked = Some(Instant::now());
-        // A file system that cannot say is not a reason to stop recording.
+        // A file system that does not report its free space is no reason to stop recording.
         let Ok(free) = shared.options.files.free_bytes(&shared.dir) else { return };
         let mut state = shared.state.lock();
         if free < reserve {

@@ -1,4 +1,4 @@
-//! A folder becomes a recording.
+//! Creates a recording in a folder.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::base::time::now_ns;
 use crate::manifest::Manifest;
 use crate::{StoreError, StoreOptions, files};
 
-/// Whether the folder is a recording already; makes it if there is none.
+/// Creates the folder if needed, and returns whether it is a recording already.
 pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     files::make_root(&*options.files, dir).map_err(StoreError::io(dir, "create"))?;
     if dir.join(MANIFEST).exists() {
@@ -16,7 +16,7 @@ pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     }
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list"))? {
         let name = entry.map_err(StoreError::io(dir, "list"))?.file_name();
-        // What a creation that was killed half-way leaves.
+        // An interrupted creation leaves these.
         if !["lock", JOURNAL, "tidewire.tmp"].iter().any(|ours| name == *ours) {
             return Err(StoreError::NotEmpty { dir: dir.to_owned() });
         }
@@ -24,9 +24,9 @@ pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     Ok(false)
 }
 
-/// The manifest of a new recording.
+/// Writes the manifest of a new recording.
 pub fn create(dir: &Path, options: &StoreOptions) -> Result<Manifest, StoreError> {
-    // Two that create at once: the second one to get the lock finds the manifest.
+    // If two processes create it at once, the second to get the lock finds the manifest.
     if dir.join(MANIFEST).exists() {
         return Manifest::read(dir);
     }

@@ -7,7 +7,7 @@ use crate::StoreError;
 use crate::catalog::tables::{Database, Policy, put_database};
 
 impl Shared {
-    /// Changes a database, on disk when this returns. `None` is one that does not exist.
+    /// Changes a database durably. `None` stands for one that does not exist.
     pub fn change_database(
         &self,
         name: &str,

@@ -1,7 +1,6 @@
-//! What comes in, for those who watch it live.
+//! A change feed of committed rows and samples, in journal order.
 //!
-//! Followers get what is on disk, in the order of the journal. One that does not keep up misses something, and is
-//! told how much: it never holds up a writer.
+//! A subscriber never blocks a writer. One that falls behind loses events, and can read how many.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,20 +14,18 @@ use tidewire_table::{Run, Table};
 
 use crate::catalog::TopicMeta;
 
-/// Commits that wait for a follower.
-const AHEAD: usize = 64;
+/// Commits that are queued for each subscriber.
+const MAX_QUEUED_COMMITS: usize = 64;
 
-/// Something that was recorded.
+/// Rows or a sample that have been committed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub enum News {
-    /// Rows of a table.
+pub enum FeedEvent {
     Rows(Arc<Table>, Arc<Run>),
-    /// A sample of a topic.
     Sample(Arc<TopicMeta>, Sample),
 }
 
-impl News {
+impl FeedEvent {
     /// How many rows or samples it has.
     pub fn count(&self) -> u64 {
         match self {
@@ -38,15 +35,15 @@ impl News {
     }
 }
 
-/// Follows a store until it is dropped.
+/// A subscription to a store's commits. Dropping it unsubscribes.
 ///
 /// ```
 /// use std::time::Duration;
-/// use tidewire_store::{News, Store, StoreOptions, TableName, Value};
+/// use tidewire_store::{FeedEvent, Store, StoreOptions, TableName, Value};
 ///
 /// let dir = tempfile::tempdir()?;
 /// let store = Store::open(dir.path(), StoreOptions::default())?;
-/// let feed = store.follow();
+/// let feed = store.subscribe();
 /// let mut batch = store.batch();
 /// let rows = batch.rows(&TableName::new("weather"));
 /// let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
@@ -54,82 +51,83 @@ impl News {
 /// rows.end(oslo, 1_700_000_000_000_000_000);
 /// store.write(batch)?;
 ///
-/// let news = feed.next(Duration::from_secs(10)).expect("it is on disk soon");
-/// assert!(matches!(&news[0], News::Rows(table, run) if table.name.name == "weather" && run.len() == 1));
+/// let events = feed.next(Duration::from_secs(10)).expect("it is on disk soon");
+/// assert!(matches!(&events[0], FeedEvent::Rows(table, run) if table.name.name == "weather" && run.len() == 1));
 /// assert_eq!(feed.take_lost(), 0);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
 pub struct Feed {
-    commits: Receiver<Arc<[News]>>,
+    commits: Receiver<Arc<[FeedEvent]>>,
     lost: Arc<AtomicU64>,
 }
 
 impl Feed {
-    /// What the next commit brings; `None` if nothing comes in this time, or the store is closed.
-    pub fn next(&self, patience: Duration) -> Option<Arc<[News]>> {
-        self.commits.recv_timeout(patience).ok()
+    /// The events of the next commit. `None` on timeout, or if the store is closed.
+    pub fn next(&self, timeout: Duration) -> Option<Arc<[FeedEvent]>> {
+        self.commits.recv_timeout(timeout).ok()
     }
 
-    /// How many rows and samples were missed since this was asked last.
+    /// How many rows and samples were dropped since the last call.
     pub fn take_lost(&self) -> u64 {
         self.lost.swap(0, Ordering::Relaxed)
     }
 }
 
 #[derive(Debug)]
-struct Follower {
-    commits: SyncSender<Arc<[News]>>,
+struct Subscriber {
+    commits: SyncSender<Arc<[FeedEvent]>>,
     lost: Arc<AtomicU64>,
 }
 
-/// Followers, and what is not on disk yet.
+/// The feed's part of the engine state: subscribers, and events that are not on disk yet.
 #[derive(Debug, Default)]
-pub struct Followers {
-    all: Vec<Follower>,
-    waiting: VecDeque<(u64, News)>,
+pub struct Subscribers {
+    all: Vec<Subscriber>,
+    waiting: VecDeque<(u64, FeedEvent)>,
 }
 
-impl Followers {
+impl Subscribers {
     pub fn add(&mut self) -> Feed {
-        let (sender, commits) = sync_channel(AHEAD);
+        let (sender, commits) = sync_channel(MAX_QUEUED_COMMITS);
         let lost = Arc::new(AtomicU64::new(0));
-        self.all.push(Follower { commits: sender, lost: lost.clone() });
+        self.all.push(Subscriber { commits: sender, lost: lost.clone() });
         Feed { commits, lost }
     }
 
-    /// Takes in rows that have just got a place in the journal.
+    /// Queues rows that have just been given a seq.
     pub fn rows(&mut self, seq: u64, runs: &[(Arc<Table>, Arc<Run>)]) {
         if !self.all.is_empty() {
-            let news = |(table, run): &(Arc<Table>, Arc<Run>)| {
-                (seq, News::Rows(table.clone(), run.clone()))
+            let events = |(table, run): &(Arc<Table>, Arc<Run>)| {
+                (seq, FeedEvent::Rows(table.clone(), run.clone()))
             };
-            self.waiting.extend(runs.iter().map(news));
+            self.waiting.extend(runs.iter().map(events));
         }
     }
 
-    /// The same for a sample. Its payload is copied: it may lie in memory that is lent.
+    /// Queues a sample. Its payload is copied, since it may be a loan from shared memory.
     #[inline]
     pub fn sample(&mut self, seq: u64, topic: &Arc<TopicMeta>, sample: &Sample) {
         if !self.all.is_empty() {
             let payload = Bytes::copy_from_slice(&sample.payload);
             let sample = Sample { info: sample.info.clone(), payload };
-            self.waiting.push_back((seq, News::Sample(topic.clone(), sample)));
+            self.waiting.push_back((seq, FeedEvent::Sample(topic.clone(), sample)));
         }
     }
 
-    /// Hands on what is on disk by now.
-    pub fn tell(&mut self, acknowledged: u64) {
+    /// Sends the events that are on disk by now.
+    pub fn publish(&mut self, acknowledged: u64) {
         let count = self.waiting.partition_point(|(seq, _)| *seq <= acknowledged);
         if count == 0 {
             return;
         }
-        let news: Arc<[News]> = self.waiting.drain(..count).map(|(_, news)| news).collect();
-        self.all.retain(|follower| match follower.commits.try_send(news.clone()) {
+        let events: Arc<[FeedEvent]> =
+            self.waiting.drain(..count).map(|(_, events)| events).collect();
+        self.all.retain(|subscriber| match subscriber.commits.try_send(events.clone()) {
             Ok(()) => true,
-            Err(TrySendError::Full(news)) => {
-                let lost = news.iter().map(News::count).sum();
-                follower.lost.fetch_add(lost, Ordering::Relaxed);
+            Err(TrySendError::Full(events)) => {
+                let lost = events.iter().map(FeedEvent::count).sum();
+                subscriber.lost.fetch_add(lost, Ordering::Relaxed);
                 true
             }
             Err(TrySendError::Disconnected(_)) => false,

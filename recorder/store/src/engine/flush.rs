@@ -1,4 +1,4 @@
-//! The thread that writes rows from memory to files, once there are enough for good blocks.
+//! The flush thread: writes the memtable to row files once it has enough rows for good blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,19 +9,18 @@ use tidewire_table::{Run, combine_in_parts};
 use super::shared::Shared;
 use crate::StoreError;
 use crate::base::worker::Refusal;
-use crate::index::{Entry, Known};
-use crate::rows::memtable::Memory;
+use crate::index::{Entry, TableEntry};
+use crate::rows::memtable::Memtable;
 use crate::rows::shipping::Packed;
 use crate::rows::state::TableState;
-use crate::rows::windows::{Own, cut, windows};
+use crate::rows::windows::{TableRuns, cut, windows};
 
-/// Pause between attempts while the disk refuses.
-const RETRY: Duration = Duration::from_millis(200);
-/// How often ages are looked at.
-const TICK: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// How often the age of the memtable is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Rows that are put together at a time.
-const PART: usize = 1 << 16;
+/// Rows that are sorted and merged at a time.
+const SORT_CHUNK_ROWS: usize = 1 << 16;
 
 pub struct Flusher {
     shared: Arc<Shared>,
@@ -35,7 +34,7 @@ impl Flusher {
     pub fn run(self) {
         while let Some((frozen, wanted)) = self.next() {
             let result = match &frozen {
-                Some(memory) => self.flush(memory),
+                Some(memtable) => self.flush(memtable),
                 None => Ok(()),
             };
             let mut state = self.shared.state.lock();
@@ -53,7 +52,7 @@ impl Flusher {
                     if state.closing {
                         break;
                     }
-                    self.shared.flush.wait_for(&mut state, RETRY);
+                    self.shared.flush.wait_for(&mut state, RETRY_INTERVAL);
                 }
             }
             drop(state);
@@ -62,12 +61,11 @@ impl Flusher {
         self.shared.state.lock().flush.worker.exit();
         self.shared.progress.notify_all();
         self.shared.commit.notify_one();
-        self.shared.merge.notify_all();
+        self.shared.maintenance.notify_all();
     }
 
-    /// Waits until there is something to write, and takes it out of the way of new rows. With it
-    /// comes the last request that it fulfils.
-    fn next(&self) -> Option<(Option<Arc<Memory>>, u64)> {
+    /// Waits until a flush is due and freezes the active memtable. Returns it with the last request that its flush completes.
+    fn next(&self) -> Option<(Option<Arc<Memtable>>, u64)> {
         let mut state = self.shared.state.lock();
         loop {
             if self.shared.is_abandoned() {
@@ -75,7 +73,7 @@ impl Flusher {
             }
             let (wanted, done) = (state.flush.worker.requested(), state.flush.worker.completed());
             if let Some(frozen) = &state.tables.frozen {
-                // An attempt that failed: what came since waits for the next round.
+                // Retry a failed flush. Newer rows wait for the next round.
                 return Some((Some(frozen.clone()), done));
             }
             let empty = state.tables.active.first_seq.is_none();
@@ -92,37 +90,37 @@ impl Flusher {
             if state.closing {
                 return None;
             }
-            self.shared.flush.wait_for(&mut state, TICK);
+            self.shared.flush.wait_for(&mut state, POLL_INTERVAL);
         }
     }
 
-    /// Writes rows to files and lets go of them.
-    fn flush(&self, memory: &Memory) -> Result<(), StoreError> {
+    /// Writes a frozen memtable to files and releases it.
+    fn flush(&self, memtable: &Memtable) -> Result<(), StoreError> {
         let shared = &*self.shared;
         let tables = shared.registry.tables();
-        let TableState { keep, volumes, .. } = shared.state.lock().tables.clone();
+        let TableState { keep: retention, volumes, .. } = shared.state.lock().tables.clone();
         let mut entries: Vec<Entry> = Vec::new();
-        // IMPORTANT: never ahead of the journal. Were the index to say that rows up to a seq are in
-        // files, and a crash took that seq back, it would hide whatever is written under it next.
-        shared.sync_to(memory.last_seq)?;
+        // IMPORTANT: the index must never be ahead of the journal. If a crash took back a seq that the index covers, the index
+        // would hide the next record with that seq.
+        shared.sync_to(memtable.last_seq)?;
         let mut written = Ok(());
-        // No file has anything of two volumes.
-        let first = memory.first_seq.unwrap_or_default();
-        let ends = volumes.seqs().filter(|end| (first..memory.last_seq).contains(end));
+        // No file spans two volumes.
+        let first = memtable.first_seq.unwrap_or_default();
+        let ends = volumes.seqs().filter(|end| (first..memtable.last_seq).contains(end));
         let (mut from, mut ends) = (0, ends.collect::<Vec<_>>());
-        let is_whole = ends.is_empty() && !memory.is_own;
-        ends.push(memory.last_seq);
+        let is_whole = ends.is_empty() && !memtable.is_own;
+        ends.push(memtable.last_seq);
         for end in ends {
-            // Tables that are kept equally long share files, since only whole files go.
-            let mut classes: BTreeMap<Option<Duration>, Vec<Own<'_>>> = BTreeMap::new();
-            for (id, runs) in &memory.runs {
+            // Tables with equal retention share files, since retention removes whole files.
+            let mut classes: BTreeMap<Option<Duration>, Vec<TableRuns<'_>>> = BTreeMap::new();
+            for (id, runs) in &memtable.runs {
                 let table = tables[*id as usize].clone();
                 let runs = runs.iter().filter(|(seq, _)| from < *seq && *seq <= end);
                 let runs: Vec<&Run> = runs.map(|(_, run)| &**run).collect();
                 if table.is_dropped() || runs.is_empty() {
                     continue;
                 }
-                let age = shared.age(&keep, &table.name);
+                let age = shared.age(&retention, &table.name);
                 classes.entry(age).or_default().push((table, runs));
             }
             let times: Vec<i64> = volumes.ends(end).collect();
@@ -136,37 +134,42 @@ impl Flusher {
         if shared.is_abandoned() {
             return Err(StoreError::Closed);
         }
-        let number = shared.share.next_flush();
-        let shown = shared.share.open_files(&shared.dir, &entries).filter(|_| is_whole);
-        let known: Vec<Known> = memory
+        let number = shared.shipping.next_flush();
+        let shipped = shared.shipping.open_files(&shared.dir, &entries).filter(|_| is_whole);
+        let known: Vec<TableEntry> = memtable
             .runs
             .keys()
             .map(|id| &tables[*id as usize])
             .filter(|table| !table.is_dropped())
-            .map(|table| Known::of(table))
+            .map(|table| TableEntry::of(table))
             .collect();
         shared.publish(
             |listing| {
                 listing.parts.extend(entries);
-                listing.through = listing.through.max(memory.last_seq);
-                listing.know(known);
+                listing.through = listing.through.max(memtable.last_seq);
+                listing.add_tables(known);
             },
             |tables| tables.frozen = None,
         )?;
-        shared.merge.notify_one();
-        if let Some((tell, files)) = shown {
-            tell(Packed { number, after: first.saturating_sub(1), last: memory.last_seq, files });
+        shared.maintenance.notify_one();
+        if let Some((callback, files)) = shipped {
+            callback(Packed {
+                number,
+                after: first.saturating_sub(1),
+                last: memtable.last_seq,
+                files,
+            });
         }
         Ok(())
     }
 
-    /// Writes files, one for each class and range of time. Those that were written before an error are in `entries`,
-    /// too. No file has rows from both sides of one of `ends`.
+    /// Writes one file for each retention class and time range. No file spans one of `ends`. Files that were written before an
+    /// error are in `entries` too.
     fn write(
         &self,
         seq: u64,
         ends: &[i64],
-        classes: BTreeMap<Option<Duration>, Vec<Own<'_>>>,
+        classes: BTreeMap<Option<Duration>, Vec<TableRuns<'_>>>,
         entries: &mut Vec<Entry>,
     ) -> Result<(), StoreError> {
         for (age, mut tables) in classes {
@@ -180,7 +183,14 @@ impl Flusher {
                             output.drain(writer)
                         };
                         let sort = |series: &mut [u32]| table.series.read().sort(series);
-                        let all = combine_in_parts(runs, &times, &fields, PART, sort, &mut each);
+                        let all = combine_in_parts(
+                            runs,
+                            &times,
+                            &fields,
+                            SORT_CHUNK_ROWS,
+                            sort,
+                            &mut each,
+                        );
                         if all.is_break() {
                             break;
                         }

@@ -65,17 +65,17 @@ impl Engine {
         clock: Option<Arc<AtomicI64>>,
         maintain: fn(Arc<Shared>),
     ) -> Result<Self, StoreError> {
-        // Copies leave empty folders out, and an ended recording's journal is empty.
+        // Copies omit empty folders, and the journal of a closed recording is empty.
         let journal = dir.join(JOURNAL);
         fs::create_dir_all(&journal).map_err(StoreError::io(&journal, "create"))?;
         options.files.sync_dir(&dir).map_err(StoreError::io(&dir, "sync"))?;
         let mut manifest = if existed { Manifest::read(&dir)? } else { create(&dir, &options)? };
         if manifest.format < FORMAT_VERSION {
-            // Everything stays where it is. What comes may be of a kind that older programs do not know.
+            // The shards stay where they are. New data is in a format that older releases cannot read.
             manifest.format = FORMAT_VERSION;
             manifest.write(&*options.files, &dir)?;
         }
-        // A copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
+        // A running copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
         let parts = dir.join(PARTS);
         fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
         let options = StoreOptions { partition: manifest.partition, ..options };
@@ -100,15 +100,15 @@ impl Engine {
                 samples: recovered.samples,
                 tables: recovered.tables,
                 flush: Default::default(),
-                followers: Default::default(),
+                subscribers: Default::default(),
                 closing: false,
             }),
             commit: Condvar::new(),
             seal: Condvar::new(),
             flush: Condvar::new(),
-            merge: Condvar::new(),
+            maintenance: Condvar::new(),
             next_part: AtomicU64::new(recovered.index.listing.next.max(1)),
-            share: Default::default(),
+            shipping: Default::default(),
             index: Mutex::new(recovered.index),
             cache: Arc::new(Cache::shared()),
             rewrite: Default::default(),
@@ -120,7 +120,7 @@ impl Engine {
 
             damage: Default::default(),
             progress: Condvar::new(),
-            gone: AtomicI64::new(i64::MIN),
+            evicted_before: AtomicI64::new(i64::MIN),
             abandoned: AtomicBool::new(false),
             commit_interval: Mutex::new(options.commit_interval),
             options,
@@ -160,7 +160,7 @@ impl Engine {
         })
     }
 
-    /// The same, but nobody else can write until the lock is dropped.
+    /// Stops the threads and returns the lock, which keeps other writers out until it is dropped.
     pub fn close_locked(self) -> Result<Option<WriterLock>, StoreError> {
         let lock = self.lock.lock().take();
         self.shut().map(|()| lock)
@@ -168,8 +168,8 @@ impl Engine {
 
     pub fn shut(&self) -> Result<(), StoreError> {
         self.shared.state.lock().closing = true;
-        let Shared { commit, seal, flush, merge, progress, .. } = &*self.shared;
-        for condvar in [commit, seal, flush, merge, progress] {
+        let Shared { commit, seal, flush, maintenance, progress, .. } = &*self.shared;
+        for condvar in [commit, seal, flush, maintenance, progress] {
             condvar.notify_all();
         }
         for thread in self.threads.lock().drain(..) {

@@ -1,4 +1,4 @@
-//! Writing files, and putting them in the place of others.
+//! Writes data files and publishes them in the index.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,9 @@ use crate::index::marks::AllMarks;
 use crate::index::{Entry, Kind, Listing};
 use crate::rows::state::TableState;
 
-/// Bytes that wait in memory before they go to the file.
-const PIECE: usize = 4 << 20;
+const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
-/// A file that is being written.
+/// A row file that is being written.
 pub struct Output<'a> {
     shared: &'a Shared,
     temporary: PathBuf,
@@ -27,10 +26,9 @@ pub struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// Puts away what the writer has, once it is worth it. Stops where the disk refuses, or the store
-    /// is dead.
+    /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the store is abandoned.
     pub fn drain(&mut self, writer: &mut PartWriter) -> ControlFlow<()> {
-        if writer.waiting() >= PIECE && self.error.is_none() {
+        if writer.waiting() >= WRITE_BUFFER_BYTES && self.error.is_none() {
             self.error = self.file.append(&writer.take()).err();
         }
         let abandoned = self.shared.is_abandoned();
@@ -43,14 +41,14 @@ impl Output<'_> {
 }
 
 impl Shared {
-    /// Writes a file, on disk when this returns, and not yet listed. `None` if it would have no rows.
+    /// Writes a row file durably, without listing it. `None` if it would have no rows.
     pub fn write_part(
         &self,
         seq: u64,
         replaces: Vec<u64>,
         fill: impl FnOnce(&mut PartWriter, &mut Output<'_>) -> Result<(), StoreError>,
     ) -> Result<Option<Entry>, StoreError> {
-        self.settle_index()?;
+        self.confirm_index()?;
         let files = &*self.options.files;
         let number = self.next_part.fetch_add(1, Ordering::Relaxed);
         let temporary = self.temporary(number)?;
@@ -58,7 +56,7 @@ impl Shared {
         let mut output = Output { shared: self, temporary, file, error: None };
         let written = self.fill_part(&mut output, number, seq, replaces, fill);
         if !matches!(written, Ok(Some(_))) {
-            // On a disk that refuses, this may fail too: the next opening removes it.
+            // If this fails too, the next opening removes the file.
             let _ = files.remove(&output.temporary);
         }
         written
@@ -90,7 +88,7 @@ impl Shared {
         Ok(Some(entry))
     }
 
-    /// Writes a file in one piece, on disk when this returns, and not yet listed.
+    /// Writes a data file in one piece and durably, without listing it.
     pub fn write_file(
         &self,
         kind: Kind,
@@ -99,7 +97,7 @@ impl Shared {
         (min, max): (i64, i64),
         bytes: &[u8],
     ) -> Result<Entry, StoreError> {
-        self.settle_index()?;
+        self.confirm_index()?;
         let files = &*self.options.files;
         let number = self.next_part.fetch_add(1, Ordering::Relaxed);
         let entry = Entry { kind, number, seq, min, max, rows, bytes: bytes.len() as u64 };
@@ -111,39 +109,39 @@ impl Shared {
         let written = written.map_err(StoreError::io(&temporary, "write"));
         let written = written.and_then(|()| self.name(&temporary, &entry));
         if written.is_err() {
-            // On a disk that refuses, this may fail too: the next opening removes it.
+            // If this fails too, the next opening removes the file.
             let _ = files.remove(&temporary);
         }
         written.map(|()| entry)
     }
 
-    /// Makes sure that the index takes changes: a file that it does not take would only fill the disk.
-    pub fn settle_index(&self) -> Result<(), StoreError> {
-        let unsure = self.index.lock().unsure.is_some();
-        if unsure { self.publish(|_| {}, |_| {}) } else { Ok(()) }
+    /// Checks that the index accepts commits again. Files that cannot be listed would only fill the disk.
+    pub fn confirm_index(&self) -> Result<(), StoreError> {
+        let unconfirmed = self.index.lock().unconfirmed.is_some();
+        if unconfirmed { self.publish(|_| {}, |_| {}) } else { Ok(()) }
     }
 
     /// Removes files that are not listed.
     pub fn discard(&self, entries: &[Entry]) {
         for entry in entries {
-            // On a disk that refuses, this may fail too: the next opening removes it.
+            // If this fails too, the next opening removes the file.
             let _ = self.options.files.remove(&entry.path(&self.dir));
         }
     }
 
-    /// Where a file stands until it is whole.
+    /// The path of a file until it is complete.
     pub fn temporary(&self, number: u64) -> Result<PathBuf, StoreError> {
         let dir = self.dir.join(PARTS);
         std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
         Ok(dir.join(format!("{number}.tmp")))
     }
 
-    /// Gives a whole file its name.
+    /// Renames a complete file to its final name.
     pub fn name(&self, temporary: &Path, entry: &Entry) -> Result<(), StoreError> {
         let files = &*self.options.files;
         let path = entry.path(&self.dir);
         files.rename(temporary, &path).map_err(StoreError::io(&path, "rename"))?;
-        // IMPORTANT: the name must be durable before the index speaks of it.
+        // IMPORTANT: the name must be durable before the index lists it.
         if self.options.fsync {
             for dir in [&self.dir.join(PARTS), &self.dir] {
                 files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
@@ -152,7 +150,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Changes which files and tables count: on disk first, then for whoever asks.
+    /// Commits a change to the index, then makes it visible to new snapshots.
     pub fn publish(
         &self,
         change: impl FnOnce(&mut Listing),
@@ -167,13 +165,13 @@ impl Shared {
         let added = listing.parts.iter().filter(|entry| !old.contains(entry)).copied();
         let added: Vec<Entry> = added.collect();
         if let Err(error) = index.commit(listing) {
-            index.unsure.get_or_insert_default().extend(added);
+            index.unconfirmed.get_or_insert_default().extend(added);
             return Err(error);
         }
-        self.discard(&index.unsure.take().unwrap_or_default());
+        self.discard(&index.unconfirmed.take().unwrap_or_default());
         let gone = old.iter().filter(|entry| !index.listing.parts.contains(entry));
         for entry in gone.filter(|entry| entry.kind == Kind::Samples) {
-            // Whoever reads it holds it open. The next opening removes what stays.
+            // Readers hold the file open. If this fails, the next opening removes it.
             let _ = self.options.files.remove(&entry.path(&self.dir));
         }
         let mut state = self.state.lock();
@@ -194,7 +192,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Changes the marks, on disk when this returns.
+    /// Changes the rollup marks durably.
     pub fn update_marks(&self, change: impl FnOnce(&mut AllMarks)) -> Result<(), StoreError> {
         self.publish(|listing| change(Arc::make_mut(&mut listing.marks)), |_| {})
     }

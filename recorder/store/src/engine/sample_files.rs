@@ -1,4 +1,4 @@
-//! Blocks into files: topics that are kept equally long share one, unless they lie far apart in time.
+//! Writes blocks to sample files. Topics with equal retention share a file, unless they are far apart in time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use crate::index::{Entry, Kind};
 use crate::samples::block::encode::Sealed;
 use crate::samples::file::image;
 
-/// Blocks further apart than this get files of their own, unless they come out of files that are joined.
-const GAP: i64 = 32 * 86_400_000_000_000;
+/// Blocks further apart than this get separate files, except in a compaction.
+const MAX_GAP_NS: i64 = 32 * 86_400_000_000_000;
 
 impl Shared {
-    /// Writes blocks (with their series) to files, on disk when this returns, and not yet listed.
+    /// Writes blocks, each with its series, to files durably, without listing them.
     pub fn write_samples(
         &self,
         seq: u64,
@@ -24,10 +24,10 @@ impl Shared {
             let state = self.state.lock();
             blocks.iter().map(|(series, _)| state.topics.named(*series)).collect()
         };
-        let keep = self.state.lock().tables.keep.clone();
+        let retention = self.state.lock().tables.keep.clone();
         let mut classes: BTreeMap<Option<Duration>, Vec<usize>> = BTreeMap::new();
         for (at, name) in names.iter().enumerate() {
-            let age = keep.age(&name.name);
+            let age = retention.age(&name.name);
             classes.entry(age).or_default().push(at);
         }
         let mut entries = Vec::new();
@@ -39,7 +39,8 @@ impl Shared {
                 let header = &blocks[at].1.header;
                 match groups.last_mut() {
                     Some(group)
-                        if !replaces.is_empty() || header.min_time <= end.saturating_add(GAP) =>
+                        if !replaces.is_empty()
+                            || header.min_time <= end.saturating_add(MAX_GAP_NS) =>
                     {
                         group.push(at);
                     }

@@ -1,4 +1,4 @@
-//! The sealing thread: encodes full blocks, and writes all samples to a file when there are enough.
+//! The seal thread: encodes full blocks of samples, and flushes them to a file once there are enough.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,31 +11,30 @@ use crate::StoreError;
 use crate::base::worker::Refusal;
 use crate::samples::block::encode::{Sealed, encode, encode_uncompressed};
 use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::Rows;
+use crate::samples::block::rows::OpenBlock;
 
-/// Pause between attempts while the disk refuses.
-const RETRY: Duration = Duration::from_millis(200);
-/// Samples wait for others so many times longer than `block_age` says.
-const PATIENCE: u32 = 3;
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Samples are flushed after this many times `block_age`.
+const MAX_AGE_FACTOR: u32 = 3;
 
 /// Larger samples are not compressed while compression falls behind: a camera does not wait, so its frames would be lost.
 const LARGE_SAMPLE_BYTES: usize = 1 << 20;
 
 pub struct Sealer {
     shared: Arc<Shared>,
-    /// Encoded blocks on their way into the next file.
+    /// Encoded blocks for the next file.
     pending: Vec<(u32, Sealed)>,
-    /// Every sample up to this seq is in them or in a file.
+    /// Every sample up to this seq is in `pending` or in a file.
     through: u64,
     retry_at: Option<Instant>,
 }
 
 /// One round's input.
 struct Round {
-    rows: Vec<(Rows, Option<Arc<Plan>>)>,
-    /// Every sample up to this seq is in hand: write the file.
+    rows: Vec<(OpenBlock, Option<Arc<Plan>>)>,
+    /// Set if the round has every sample up to this seq, so that the file is to be written.
     through: Option<u64>,
-    /// The last request that this fulfils.
+    /// The last request that this round completes.
     wanted: u64,
     closing: bool,
 }
@@ -71,13 +70,13 @@ impl Sealer {
         self.shared.commit.notify_one();
     }
 
-    /// While closing: whether waiting longer is of no use. The journal keeps what is left.
+    /// While closing: whether retrying is useless. The journal keeps what is left.
     fn stuck(&self) -> bool {
         let state = self.shared.state.lock();
         state.samples.worker.refusal().is_some() || state.journal.worker.has_exited()
     }
 
-    /// Sleeps until there is a full block, a file is due, or somebody asks for one.
+    /// Sleeps until there is a full block, or a flush is due or requested.
     fn next_round(&mut self) -> Round {
         let shared = self.shared.clone();
         let options = &shared.options;
@@ -88,18 +87,18 @@ impl Sealer {
         if !state.samples.has_full_blocks() && !requested(&state) {
             shared.seal.wait_for(&mut state, tick);
         } else if self.retry_at.is_some() {
-            shared.seal.wait_for(&mut state, RETRY.min(tick));
+            shared.seal.wait_for(&mut state, RETRY_INTERVAL.min(tick));
         }
-        let old = state.samples.is_older_than(options.block_age * PATIENCE);
-        // A file that could not be written is tried again as it is.
+        let old = state.samples.is_older_than(options.block_age * MAX_AGE_FACTOR);
+        // A file that could not be written is retried unchanged.
         let due = state.samples.bytes() >= options.max_unsealed_bytes / 4 || old;
         let all = requested(&state) || (due && self.retry_at.is_none());
-        // What waits for another attempt goes into the file as it is: the index says up to which seq.
+        // Add no blocks to a retry without advancing `through`: the index records up to which seq files are complete.
         let rows = match all || self.retry_at.is_none() {
             true => state.samples.take(all),
             false => Vec::new(),
         };
-        let plan = |rows: Rows| {
+        let plan = |rows: OpenBlock| {
             let topic = state.topics.of_series(rows.series);
             (rows, topic.and_then(|topic| topic.plan.clone()))
         };
@@ -111,7 +110,7 @@ impl Sealer {
         }
     }
 
-    fn encode(&mut self, rows: Rows, plan: Option<&Plan>) {
+    fn encode(&mut self, rows: OpenBlock, plan: Option<&Plan>) {
         let is_behind = || {
             self.shared.state.lock().samples.bytes() > self.shared.options.max_unsealed_bytes / 2
         };
@@ -125,7 +124,7 @@ impl Sealer {
         self.shared.progress.notify_all();
     }
 
-    /// Writes what is in hand to a file; `false` where that has to be tried again.
+    /// Writes the pending blocks to files. Returns `false` if that has to be retried.
     fn commit(&mut self) -> bool {
         if self.pending.is_empty() {
             self.retry_at = None;
@@ -141,7 +140,7 @@ impl Sealer {
                 false
             }
             Err(error) => {
-                self.retry_at = Some(Instant::now() + RETRY);
+                self.retry_at = Some(Instant::now() + RETRY_INTERVAL);
                 self.refuse(&error);
                 false
             }
@@ -149,13 +148,13 @@ impl Sealer {
     }
 
     fn write(&mut self) -> Result<bool, StoreError> {
-        // IMPORTANT: never ahead of the journal. Were the index to say that samples up to a seq are
-        // in files, and a crash took that seq back, it would hide what is recorded under it next.
+        // IMPORTANT: the index must never be ahead of the journal. If a crash took back a seq that the index covers, the index
+        // would hide the next record with that seq.
         if !self.await_journal(self.through) {
             return Ok(false);
         }
         let (through, volumes) = (self.through, self.shared.state.lock().tables.volumes.clone());
-        // No file has anything of two volumes.
+        // No file spans two volumes.
         let mut groups: BTreeMap<_, Vec<(u32, &Sealed)>> = BTreeMap::new();
         for (series, sealed) in &self.pending {
             let volume = volumes.of(sealed.header.last_seq, sealed.header.min_time);
@@ -176,7 +175,7 @@ impl Sealer {
         )?;
         let bytes: usize = self.pending.drain(..).map(|(_, sealed)| sealed.data.len()).sum();
         self.shared.state.lock().samples.written(bytes);
-        self.shared.merge.notify_one();
+        self.shared.maintenance.notify_one();
         Ok(true)
     }
 
@@ -187,7 +186,7 @@ impl Sealer {
             return true;
         }
         let mut state = self.shared.state.lock();
-        let until = Instant::now() + RETRY;
+        let until = Instant::now() + RETRY_INTERVAL;
         while !reached() {
             state.journal.hurry();
             self.shared.commit.notify_one();
@@ -209,7 +208,7 @@ impl Sealer {
         self.shared.progress.notify_all();
     }
 
-    /// Tells the other threads how far sealing has come.
+    /// Publishes the progress to the other threads.
     fn report(&mut self, done: Option<u64>) {
         let mut state = self.shared.state.lock();
         let first = self.pending.iter().map(|(_, sealed)| sealed.header.first_seq).min();

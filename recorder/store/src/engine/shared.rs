@@ -1,4 +1,4 @@
-//! What appending, committing and sealing share.
+//! What the threads of an open store share.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
@@ -15,64 +15,62 @@ use super::state::State;
 use crate::base::problem::Problem;
 use crate::base::time::now_ns;
 use crate::base::worker::WorkerStatus;
-use crate::catalog::retention::{Keep, cutoff};
+use crate::catalog::retention::{Retention, cutoff};
 use crate::index::Index;
 use crate::index::rollup::Rollup;
-use crate::rows::file::File;
-use crate::rows::shipping::Share;
+use crate::rows::file::RowFile;
+use crate::rows::shipping::Shipping;
 use crate::rows::snapshot::Tables;
 use crate::samples::block::plan::Plan;
 use crate::{StoreError, StoreOptions};
 
-/// Everything the threads of a store share.
 #[derive(Debug)]
 pub struct Shared {
     pub dir: PathBuf,
     pub options: StoreOptions,
-    /// [`StoreOptions::commit_interval`] as it is now.
+    /// The current value of [`StoreOptions::commit_interval`].
     pub commit_interval: Mutex<Duration>,
-    /// Of the shards of format 1.
+    /// The period of the shards of format 1.
     pub period_ns: i64,
     pub state: Mutex<State>,
-    /// Wakes the committing thread.
+    /// Wakes the commit thread.
     pub commit: Condvar,
-    /// Wakes the sealing thread.
+    /// Wakes the seal thread.
     pub seal: Condvar,
-    /// Wakes the thread that writes tables to files.
+    /// Wakes the flush thread.
     pub flush: Condvar,
-    /// Wakes the thread that joins files.
-    pub merge: Condvar,
-    /// Which files count. IMPORTANT: taken before `state`, never while holding it.
+    /// Wakes the maintenance thread.
+    pub maintenance: Condvar,
+    /// IMPORTANT: lock it before `state`, never while holding that.
     pub index: Mutex<Index>,
     pub next_part: AtomicU64,
-    pub share: Share,
+    pub shipping: Shipping,
     pub cache: Arc<Cache>,
     pub rewrite: RewriteLock,
-    /// Held while rows are deleted, so that no rollup is built from a part of that. It is taken before `changing`.
+    /// Held during a deletion, so that no rollup is built from a partial one. Lock it before `rewrite`.
     pub deleting: Mutex<()>,
-    /// How often rows were deleted.
+    /// Counts deletions.
     pub deletions: AtomicU64,
     /// Whether it is in a cluster.
     pub is_replica: AtomicBool,
-    /// The time of a simulation.
+    /// The clock of a simulation.
     pub clock: Option<Arc<AtomicI64>>,
-    /// The tables' columns and series.
     pub registry: Arc<Registry>,
 
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
-    /// Wakes whoever waits for a commit, for room, or for a seal.
+    /// Wakes threads that wait for a commit, a flush, or the end of backpressure.
     pub progress: Condvar,
     pub acknowledged: AtomicU64,
-    /// From this seq on samples are on their way into a file without the journal.
+    /// The first seq of a bulk load whose files are not listed yet, or `u64::MAX`.
     pub loading: AtomicU64,
-    /// Counts changes of what is in files.
+    /// Counts changes to stored data, so that a restore of a volume can detect them.
     pub changed: AtomicU64,
-    /// Every seq below this one is in a shard.
+    /// Every seq below this one is in a file.
     pub sealed_below: AtomicU64,
-    /// Rows before this time have gone for want of room: ns since the Unix epoch.
-    pub gone: AtomicI64,
-    /// Set when the process is to look dead: threads stop without finishing anything.
+    /// Retention has removed rows before this time to free space. In ns since the Unix epoch.
+    pub evicted_before: AtomicI64,
+    /// Simulates a crash: the threads stop without finishing anything.
     pub abandoned: AtomicBool,
 }
 
@@ -116,8 +114,8 @@ impl Shared {
         Ok(())
     }
 
-    /// How long a table is kept: its retention policy goes before the rules.
-    pub fn age(&self, keep: &Keep, name: &TableName) -> Option<Duration> {
+    /// The retention of a table. Its retention policy overrides the rules.
+    pub fn age(&self, retention: &Retention, name: &TableName) -> Option<Duration> {
         let catalog = self.state.lock().tables.catalog.clone();
         let policy =
             catalog.databases.get(&name.database).and_then(|d| d.policies.get(&name.policy));
@@ -125,9 +123,9 @@ impl Shared {
             Some(policy) if policy.duration > 0 => {
                 Some(Duration::from_nanos(policy.duration as u64))
             }
-            // Their policy may have gone with the index, until they are looked after again.
+            // A rebuilt index lacks the policy of a rollup until the rollup is next updated.
             _ if Rollup::is_one(name) => None,
-            _ => keep.age_by_any(&catalog.title(name), || {
+            _ => retention.age_by_any(&catalog.title(name), || {
                 let TableName { database, policy, name } = name;
                 let short =
                     if database == DATABASE { name.clone() } else { format!("{database}.{name}") };
@@ -136,12 +134,12 @@ impl Shared {
         }
     }
 
-    /// The first time that is still kept.
+    /// The oldest time that is retained.
     pub fn cutoff(&self, age: Option<Duration>) -> i64 {
         cutoff(age, self.now())
     }
 
-    pub fn files(&self) -> Vec<Arc<File>> {
+    pub fn files(&self) -> Vec<Arc<RowFile>> {
         self.state.lock().tables.parts.files.clone()
     }
 

@@ -12,7 +12,7 @@
 //!
 //! Lock order: `Shared::deleting`, `Shared::rewrite`, `Shared::index`, then this one.
 
-use super::feed::Followers;
+use super::feed::Subscribers;
 use crate::journal::queue::CommitQueue;
 use crate::rows::state::{FlushControl, TableState};
 use crate::samples::buffer::SampleBuffers;
@@ -25,7 +25,7 @@ pub struct State {
     pub samples: SampleBuffers,
     pub tables: TableState,
     pub flush: FlushControl,
-    pub followers: Followers,
+    pub subscribers: Subscribers,
     pub closing: bool,
 }
 

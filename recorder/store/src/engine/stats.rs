@@ -1,4 +1,4 @@
-//! What a store has done since it was opened.
+//! Statistics of an open store.
 
 use std::sync::atomic::Ordering;
 
@@ -6,7 +6,6 @@ use super::shared::Shared;
 use crate::StoreError;
 use crate::base::layout::disk_bytes;
 
-/// Counts of an open [`crate::Store`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
     /// Samples appended since the store was opened.
@@ -17,24 +16,21 @@ pub struct StoreStats {
     pub bytes_on_disk: u64,
     /// Samples appended but not yet acknowledged.
     pub lag: u64,
-    /// Bytes held in memory until they are in a shard.
+    /// Bytes of samples that are buffered until they are in a file.
     pub unsealed_bytes: u64,
     /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
     pub rows: u64,
     /// Why appends are refused right now, if they are.
     pub refusal: Option<String>,
-    /// The same per topic, in order of registration.
+    /// In order of registration.
     pub topics: Vec<TopicStats>,
 }
 
-/// Counts of one topic of an open [`crate::Store`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicStats {
-    /// The topic's name.
     pub name: String,
     /// Samples appended since the store was opened.
     pub samples: u64,
-    /// Their payload bytes.
     pub bytes_in: u64,
     /// Collection points it has come from, earlier sessions included.
     pub points: usize,

@@ -1,4 +1,4 @@
-//! Rows in: one record in the journal, and the same rows in memory.
+//! The write path of rows: one journal record, and the same rows in the memtable.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,56 +9,56 @@ use super::shared::Shared;
 use super::state::State;
 use crate::StoreError;
 use crate::journal::record::{batch_crc, rows_head, rows_len};
-use crate::rows::batch::{encode, no_batch};
+use crate::rows::batch::{encode, invalid_batch};
 
-/// How long a writer waits for room before it is told to come again.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a writer waits under backpressure before it gets [`StoreError::Busy`].
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who has rows.
+/// Where rows come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whose {
-    /// This store, which may refuse them.
-    Own,
-    /// This store, which has to take them.
-    Kept,
-    /// All that have agreed on them.
-    All,
+pub enum Origin {
+    /// A client of this store, which may refuse them.
+    Client,
+    /// This replica alone, which has to accept them.
+    Local,
+    /// The replicated log.
+    Replicated,
 }
 
 impl Shared {
-    /// Takes rows in and returns their seq.
+    /// Writes rows and returns their seq.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.write_of(Whose::Own, batch)
+        self.write_from(Origin::Client, batch)
     }
 
-    /// The same for a batch that others have agreed on, or have already.
-    pub fn write_of(&self, whose: Whose, batch: Batch) -> Result<u64, StoreError> {
+    pub fn write_from(&self, origin: Origin, batch: Batch) -> Result<u64, StoreError> {
         match encode(batch)? {
-            Some((batch, runs)) => self.enter(&batch, runs, whose),
+            Some((batch, runs)) => self.insert(&batch, runs, origin),
             None => Ok(self.state.lock().journal.last_seq()),
         }
     }
 
-    /// The same, as bytes.
+    /// Applies a committed batch.
     pub fn write_bytes(&self, batch: &[u8]) -> Result<u64, StoreError> {
-        let runs = wire::get(batch, &self.registry).map_err(no_batch)?;
-        self.enter(batch, runs, Whose::All)
+        let runs = wire::get(batch, &self.registry).map_err(invalid_batch)?;
+        self.insert(batch, runs, Origin::Replicated)
     }
 
-    fn enter(
+    fn insert(
         &self,
         batch: &[u8],
         runs: Vec<(Arc<Table>, Run)>,
-        whose: Whose,
+        origin: Origin,
     ) -> Result<u64, StoreError> {
         let rows = runs.iter().map(|(_, run)| run.len()).sum();
         let crc = batch_crc(batch);
         let mut runs: Vec<_> =
             runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
-        let mut state = self.room_for_rows(rows_len(batch.len()), whose != Whose::Own)?;
+        let mut state =
+            self.wait_for_row_capacity(rows_len(batch.len()), origin != Origin::Client)?;
         if runs.iter().any(|(table, _)| table.is_dropped()) {
-            // Somebody has dropped a table since the batch was begun: these rows make a new one.
-            let again = wire::get(batch, &self.registry).map_err(no_batch)?;
+            // A table was dropped since the batch was begun. These rows create a new one.
+            let again = wire::get(batch, &self.registry).map_err(invalid_batch)?;
             runs = again.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
         }
         let seq = state.take_seqs(1);
@@ -71,9 +71,9 @@ impl Shared {
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;
         }
-        state.followers.rows(seq, &runs);
+        state.subscribers.rows(seq, &runs);
         state.tables.add(seq, runs);
-        if whose != Whose::All {
+        if origin != Origin::Replicated {
             Arc::make_mut(&mut state.tables.active).is_own = true;
         }
         let full = state.tables.active.bytes >= state.tables.limits(&self.options).0;
@@ -86,15 +86,15 @@ impl Shared {
         Ok(seq)
     }
 
-    /// As for samples, but nobody waits for ever: who sends rows can send them again.
-    fn room_for_rows(
+    /// Backpressure for rows. Unlike that for samples it times out, since a client can retry.
+    fn wait_for_row_capacity(
         &self,
         bytes: usize,
-        agreed: bool,
+        is_committed: bool,
     ) -> Result<parking_lot::MutexGuard<'_, State>, StoreError> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WRITE_TIMEOUT;
         loop {
-            let mut state = self.room(bytes, agreed)?;
+            let mut state = self.wait_for_capacity(bytes, is_committed)?;
             let full = state.tables.bytes() > state.tables.limits(&self.options).1;
             if !state.flush.is_paused() && !full {
                 return Ok(state);

@@ -1,4 +1,5 @@
-//! What is known of each rollup of each table, by range of time. It is in the index, so that it changes together with the files.
+//! Rollup marks: the state of each rollup of each table, by time range. They are in the index, so that they change together with
+//! the files.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,7 +10,7 @@ use tidewire_table::{POLICY, TableName};
 use super::ranges::Ranges;
 use super::rollup::{PREFIX, Rollup};
 
-/// Ranges in each set. More are joined, which only makes the set larger.
+/// Ranges in each set. More are merged, which only makes the set larger.
 const MAX_RANGES: usize = 64;
 
 /// One rollup of one table or topic. Rows that are newer than [`Rollup::through`] make windows dirty, too.
@@ -52,12 +53,12 @@ pub struct Rolled {
 pub type AllMarks = BTreeMap<TableName, Rolled>;
 
 impl Marks {
-    /// Those of a rollup that has nothing yet.
+    /// The marks of an empty rollup.
     pub(crate) fn unbuilt(lost: Ranges) -> Self {
         Self { dirty: Ranges::all(), lost, ..Self::default() }
     }
 
-    /// Those of a rollup of which nothing is known but its rows. The rows of its table are complete from some time on.
+    /// The marks of an existing rollup that had none. Its table is complete from `complete_from` on.
     pub(crate) fn adopted(rollup: &Rollup, complete_from: i64) -> Self {
         let expired = Ranges::from(i64::MIN..complete_from.max(rollup.fixed));
         let lost = expired.within(&(i64::MIN..rollup.from).into());
@@ -96,13 +97,13 @@ pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {
     Rollup::new("", every).table(source)
 }
 
-/// Whose rollup a table is by its name.
+/// The source of a rollup table, judged by its name.
 pub(crate) fn named_source(table: &TableName) -> Option<TableName> {
     let policy = table.policy.strip_prefix(PREFIX)?.split_once('_').map_or(POLICY, |(_, it)| it);
     Some(TableName::of(&*table.database, policy, &*table.name))
 }
 
-/// Whose rollup a table is, and the length of its windows.
+/// The source of a rollup table, and its window length.
 pub(crate) fn source_of(marks: &AllMarks, table: &TableName) -> Option<(TableName, i64)> {
     let source = named_source(table)?;
     let mut lengths = marks.get(&source)?.rollups.keys().copied();

@@ -1,7 +1,7 @@
-//! The time index over the files: an LMDB environment that says which of them count.
+//! The index: an LMDB environment that lists the live data files, the tables and the rollup marks.
 //!
-//! Files are made before they are listed here and removed after they are not, so one transaction
-//! puts new files in the place of old ones. All of it can be read again from the files themselves.
+//! A file is written before it is listed and removed after it is unlisted, so one transaction replaces files atomically. The list
+//! can be rebuilt from the files. `volumes.json` and `rollups.json` complement it.
 
 pub mod lmdb;
 pub mod marks;
@@ -28,12 +28,12 @@ use crate::journal::record::{array_at, u64_at};
 use lmdb::DATA;
 use lmdb::pages::PageFile;
 use lmdb::read::{check, read};
-use lmdb::write::ShardWriter;
+use lmdb::write::EnvWriter;
 use marks::{AllMarks, Rolled, named_source};
 use ranges::Ranges;
 use volumes::Volumes;
 
-/// What to do about a file that cannot be read while the index is made anew.
+/// The remedy for a file that is unreadable while the index is rebuilt.
 pub const RESTORE: &str = "what it holds is missing; to get it back, put a whole copy of the file in its place and remove \
      the folder `index`";
 
@@ -51,46 +51,42 @@ const TABLE: u8 = b'T';
 /// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Rows of tables.
     Tables = 0,
-    /// Samples of topics.
     Samples = 1,
 }
 
-/// What the index says of a file.
+/// The index entry of a data file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub kind: Kind,
-    /// Tells it apart from all others that the recording ever had.
+    /// Unique among all files that the recording ever had.
     pub number: u64,
-    /// Last journal seq whose rows may be in it: of two values, that of the higher one counts.
+    /// The last journal seq that may be in the file. Of two values, the one with the higher seq wins.
     pub seq: u64,
-    /// First and last time.
     pub min: i64,
     pub max: i64,
     pub rows: u64,
     pub bytes: u64,
 }
 
-/// Everything that the index says.
+/// The contents of the index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// Every row up to this journal seq is in a file.
     pub through: u64,
-    /// The same for samples.
+    /// Every sample up to this journal seq is in a file.
     pub sealed: u64,
-    /// Number of the next file.
     pub next: u64,
     /// By seq, then by number.
     pub parts: Vec<Entry>,
     pub databases: BTreeMap<String, Database>,
-    pub tables: BTreeMap<u32, Known>,
+    pub tables: BTreeMap<u32, TableEntry>,
     pub marks: Arc<AllMarks>,
 }
 
-/// A table as the index keeps it.
+/// The index entry of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct TableEntry {
     database: String,
     policy: String,
     name: String,
@@ -120,11 +116,11 @@ impl Entry {
 
     fn value(&self) -> Vec<u8> {
         let words = [self.seq, self.max as u64, self.rows, self.bytes, self.kind as u64];
-        sealed(&self.key(), words.iter().flat_map(|word| word.to_le_bytes()).collect())
+        with_crc(&self.key(), words.iter().flat_map(|word| word.to_le_bytes()).collect())
     }
 
     fn read(key: &[u8], value: &[u8]) -> Option<Self> {
-        let value = opened(key, value)?;
+        let value = checked(key, value)?;
         if key.len() != 17 || value.len() != 40 {
             return None;
         }
@@ -146,7 +142,7 @@ impl Entry {
     }
 }
 
-/// All files of blocks in a recording, listed or not.
+/// All data files in a recording, listed or not.
 pub fn files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let dir = dir.join(PARTS);
     let entries = match std::fs::read_dir(&dir) {
@@ -158,26 +154,25 @@ pub fn files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     paths.collect::<Result<_, _>>().map_err(StoreError::io(&dir, "list"))
 }
 
-/// The number of a file, from its name.
 pub fn number(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.rsplit('-').next()?.parse().ok()
 }
 
-/// A value with the checksum of its key and itself.
-fn sealed(key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
+/// Appends the checksum of key and value.
+fn with_crc(key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
     let crc = checksum(key, &value);
     value.extend_from_slice(&crc);
     value
 }
 
-fn opened<'a>(key: &[u8], value: &'a [u8]) -> Option<&'a [u8]> {
+fn checked<'a>(key: &[u8], value: &'a [u8]) -> Option<&'a [u8]> {
     let (value, crc) = value.split_at_checked(value.len().checked_sub(4)?)?;
     (checksum(key, value) == *crc).then_some(value)
 }
 
-/// Name and state of a database under `NEW_DATABASE`. It has no state if it was dropped.
+/// Decodes an entry under `NEW_DATABASE`. A dropped database is `None`.
 fn new_database(key: &[u8], value: &[u8]) -> Option<(String, Option<Database>)> {
-    let database = match opened(key, value)? {
+    let database = match checked(key, value)? {
         [] => Some(Database::default()),
         json => serde_json::from_slice(json).ok()?,
     };
@@ -185,7 +180,7 @@ fn new_database(key: &[u8], value: &[u8]) -> Option<(String, Option<Database>)> 
 }
 
 fn marks(key: &[u8], value: &[u8]) -> Option<(TableName, Rolled)> {
-    let (table, rolled): (FullName, Rolled) = serde_json::from_slice(opened(key, value)?).ok()?;
+    let (table, rolled): (FullName, Rolled) = serde_json::from_slice(checked(key, value)?).ok()?;
     Some((table.into(), rolled))
 }
 
@@ -196,7 +191,7 @@ fn checksum(key: &[u8], value: &[u8]) -> [u8; 4] {
     crc.finalize().to_le_bytes()
 }
 
-impl Known {
+impl TableEntry {
     pub fn of(table: &Table) -> Self {
         let TableName { database, policy, name } = table.name.clone();
         let columns = table.schema.read();
@@ -209,7 +204,7 @@ impl Known {
         TableName::of(&*self.database, &*self.policy, &*self.name)
     }
 
-    /// Makes the table's columns and tags known in this order.
+    /// Registers the table's columns and tags in this order.
     pub fn register(&self, registry: &Registry) {
         let table = registry.table(&self.name());
         for (name, kind) in &self.columns {
@@ -225,10 +220,10 @@ impl Listing {
     /// Reads the index of a recording; one without tables has none. Takes no lock.
     pub fn read(dir: &Path) -> Result<Self, StoreError> {
         let index = dir.join(INDEX);
-        // A file without a byte is of a writer that died before it put anything there.
+        // An empty file is from a writer that crashed before its first write.
         if !std::fs::metadata(index.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
             let named = |path: &PathBuf| path.extension().is_some_and(|kind| kind != "tmp");
-            // Files come after the index: without it they are from a copy that is not whole.
+            // The index is created before any data file. Files without it are from an incomplete copy.
             let has_moved =
                 || Volumes::read(dir).is_ok_and(|all| all.iter().any(|own| own.away.is_some()));
             return match files(dir)?.iter().any(named) || has_moved() {
@@ -240,7 +235,7 @@ impl Listing {
         read(&index, |view| {
             let mut listing = Self { next: 1, ..Self::default() };
             if let Some(head) = view.get(HEAD)? {
-                let head = opened(HEAD, &head).filter(|head| head.len() == 24);
+                let head = checked(HEAD, &head).filter(|head| head.len() == 24);
                 let head = head.ok_or_else(|| bad("the index has a damaged head"))?;
                 listing.through = u64_at(head, 0);
                 listing.sealed = u64_at(head, 8);
@@ -248,7 +243,7 @@ impl Listing {
             }
             if let Some(value) = view.get(DATABASES)? {
                 let value =
-                    opened(DATABASES, &value).and_then(|value| serde_json::from_slice(value).ok());
+                    checked(DATABASES, &value).and_then(|value| serde_json::from_slice(value).ok());
                 listing.databases = value.ok_or_else(|| bad("the index has a damaged entry"))?;
             }
             view.range(&[NEW_DATABASE], &[NEW_DATABASE + 1], |key, value| {
@@ -271,7 +266,8 @@ impl Listing {
             view.range(&[TABLE], &[TABLE + 1], |key, value| {
                 let number =
                     key.get(1..5).map(|key| u32::from_be_bytes([key[0], key[1], key[2], key[3]]));
-                let known = opened(key, value).and_then(|value| serde_json::from_slice(value).ok());
+                let known =
+                    checked(key, value).and_then(|value| serde_json::from_slice(value).ok());
                 let entry =
                     number.zip(known).ok_or_else(|| bad("the index has a damaged entry"))?;
                 listing.tables.insert(entry.0, entry.1);
@@ -287,61 +283,63 @@ impl Listing {
         let mut listing = Self { next: 1, ..Self::default() };
         let path = dir.join(INDEX).join(DATA);
         let Ok(file) = PageFile::past_damage(&path) else { return listing };
-        let _ =
-            file.salvage(&|_| true, &mut |key, value, _| match (key.first(), opened(key, value)) {
-                (Some(&PART), Some(_)) => listing.parts.extend(Entry::read(key, value)),
-                (Some(b'H'), Some(head)) if head.len() == 24 => {
-                    listing.through = u64_at(head, 0);
-                    listing.sealed = u64_at(head, 8);
-                    listing.next = u64_at(head, 16);
+        let _ = file.salvage(&|_| true, &mut |key, value, _| match (
+            key.first(),
+            checked(key, value),
+        ) {
+            (Some(&PART), Some(_)) => listing.parts.extend(Entry::read(key, value)),
+            (Some(b'H'), Some(head)) if head.len() == 24 => {
+                listing.through = u64_at(head, 0);
+                listing.sealed = u64_at(head, 8);
+                listing.next = u64_at(head, 16);
+            }
+            (Some(b'D'), Some(json)) => {
+                let known: BTreeMap<_, _> = serde_json::from_slice(json).unwrap_or_default();
+                listing.databases.extend(known);
+            }
+            (Some(&NEW_DATABASE), Some(_)) => {
+                if let Some((name, database)) = new_database(key, value) {
+                    put_database(&mut listing.databases, &name, database);
                 }
-                (Some(b'D'), Some(json)) => {
-                    let known: BTreeMap<_, _> = serde_json::from_slice(json).unwrap_or_default();
-                    listing.databases.extend(known);
-                }
-                (Some(&NEW_DATABASE), Some(_)) => {
-                    if let Some((name, database)) = new_database(key, value) {
-                        put_database(&mut listing.databases, &name, database);
-                    }
-                }
-                (Some(&MARKS), Some(_)) => {
-                    Arc::make_mut(&mut listing.marks).extend(marks(key, value))
-                }
-                (Some(&TABLE), Some(json)) if key.len() == 5 => {
-                    let number = u32::from_be_bytes(array_at(key, 1));
-                    listing.tables.extend(serde_json::from_slice(json).ok().map(|it| (number, it)));
-                }
-                _ => {}
-            });
+            }
+            (Some(&MARKS), Some(_)) => Arc::make_mut(&mut listing.marks).extend(marks(key, value)),
+            (Some(&TABLE), Some(json)) if key.len() == 5 => {
+                let number = u32::from_be_bytes(array_at(key, 1));
+                listing.tables.extend(serde_json::from_slice(json).ok().map(|it| (number, it)));
+            }
+            _ => {}
+        });
         listing
     }
 
-    /// Has all rollups checked against their rows, since files were lost or found.
-    pub fn distrust_rollups(&mut self) {
+    /// Marks all rollups dirty, after files were lost or found.
+    pub fn mark_rollups_dirty(&mut self) {
         let all = Arc::make_mut(&mut self.marks).values_mut();
         all.flat_map(|it| it.rollups.values_mut()).for_each(|marks| marks.dirty = Ranges::all());
     }
 
     /// Lists the tables of which only rollups are left, since all their rows have expired.
-    pub fn know_sources(&mut self, is_topic: impl Fn(&TableName) -> bool) {
+    pub fn add_rollup_sources(&mut self, is_topic: impl Fn(&TableName) -> bool) {
         let known: std::collections::HashSet<TableName> =
-            self.tables.values().map(Known::name).collect();
-        let source = |rollup: &Known| {
+            self.tables.values().map(TableEntry::name).collect();
+        let source = |rollup: &TableEntry| {
             let name = named_source(&rollup.name())?;
             let field = |(column, kind): &(String, u8)| {
                 Some((column.strip_prefix("last_")?.to_owned(), *kind))
             };
             let columns: Vec<_> = rollup.columns.iter().filter_map(field).collect();
             let is_missing = !columns.is_empty() && !known.contains(&name) && !is_topic(&name);
-            is_missing
-                .then(|| (name.clone(), Known { policy: name.policy, columns, ..rollup.clone() }))
+            is_missing.then(|| {
+                (name.clone(), TableEntry { policy: name.policy, columns, ..rollup.clone() })
+            })
         };
-        let sources: BTreeMap<TableName, Known> = self.tables.values().filter_map(source).collect();
-        self.know(sources.into_values());
+        let sources: BTreeMap<TableName, TableEntry> =
+            self.tables.values().filter_map(source).collect();
+        self.add_tables(sources.into_values());
     }
 
-    /// Takes in tables, or what is new of them.
-    pub fn know(&mut self, tables: impl IntoIterator<Item = Known>) {
+    /// Adds or updates tables.
+    pub fn add_tables(&mut self, tables: impl IntoIterator<Item = TableEntry>) {
         let names = self.tables.iter().map(|(number, known)| (known.name(), *number));
         let names: HashMap<TableName, u32> = names.collect();
         let mut next = self.tables.keys().next_back().map_or(0, |last| last + 1);
@@ -354,7 +352,6 @@ impl Listing {
         }
     }
 
-    /// The databases and tables.
     pub fn catalog(&self) -> Catalog {
         let mut catalog = Catalog::default();
         catalog.databases.extend(self.databases.clone());
@@ -367,14 +364,13 @@ impl Listing {
     }
 }
 
-/// The writing end of the index.
+/// The writer of the index.
 pub struct Index {
-    writer: ShardWriter,
+    writer: EnvWriter,
     dir: PathBuf,
-    /// What it says now.
     pub listing: Listing,
-    /// New files of a change that failed: nobody knows whether it is on disk, until the next one is.
-    pub unsure: Option<Vec<Entry>>,
+    /// The new files of a failed commit. Whether it reached the disk is unknown until the next commit succeeds.
+    pub unconfirmed: Option<Vec<Entry>>,
     /// Databases dropped since `DATABASES` was last written for their sake.
     tombstones: usize,
 }
@@ -386,28 +382,28 @@ impl std::fmt::Debug for Index {
 }
 
 impl Index {
-    /// Opens the index of a recording, or makes an empty one.
+    /// Opens the index of a recording, or creates an empty one.
     pub fn open(dir: &Path, files: &dyn Files, listing: Listing) -> Result<Self, StoreError> {
         let index = dir.join(INDEX);
-        ShardWriter::make(files, dir, &index).map_err(StoreError::io(&index, "create"))?;
+        EnvWriter::make(files, dir, &index).map_err(StoreError::io(&index, "create"))?;
         if std::fs::metadata(index.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
             check(&index)?;
         }
-        let writer = ShardWriter::open(&index, 1 << 30)?;
-        Ok(Self { writer, dir: dir.to_owned(), listing, unsure: None, tombstones: 0 })
+        let writer = EnvWriter::open(&index, 1 << 30)?;
+        Ok(Self { writer, dir: dir.to_owned(), listing, unconfirmed: None, tombstones: 0 })
     }
 
-    /// Makes a new index in a folder, on disk when this returns.
+    /// Creates a new index in a folder, durably.
     pub fn create(
         dir: &Path,
         index: &Path,
         files: &dyn Files,
         listing: &Listing,
     ) -> Result<(), StoreError> {
-        ShardWriter::make(files, dir, index).map_err(StoreError::io(index, "create"))?;
-        let writer = ShardWriter::open(index, 1 << 30)?;
+        EnvWriter::make(files, dir, index).map_err(StoreError::io(index, "create"))?;
+        let writer = EnvWriter::open(index, 1 << 30)?;
         let (dir, nothing) = (dir.to_owned(), Listing::default());
-        let mut new = Self { writer, dir, listing: nothing, unsure: None, tombstones: 0 };
+        let mut new = Self { writer, dir, listing: nothing, unconfirmed: None, tombstones: 0 };
         new.commit(listing.clone())?;
         new.close();
         Ok(())
@@ -424,42 +420,42 @@ impl Index {
         name: &str,
         database: Option<Database>,
     ) -> Result<(), StoreError> {
-        if self.unsure.is_none() && self.listing.databases.get(name) == database.as_ref() {
+        if self.unconfirmed.is_none() && self.listing.databases.get(name) == database.as_ref() {
             return Ok(());
         }
         let key = [&[NEW_DATABASE], name.as_bytes()].concat();
         self.tombstones += usize::from(database.is_none());
         let is_due = self.tombstones > self.listing.databases.len() + 64;
-        if key.len() > MAX_KEY_BYTES || is_due || self.unsure.is_some() {
+        if key.len() > MAX_KEY_BYTES || is_due || self.unconfirmed.is_some() {
             let mut listing = self.listing.clone();
             put_database(&mut listing.databases, name, database);
             self.tombstones = 0;
             return self.commit(listing).inspect_err(|_| {
-                self.unsure.get_or_insert_default();
+                self.unconfirmed.get_or_insert_default();
             });
         }
         let json = serde_json::to_vec(&database).expect("plain data with string keys");
-        let value = sealed(&key, json);
+        let value = with_crc(&key, json);
         let written = self.writer.write(|txn, db| db.put(txn, &key, &value));
         if written.is_err() {
-            self.unsure.get_or_insert_default();
+            self.unconfirmed.get_or_insert_default();
         }
         written?;
         put_database(&mut self.listing.databases, name, database);
         Ok(())
     }
 
-    /// Makes the index say something else, all at once and on disk when this returns.
+    /// Replaces the contents atomically and durably.
     pub fn commit(&mut self, new: Listing) -> Result<(), StoreError> {
         let there;
-        let old = match self.unsure {
+        let old = match self.unconfirmed {
             None => &self.listing,
             Some(_) => {
                 there = Listing::read(&self.dir)?;
                 &there
             }
         };
-        // A file never changes, so its number tells all.
+        // Files are immutable, so comparing their numbers is enough.
         let numbers = |listing: &Listing| -> HashSet<u64> {
             listing.parts.iter().map(|entry| entry.number).collect()
         };
@@ -469,10 +465,10 @@ impl Index {
                 .iter()
                 .flat_map(|word| word.to_le_bytes())
                 .collect();
-            db.put(txn, HEAD, &sealed(HEAD, head))?;
+            db.put(txn, HEAD, &with_crc(HEAD, head))?;
             if new.databases != old.databases {
                 let json = serde_json::to_vec(&new.databases).expect("plain data with string keys");
-                db.put(txn, DATABASES, &sealed(DATABASES, json))?;
+                db.put(txn, DATABASES, &with_crc(DATABASES, json))?;
                 let (first, end): (&[u8], &[u8]) = (&[NEW_DATABASE], &[NEW_DATABASE + 1]);
                 db.delete_range(txn, &(Bound::Included(first), Bound::Excluded(end)))?;
             }
@@ -493,7 +489,7 @@ impl Index {
                 for (name, rolled) in new.marks.iter().filter(|it| differs(&old.marks, it)) {
                     let json = serde_json::to_vec(&(FullName::from(name), rolled));
                     let json = json.expect("plain data with simple keys");
-                    db.put(txn, &key(rolled), &sealed(&key(rolled), json))?;
+                    db.put(txn, &key(rolled), &with_crc(&key(rolled), json))?;
                 }
             }
             let key = |number: &u32| [&[TABLE][..], &number.to_be_bytes()].concat();
@@ -503,7 +499,7 @@ impl Index {
             for (number, table) in &new.tables {
                 if old.tables.get(number) != Some(table) {
                     let json = serde_json::to_vec(table).expect("plain data with string keys");
-                    db.put(txn, &key(number), &sealed(&key(number), json))?;
+                    db.put(txn, &key(number), &with_crc(&key(number), json))?;
                 }
             }
             Ok(())

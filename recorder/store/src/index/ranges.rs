@@ -1,4 +1,4 @@
-//! Sets of time.
+//! Sets of time ranges.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -32,7 +32,6 @@ pub(crate) fn ceil(time: i64, every: i64) -> i64 {
 }
 
 impl Ranges {
-    /// All time.
     pub fn all() -> Self {
         (i64::MIN..i64::MAX).into()
     }
@@ -46,12 +45,10 @@ impl Ranges {
         times.map(|(first, last)| first..last.saturating_add(1)).collect()
     }
 
-    /// The ranges.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Range<i64>> + '_ {
         self.0.iter().map(|(start, end)| *start..*end)
     }
 
-    /// Whether it has no time.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -67,19 +64,18 @@ impl Ranges {
         !range.is_empty() && next.is_some_and(|(start, _)| *start < range.end)
     }
 
-    /// What either has.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         self.iter().chain(other.iter()).collect()
     }
 
-    /// What both have.
+    /// The intersection.
     #[must_use]
     pub fn within(&self, other: &Self) -> Self {
         self.complement().union(&other.complement()).complement()
     }
 
-    /// What the other lacks.
+    /// The difference.
     #[must_use]
     pub fn minus(&self, other: &Self) -> Self {
         self.complement().union(other).complement()
@@ -97,12 +93,12 @@ impl Ranges {
         self.iter().map(|range| ceil(range.start, every)..floor(range.end, every)).collect()
     }
 
-    /// The same in at most so many ranges: the shortest gaps are filled.
+    /// A superset with at most `max` ranges: the shortest gaps are filled.
     #[must_use]
-    pub(crate) fn coarsened(&self, most: usize) -> Self {
+    pub(crate) fn coarsened(&self, max: usize) -> Self {
         let mut gaps: Vec<_> = self.0.windows(2).map(|pair| pair[0].1..pair[1].0).collect();
         gaps.sort_by_key(|gap| gap.start.abs_diff(gap.end));
-        gaps.truncate(self.0.len().saturating_sub(most));
+        gaps.truncate(self.0.len().saturating_sub(max));
         self.iter().chain(gaps).collect()
     }
 

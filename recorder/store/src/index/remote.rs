@@ -1,4 +1,4 @@
-//! Who has what a recording has given away.
+//! The interface to whatever holds offloaded volumes: a cluster or an object store.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -6,67 +6,53 @@ use std::sync::{Arc, OnceLock};
 
 use tidewire_table::TableName;
 
-use super::remote_file::Loans;
+use super::remote_file::RemoteFiles;
 use super::volumes::Content;
 use crate::catalog::TopicMeta;
 
-/// Has the files of volumes that are not in a recording.
-pub trait Lend: Debug + Send + Sync {
-    /// The files of a volume. As long as nothing in it is changed, the same ones come again.
+/// Provides the files of offloaded volumes.
+pub trait RemoteVolumes: Debug + Send + Sync {
+    /// The files of a volume. An unchanged volume yields the same files again.
     ///
     /// # Errors
-    /// Why they cannot be had.
-    fn borrow(&self, volume: u64) -> Result<Loans, String>;
+    /// Why they are unavailable.
+    #[doc(alias = "fetch")]
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String>;
 
-    /// Whether a volume may have rows of a table. This must not wait for others.
+    /// Whether a volume may have rows of a table. It must not block.
     fn may_have(&self, volume: u64, table: &TableName) -> bool {
         let _ = (volume, table);
         true
     }
 
-    /// Removes something from a volume, and says what that has then. `None` if others see to it.
-    ///
-    /// # Errors
-    /// Why it cannot be removed now.
+    /// Removes data from a volume and returns the remaining content. `None` if its holders apply the removal themselves.
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
         let _ = (volume, what);
         Ok(None)
     }
 }
 
-/// What is to be removed.
+/// What to remove. `first` and `last` are inclusive, in ns since the Unix epoch.
 pub enum Removal<'a> {
-    /// Whole tables.
     Tables(&'a dyn Fn(&TableName) -> bool),
-    /// Rows of a table.
+    /// Rows of some series, each named by its tags.
     Rows {
-        /// The table.
         table: &'a TableName,
-        /// The tags of the series that are meant.
         series: &'a [Vec<(String, String)>],
-        /// The first time, in ns since the Unix epoch.
         first: i64,
-        /// The last time.
         last: i64,
     },
-    /// Samples of a topic.
+    /// Samples of a topic, by source time.
     Samples {
-        /// The topic.
         topic: &'a str,
-        /// The first source time, in ns since the Unix epoch.
         first: i64,
-        /// The last one.
         last: i64,
     },
     /// Those samples of a topic that pass a test.
     SomeSamples {
-        /// The topic.
         topic: &'a str,
-        /// The first source time, in ns since the Unix epoch.
         first: i64,
-        /// The last one.
         last: i64,
-        /// The test.
         which: &'a SampleTest<'a>,
     },
 }
@@ -88,16 +74,16 @@ impl Removal<'_> {
     }
 }
 
-/// Says who lends what the recording in a folder has given away, if that is not for a cluster.
-pub type Find = fn(&Path) -> Option<Arc<dyn Lend>>;
+/// Finds the holder of the offloaded volumes of a recording that is not in a cluster.
+pub type Find = fn(&Path) -> Option<Arc<dyn RemoteVolumes>>;
 
 static FIND: OnceLock<Find> = OnceLock::new();
 
-/// Has each recording that this process opens ask who lends what it has given away. Only the first call counts.
-pub fn lend_by(find: Find) {
+/// Sets the finder for all recordings that this process opens. Only the first call counts.
+pub fn set_remote_finder(find: Find) {
     FIND.get_or_init(|| find);
 }
 
-pub fn find(dir: &Path) -> Option<Arc<dyn Lend>> {
+pub fn find(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
     FIND.get().and_then(|find| find(dir))
 }

@@ -1,4 +1,4 @@
-//! Files of volumes that others keep.
+//! Descriptions of the files in offloaded volumes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,43 +10,40 @@ use tidewire_table::part::ReadAt;
 
 use super::{Entry, Kind};
 use crate::catalog::tables::Table;
-use crate::catalog::{TopicMeta, sum};
+use crate::catalog::{TopicMeta, descriptor_crc};
 
-/// Numbers of borrowed files: far above those of own ones.
-static NEXT: AtomicU64 = AtomicU64::new(1 << 63);
+/// Numbers for remote files, far above those of local ones.
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1 << 63);
 
-/// A file of a volume, as the recorder that has it tells of it.
+/// A file of a volume, as its holder describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
-    /// Its number there.
+    /// Its number at the holder.
     pub number: u64,
     /// Whether it has samples of topics, not rows.
     pub samples: bool,
-    /// First time.
+    /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
-    /// Last time.
     pub last: i64,
     /// Rows or samples.
     pub rows: u64,
-    /// Its length.
     pub bytes: u64,
-    /// The topics of its samples, by their numbers there.
+    /// The topics of its samples, by the holder's ids.
     #[serde(default)]
     pub topics: Vec<(u32, TopicName)>,
-    /// The tables of its rows, if that is known: it is not opened for others then.
+    /// Its tables, if known. Queries for other tables then do not open it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<Table>,
-    /// The series of its samples, if they are known: it is only opened once somebody asks for them then.
+    /// Its series, if known. It is then opened only when their samples are read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub series: Vec<Heard>,
+    pub series: Vec<SeriesSummary>,
 }
 
-/// What a file has of the samples of one topic from one collection point.
+/// The totals of one topic and collection point in a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
+pub struct SeriesSummary {
     /// The topic's number in [`Item::topics`].
     pub topic: u32,
-    /// The collection point.
     pub point: String,
     /// Samples, disposes and unregisters included.
     pub samples: u64,
@@ -54,38 +51,32 @@ pub struct Heard {
     pub alive: u64,
     /// Payload bytes.
     pub bytes: u64,
-    /// The first source time, in ns since the Unix epoch.
+    /// The first and the last source time, in ns since the Unix epoch.
     pub first: i64,
-    /// The last one.
     pub last: i64,
 }
 
-/// What tells a topic from others, to any store.
+/// Identifies a topic across stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicName {
-    /// Its name.
     pub name: String,
-    /// Its type's name.
     pub type_name: String,
-    /// Whether it has keys.
     pub keyed: bool,
-    /// Tells descriptions of the type apart.
+    /// The checksum of the type descriptor.
     pub sum: u32,
 }
 
-/// A file that somebody lends.
+/// A file on another recorder or in an object store.
 #[derive(Clone, Debug)]
-pub struct Loan {
-    /// What is known of it.
+pub struct RemoteFile {
     pub item: Item,
-    /// Who has it, and where, for errors.
+    /// Its location, for error messages.
     pub path: PathBuf,
-    /// Its bytes.
     pub file: Arc<dyn ReadAt>,
 }
 
-/// All files of a volume. As long as nothing in it is changed, the same ones are lent again.
-pub type Loans = Arc<Vec<Loan>>;
+/// All files of a volume. An unchanged volume yields the same `Arc` again.
+pub type RemoteFiles = Arc<Vec<RemoteFile>>;
 
 impl Item {
     /// Whether it may have rows of a table.
@@ -97,24 +88,31 @@ impl Item {
     }
 }
 
-impl Loan {
-    /// As if it were listed here.
+impl RemoteFile {
+    /// An index entry as if the file were local.
     pub fn entry(&self, seq: u64) -> Entry {
         let Item { samples, first: min, last: max, rows, bytes, .. } = self.item;
         let kind = if samples { Kind::Samples } else { Kind::Tables };
-        Entry { kind, number: NEXT.fetch_add(1, Ordering::Relaxed), seq, min, max, rows, bytes }
+        Entry {
+            kind,
+            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
+            seq,
+            min,
+            max,
+            rows,
+            bytes,
+        }
     }
 }
 
 impl TopicName {
-    /// Whether both have one name and type, however well that is known.
+    /// Whether name and type name are equal, whatever the descriptors.
     pub(crate) fn is_called(&self, other: &Self) -> bool {
         (&self.name, &self.type_name, self.keyed) == (&other.name, &other.type_name, other.keyed)
     }
 
-    /// What others know a topic by.
     pub fn of(meta: &TopicMeta) -> Self {
         let (name, type_name) = (meta.name.clone(), meta.type_name.clone());
-        Self { name, type_name, keyed: meta.keyed, sum: sum(meta) }
+        Self { name, type_name, keyed: meta.keyed, sum: descriptor_crc(meta) }
     }
 }

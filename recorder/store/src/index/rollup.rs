@@ -11,7 +11,6 @@ use crate::StoreError;
 use crate::catalog::retention::selects;
 use crate::files::{self, Files};
 
-/// File name inside a recording.
 const FILE: &str = "rollups.json";
 
 /// First letters of the retention policies that have rollups.
@@ -20,7 +19,7 @@ pub const PREFIX: &str = "rollup_";
 /// The column of a rollup that counts the rows of a window.
 pub const ROWS: &str = "_rows";
 
-/// Rollups of some topics and tables, and how far they have come.
+/// The rollups of some topics and tables, and their progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollup {
     /// Names of topics and tables, as a shell pattern.
@@ -31,11 +30,12 @@ pub struct Rollup {
     pub through: u64,
     /// Windows before this time are whole, ns since the Unix epoch.
     pub until: i64,
-    /// Rows of all its tables may have expired before this time. Earlier releases wrote it; now the [`Marks`] say this for each table.
+    /// Rows of all its tables may have expired before this time. Earlier releases wrote it. Now the
+    /// [`Marks`](crate::rollups::Marks) record this for each table.
     pub fixed: i64,
     /// Windows before this time may be gone themselves.
     pub from: i64,
-    /// Windows from this time on know where their values lie, so that percentiles can come from them. Older programs did not write it.
+    /// Windows from this time on have sketches for percentiles. Older releases did not write it.
     #[serde(default = "never")]
     pub sketched: i64,
 }
@@ -91,7 +91,7 @@ impl Rollup {
         selects(&self.tables, name)
     }
 
-    /// Whether a table has rollups of others.
+    /// Whether a table is a rollup.
     pub fn is_one(table: &TableName) -> bool {
         table.policy.starts_with(PREFIX)
     }
@@ -101,8 +101,8 @@ impl Rollup {
         time.div_euclid(self.every).saturating_mul(self.every)
     }
 
-    /// The stretch of some times for which rollups stand, if some rows from `since` on are not in them. It ends with whole windows.
-    /// Where rows may have gone, a window counts if it begins in these times.
+    /// The part of a time range that the rollup can serve, if it lacks some rows from `since` on. It consists of whole windows.
+    /// Where rows may have expired, a window counts if it begins in the range.
     pub fn stretch(&self, times: &RangeInclusive<i64>, since: i64) -> Range<i64> {
         let (first, end) = (*times.start(), times.end().saturating_add(1));
         let from = self.window(first.saturating_add(self.every - 1)).max(first).max(self.from);
@@ -113,7 +113,7 @@ impl Rollup {
         from..until.min(self.window(since)).min(self.until)
     }
 
-    /// The part of a stretch in which rows may have gone.
+    /// The part of such a range in which rows may have expired.
     pub fn gone(&self, stretch: &Range<i64>) -> Range<i64> {
         let end = self.window(self.fixed.saturating_add(self.every - 1));
         stretch.start..stretch.end.min(end)
@@ -129,8 +129,8 @@ impl Rollup {
         }
     }
 
-    /// From which time on rows are meant that came under a seq and lie between two times: all that are new to the rollup, of others
-    /// those from `open` on. `None` if there are none.
+    /// The time from which rows with this seq and time range count: all if they are newer than the rollup, else from `open` on.
+    /// `None` if none count.
     pub(crate) fn since(&self, seq: u64, (first, last): (i64, i64), open: i64) -> Option<i64> {
         let from = if seq > self.through { i64::MIN } else { open };
         (first < self.until && last >= from).then_some(from)
@@ -142,7 +142,7 @@ impl Rollup {
         open.min().copied().unwrap_or(i64::MAX)
     }
 
-    /// How far the rollups of a recording have come. They can be made again from the rows, so one that cannot be read has none.
+    /// Reads the progress of a recording's rollups. An unreadable file counts as empty, since rollups can be rebuilt.
     pub(crate) fn read(dir: &Path) -> Vec<Self> {
         let Ok(bytes) = std::fs::read(dir.join(FILE)) else { return Vec::new() };
         let all: Vec<Self> = crate::json::decode_each(&bytes).unwrap_or_default();

@@ -10,35 +10,30 @@ use super::{Entry, Kind};
 use crate::files::{self, Files};
 use crate::{StoreError, json};
 
-/// Which volumes there are.
 pub(crate) const FILE: &str = "volumes.json";
 
-/// What a recording had before some time when the volume was begun, and no earlier volume has.
+/// The data before some time that existed when the volume was begun, and is in no earlier volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
-    /// Tells it from others. Later ones have higher numbers.
+    /// Later volumes have higher ids.
     pub id: u64,
     /// The last journal seq then: what is newer is in later volumes, or in none.
     pub seq: u64,
-    /// The first time that it has nothing of, in ns since the Unix epoch.
+    /// The exclusive end, in ns since the Unix epoch.
     pub until: i64,
-    /// What it had when it was given away. `None`: it is here.
+    /// Its content when it was offloaded. `None` while it is local.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away: Option<Content>,
 }
 
-/// What is in a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// First time, in ns since the Unix epoch.
+    /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
-    /// Last time.
     pub last: i64,
     /// Rows of tables. One that was written twice may count twice.
     pub rows: u64,
-    /// Samples of topics.
     pub samples: u64,
-    /// Bytes on disk.
     pub bytes: u64,
 }
 
@@ -51,11 +46,9 @@ impl Default for Content {
 /// A volume as it is in one recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VolumeState {
-    /// Its number and bounds.
     pub volume: Volume,
-    /// What it has.
     pub content: Content,
-    /// Whether its files are here and have nothing else, so that they can be lent.
+    /// Whether its files are local and contain nothing else, so that they can be served.
     pub is_ready: bool,
 }
 
@@ -65,10 +58,10 @@ pub struct Volumes {
     volumes: Vec<Volume>,
 }
 
-/// Tells versions of the file apart.
+/// Identifies a version of the file.
 pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
 
-/// Whether a recording has volumes that another one of the cluster does not have.
+/// Whether `recording` holds a volume that `other` has offloaded.
 ///
 /// # Errors
 /// One of them cannot be read.
@@ -101,7 +94,6 @@ impl Volumes {
         Some((meta.ino(), meta.mtime(), meta.mtime_nsec(), meta.len()))
     }
 
-    /// All of them.
     pub fn iter(&self) -> impl Iterator<Item = &Volume> {
         self.volumes.iter()
     }
@@ -132,7 +124,7 @@ impl Volumes {
         is_new
     }
 
-    /// Whose it is what has a seq and a time.
+    /// The volume of the data with this seq and time.
     pub(crate) fn of(&self, seq: u64, time: i64) -> Option<&Volume> {
         // Most of what comes is newer than all volumes.
         self.volumes.last().filter(|last| seq <= last.seq && time < last.until)?;
@@ -146,8 +138,8 @@ impl Volumes {
         self.of(entry.seq, entry.min)
     }
 
-    /// Where a file reaches beyond its volume, if it does.
-    pub(crate) fn cut(&self, entry: &Entry) -> Option<i64> {
+    /// The time at which a file has to be split, if it spans two volumes.
+    pub(crate) fn split_time(&self, entry: &Entry) -> Option<i64> {
         let volume = self.of_file(entry)?;
         (entry.max >= volume.until).then_some(volume.until)
     }
@@ -156,12 +148,12 @@ impl Volumes {
         self.of_file(entry).is_some_and(|volume| volume.away.is_some())
     }
 
-    /// The volumes that are not here.
+    /// The offloaded volumes.
     pub(crate) fn away(&self) -> impl Iterator<Item = (&Volume, Content)> {
         self.volumes.iter().filter_map(|volume| Some((volume, volume.away?)))
     }
 
-    /// Times at which files have to end that have nothing newer than a seq.
+    /// The times at which files with data up to a seq have to end.
     pub(crate) fn ends(&self, seq: u64) -> impl Iterator<Item = i64> {
         let from = self.volumes.partition_point(|volume| volume.seq < seq);
         self.volumes[from..].iter().map(|volume| volume.until)
@@ -206,13 +198,21 @@ mod tests {
             [of(1, 0), of(10, 99), of(10, 100), of(10, 250)],
             [Some(3), Some(3), Some(5), Some(9)]
         );
-        // Late rows, and what nobody has yet.
+        // Late rows, and rows in no volume yet.
         assert_eq!(
             [of(11, 0), of(30, 299), of(30, 300), of(31, 0)],
             [Some(9), Some(9), None, None]
         );
         let cut = |seq, min, max| {
-            volumes.cut(&Entry { kind: Kind::Tables, number: 1, seq, min, max, rows: 1, bytes: 1 })
+            volumes.split_time(&Entry {
+                kind: Kind::Tables,
+                number: 1,
+                seq,
+                min,
+                max,
+                rows: 1,
+                bytes: 1,
+            })
         };
         assert_eq!(
             [cut(10, 0, 99), cut(10, 0, 100), cut(10, 100, 500)],

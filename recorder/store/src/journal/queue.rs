@@ -5,13 +5,13 @@ use std::time::Instant;
 use super::record::{MARK_BODY, PREFIX};
 use crate::base::worker::{Refusal, WorkerStatus};
 
-/// Room for the mark at the head of every group commit.
+/// Space for the mark at the head of every group commit.
 pub const MARK: usize = PREFIX + MARK_BODY;
 
 /// A group commit that has not begun.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// Journal records behind room for a mark; empty when there is nothing to commit.
+    /// Space for a mark, then journal records. Empty if there is nothing to commit.
     pub bytes: Vec<u8>,
     pub first_seq: u64,
     pub last_seq: u64,
@@ -52,7 +52,7 @@ impl CommitQueue {
         first
     }
 
-    /// Appends a record to the group commit that comes next; whether to wake its thread.
+    /// Appends a record to the next group commit. Returns whether to wake the commit thread.
     pub fn push(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Vec<u8>)) -> bool {
         let batch = &mut self.batch;
         let idle = batch.bytes.is_empty();
@@ -67,7 +67,7 @@ impl CommitQueue {
         let waiting = batch.bytes.len();
         self.backlog += waiting - before;
         self.total_bytes += (waiting - before) as u64;
-        // The committing thread sleeps through the interval; a full batch wakes it once.
+        // The commit thread sleeps through the interval. A full batch wakes it once.
         idle || (waiting >= full && before < full)
     }
 

@@ -23,7 +23,7 @@ const KIND_ROWS: u8 = 6;
 /// A sample's fixed part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleHead {
-    /// Place in the order of appends, from 1.
+    /// Position in the journal, from 1.
     pub seq: u64,
     /// Series: (topic, point), see the catalog.
     pub series: u32,
@@ -36,7 +36,6 @@ pub struct SampleHead {
 }
 
 impl SampleHead {
-    /// That of a sample in a series.
     pub fn of(info: &SampleInfo, seq: u64, series: u32) -> Self {
         Self {
             seq,
@@ -51,18 +50,15 @@ impl SampleHead {
     }
 }
 
-/// A decoded record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
     Sample {
         head: SampleHead,
         payload: &'a [u8],
     },
-    /// Rows of tables, written together.
+    /// A batch of rows: see `tidewire_table::wire`.
     Rows {
-        /// Place in the order of appends, from 1.
         seq: u64,
-        /// A batch, see `tidewire_table::wire`.
         batch: &'a [u8],
     },
     /// First in every group commit: everything up to this seq was on disk before the commit began.
@@ -80,14 +76,14 @@ pub enum Record<'a> {
         topic: u32,
         point: &'a str,
     },
-    /// Catalog: no seq up to this one is given out after the next opening.
+    /// Catalog: no seq up to this one is assigned after the next opening.
     Reserve {
         through: u64,
     },
 }
 
 impl Record<'_> {
-    /// Its place in the order of appends, if it has one.
+    /// Its position in the journal, if it has one.
     pub fn seq(&self) -> Option<u64> {
         match self {
             Self::Sample { head, .. } => Some(head.seq),
@@ -116,19 +112,19 @@ pub fn put_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
     seal(out, start);
 }
 
-/// Bytes of a rows record with a batch of so many.
+/// The size of a rows record with a batch of this size.
 pub fn rows_len(batch: usize) -> usize {
     PREFIX + ENTRY_FIXED + batch
 }
 
-/// Checksum of a batch, which [`rows_head`] wants: it takes longer than one likes to hold a lock.
+/// The checksum of a batch for [`rows_head`]. It is computed beforehand, outside the lock.
 pub fn batch_crc(batch: &[u8]) -> crc32fast::Hasher {
     let mut crc = crc32fast::Hasher::new();
     crc.update(batch);
     crc
 }
 
-/// What comes before a batch of so many bytes and rows in its record.
+/// The part of a rows record that precedes its batch.
 pub fn rows_head(
     seq: u64,
     bytes: usize,
@@ -149,12 +145,10 @@ pub fn rows_head(
     head
 }
 
-/// Bytes of a sample record.
 pub fn sample_len(payload: usize) -> usize {
     PREFIX + SAMPLE_FIXED + payload
 }
 
-/// A whole mark record.
 pub fn mark(durable: u64) -> [u8; PREFIX + MARK_BODY] {
     let mut out = [0u8; PREFIX + MARK_BODY];
     out[PREFIX] = KIND_MARK;
@@ -165,17 +159,14 @@ pub fn mark(durable: u64) -> [u8; PREFIX + MARK_BODY] {
     out
 }
 
-/// Appends a catalog topic record.
 pub fn put_topic(out: &mut Vec<u8>, id: u32, json: &[u8]) {
     put_entry(out, KIND_TOPIC, id, 0, json);
 }
 
-/// Appends a catalog series record.
 pub fn put_series(out: &mut Vec<u8>, id: u32, topic: u32, point: &str) {
     put_entry(out, KIND_SERIES, id, topic, point.as_bytes());
 }
 
-/// Appends a catalog reservation.
 pub fn put_reserve(out: &mut Vec<u8>, through: u64) {
     put_entry(out, KIND_RESERVE, 0, 0, &through.to_le_bytes());
 }
@@ -198,12 +189,10 @@ fn seal(out: &mut [u8], start: usize) {
     out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// What stands at an offset.
+/// The result of reading at an offset.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// A whole record that ends at this offset.
     Record(Record<'a>, usize),
-    /// The buffer ends here.
     End,
     /// The buffer ends inside what may be a record.
     Cut,

@@ -1,7 +1,7 @@
-//! Samples out of something that can be asked for them again, such as a file: they need no journal.
+//! Bulk load: writes samples straight to files, without the journal. Their source, such as an imported file, must be repeatable.
 //!
-//! Blocks are encoded on all processors, and go into files as they are ready. A file counts once it is whole: what a crash takes
-//! back has to be loaded again. `crew` shares the work out, `writer` makes the files.
+//! Blocks are encoded on all cores. A file counts once it is complete and listed, so what a crash takes back has to be loaded
+//! again.
 
 mod output;
 mod workers;
@@ -15,18 +15,18 @@ use tidewire_idl::Sample;
 
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
-use crate::samples::block::framed::Held;
+use crate::samples::block::framed::FramedSample;
 use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::{MAX_ROWS, Rows};
-use crate::samples::buffer::STRETCH;
+use crate::samples::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
+use crate::samples::buffer::BLOCK_PERIOD_NS;
 use crate::{Store, StoreError};
-use workers::{Crew, Job};
+use workers::{Job, Workers};
 
-/// Whoever reads one sample of a frame decompresses all of it: so much, or a single sample.
-const FRAME: usize = 16 << 20;
+/// Reading one sample decompresses its whole frame, so a larger frame is kept only if it has a single sample.
+const MAX_FRAME_BYTES: usize = 16 << 20;
 
-/// Loads samples into a store. They are in the recording once [`Self::finish`] has returned; some may be there before. Others that
-/// record into the store are not held up, and its followers do not hear of what is loaded.
+/// A bulk load. Its samples are in the recording once [`Self::finish`] has returned, and some may be there earlier. It does not
+/// block other writers, and feeds do not report its samples.
 ///
 /// ```
 /// use tidewire_idl::{Sample, SampleInfo};
@@ -48,21 +48,21 @@ const FRAME: usize = 16 << 20;
 #[derive(Debug)]
 pub struct Load<'a> {
     store: &'a Store,
-    /// Places in `series`.
+    /// Positions in `series`.
     known: HashMap<TopicId, HashMap<Arc<str>, usize>>,
     series: Vec<Series>,
     frame: Option<Frame>,
-    crew: Crew,
+    workers: Workers,
 }
 
 #[derive(Debug)]
 struct Series {
     id: u32,
     plan: Option<Arc<Plan>>,
-    /// Open blocks, one for each stretch of time: nearly always one.
-    open: Vec<Rows>,
+    /// Open blocks, one for each period: nearly always one.
+    open: Vec<OpenBlock>,
     /// Samples whose payloads lie in the frame.
-    held: Vec<Held>,
+    framed: Vec<FramedSample>,
 }
 
 #[derive(Debug)]
@@ -72,30 +72,30 @@ struct Frame {
 }
 
 impl Store {
-    /// Begins to load samples.
+    /// Begins a bulk load.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// A thread cannot be started.
     pub fn load(&self) -> Result<Load<'_>, StoreError> {
-        let crew = Crew::start(&self.shared)?;
-        Ok(Load { store: self, known: HashMap::new(), series: Vec::new(), frame: None, crew })
+        let workers = Workers::start(&self.shared)?;
+        Ok(Load { store: self, known: HashMap::new(), series: Vec::new(), frame: None, workers })
     }
 }
 
 impl Load<'_> {
-    /// Takes a sample in, unless a [`Gate`](crate::Gate) stops it. Waits while too many are on their way.
+    /// Adds a sample, unless a [`WriteHook`](crate::WriteHook) rejects it. Blocks under backpressure.
     ///
     /// # Errors
-    /// The disk refuses: then everything that is not in the recording yet has to be loaded again.
+    /// The disk fails. Everything that is not in the recording yet has to be loaded again.
     pub fn append(&mut self, topic: TopicId, sample: Sample) -> Result<(), StoreError> {
         let (size, max) = (sample.payload.len(), MAX_BODY - SAMPLE_FIXED);
         if size > max {
             return Err(StoreError::TooLarge { bytes: size, max });
         }
-        let mut told = None;
-        let passes = self.store.inspect(topic, &sample, &mut told)?;
-        if let Some(told) = told {
-            self.store.shared.write(told)?;
+        let mut findings = None;
+        let passes = self.store.inspect(topic, &sample, &mut findings)?;
+        if let Some(findings) = findings {
+            self.store.shared.write(findings)?;
             if !passes {
                 return Ok(());
             }
@@ -105,36 +105,30 @@ impl Load<'_> {
         // It gets a seq with its file.
         let head = SampleHead::of(&info, 0, self.series[at].id);
         match self.frame.as_ref().and_then(|frame| frame.place(&sample.payload)) {
-            Some(place) => self.series[at].held.push(Held { head, place }),
+            Some(place) => self.series[at].framed.push(FramedSample { head, place }),
             None => self.place(at, &head, &sample.payload)?,
         }
         Ok(())
     }
 
-    /// Payloads that come from now on may lie in `plain`, which `packed` holds as zstd frames. Where they are most of it, the frames
-    /// are kept as they are.
-    ///
-    /// # Errors
-    /// As [`Self::append`].
+    /// Announces that the following payloads may be slices of `plain`, which `packed` holds as zstd frames. If they make up most of
+    /// it, the frames are stored without recompression.
     pub fn enter(&mut self, packed: Bytes, plain: Bytes) -> Result<(), StoreError> {
         self.leave()?;
         self.frame = Some(Frame { packed, plain });
         Ok(())
     }
 
-    /// No more payloads lie in the frames.
-    ///
-    /// # Errors
-    /// As [`Self::append`].
+    /// Ends what [`Self::enter`] began.
     pub fn leave(&mut self) -> Result<(), StoreError> {
         let Some(frame) = self.frame.take() else { return Ok(()) };
         for at in 0..self.series.len() {
-            let held = std::mem::take(&mut self.series[at].held);
-            if held.is_empty() {
+            let framed = std::mem::take(&mut self.series[at].framed);
+            if framed.is_empty() {
                 continue;
             }
-            if !frame.is_of(&held, self.store.shared.options.block_bytes) {
-                for Held { head, place } in held {
+            if !frame.is_of(&framed, self.store.shared.options.block_bytes) {
+                for FramedSample { head, place } in framed {
                     self.place(at, &head, &frame.plain[place.start as usize..place.end as usize])?;
                 }
                 continue;
@@ -144,15 +138,12 @@ impl Load<'_> {
                 self.send(at, Job::Rows(rows))?;
             }
             let (packed, plain) = (frame.packed.clone(), frame.plain.clone());
-            self.send(at, Job::Framed { held, packed, plain })?;
+            self.send(at, Job::Framed { framed, packed, plain })?;
         }
         Ok(())
     }
 
     /// Returns once all samples are in the recording, on disk.
-    ///
-    /// # Errors
-    /// As [`Self::append`].
     pub fn finish(mut self) -> Result<(), StoreError> {
         self.leave()?;
         for at in 0..self.series.len() {
@@ -160,7 +151,7 @@ impl Load<'_> {
                 self.send(at, Job::Rows(rows))?;
             }
         }
-        self.crew.finish()
+        self.workers.finish()
     }
 
     fn series(&mut self, topic: TopicId, point: &Arc<str>) -> Result<usize, StoreError> {
@@ -173,21 +164,23 @@ impl Load<'_> {
         let id = state.topics.series_at(topic, point)?;
         drop(state);
         self.known.entry(topic).or_default().insert(point.clone(), self.series.len());
-        self.series.push(Series { id, plan, open: Vec::new(), held: Vec::new() });
+        self.series.push(Series { id, plan, open: Vec::new(), framed: Vec::new() });
         Ok(self.series.len() - 1)
     }
 
     /// Puts a sample into its open block.
     fn place(&mut self, at: usize, head: &SampleHead, payload: &[u8]) -> Result<(), StoreError> {
-        let period = (head.source_time.div_euclid(STRETCH), 0);
+        let period = (head.source_time.div_euclid(BLOCK_PERIOD_NS), 0);
         let open = &mut self.series[at].open;
         let own = open.iter().position(|rows| rows.period == period).unwrap_or_else(|| {
-            open.push(Rows::new(head.series, period));
+            open.push(OpenBlock::new(head.series, period));
             open.len() - 1
         });
         let rows = &mut open[own];
         rows.push(head, payload);
-        if rows.payload.len() >= self.store.shared.options.block_bytes || rows.len() >= MAX_ROWS {
+        if rows.payload.len() >= self.store.shared.options.block_bytes
+            || rows.len() >= MAX_BLOCK_SAMPLES
+        {
             let rows = open.swap_remove(own);
             self.send(at, Job::Rows(rows))?;
         }
@@ -196,27 +189,27 @@ impl Load<'_> {
 
     fn send(&mut self, at: usize, job: Job) -> Result<(), StoreError> {
         let Series { id, plan, .. } = &self.series[at];
-        self.crew.send(*id, plan.clone(), job)
+        self.workers.send(*id, plan.clone(), job)
     }
 }
 
 impl Frame {
-    /// Where a payload lies, if it does.
+    /// The position of a payload in the frame, if it is a slice of it.
     fn place(&self, payload: &Bytes) -> Option<std::ops::Range<u32>> {
         let start = (payload.as_ptr() as usize).checked_sub(self.plain.as_ptr() as usize)?;
         let end = start.checked_add(payload.len()).filter(|end| *end <= self.plain.len())?;
         Some(u32::try_from(start).ok()?..u32::try_from(end).ok()?)
     }
 
-    /// Whether samples of one series are worth to keep it: they take most of it, and make a block.
-    fn is_of(&self, held: &[Held], enough: usize) -> bool {
-        let bytes: usize = held.iter().map(|held| held.place.len()).sum();
-        let period = |held: &Held| held.head.source_time.div_euclid(STRETCH);
+    /// Whether to store the frame for these samples of one series: they make up most of it, and fill a block.
+    fn is_of(&self, framed: &[FramedSample], enough: usize) -> bool {
+        let bytes: usize = framed.iter().map(|framed| framed.place.len()).sum();
+        let period = |framed: &FramedSample| framed.head.source_time.div_euclid(BLOCK_PERIOD_NS);
         bytes >= enough.min(self.plain.len())
             && bytes / 3 >= self.plain.len() / 4
-            && (self.plain.len() <= FRAME || held.len() == 1)
-            && held.len() <= MAX_ROWS
+            && (self.plain.len() <= MAX_FRAME_BYTES || framed.len() == 1)
+            && framed.len() <= MAX_BLOCK_SAMPLES
             && self.packed.len() < bytes
-            && held.iter().all(|other| period(other) == period(&held[0]))
+            && framed.iter().all(|other| period(other) == period(&framed[0]))
     }
 }

@@ -1,4 +1,4 @@
-//! A file of samples that grows block by block.
+//! A sample file that is written block by block.
 
 use std::path::PathBuf;
 
@@ -11,22 +11,21 @@ use crate::samples::block::encode::Sealed;
 use crate::samples::directory::{Block, Directory};
 use crate::samples::file::{end, start};
 
-/// One that has no name yet, and goes if it never gets one.
+/// A temporary file. Dropping it before [`Self::end`] removes it.
 pub struct Output<'a> {
     shared: &'a Shared,
     number: u64,
     temporary: PathBuf,
     file: Box<dyn LogFile>,
-    /// Bytes written.
     len: u64,
-    /// Their seqs count from the first one that the file gets.
+    /// Their seqs are relative to the file's first seq.
     blocks: Vec<Block>,
     named: bool,
 }
 
 impl<'a> Output<'a> {
     pub fn begin(shared: &'a Shared) -> Result<Self, StoreError> {
-        shared.settle_index()?;
+        shared.confirm_index()?;
         let number = shared.next_part.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let temporary = shared.temporary(number)?;
         let failed = || StoreError::io(&temporary, "write");
@@ -41,7 +40,7 @@ impl<'a> Output<'a> {
         &self.blocks
     }
 
-    /// Appends a block; its header's seqs count from the first one that the file gets.
+    /// Appends a block whose seqs are relative to the file's first seq.
     pub fn add(&mut self, series: u32, Sealed { header, data }: Sealed) -> Result<(), StoreError> {
         self.file.append(&data).map_err(StoreError::io(&self.temporary, "write"))?;
         self.blocks.push(Block { series, offset: self.len, header });
@@ -49,7 +48,7 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    /// Gives it its name. It is on disk when this returns, and not yet listed.
+    /// Completes the file durably, without listing it.
     pub fn end(mut self, first: u64, seq: u64) -> Result<Entry, StoreError> {
         let mut blocks = std::mem::take(&mut self.blocks);
         for Block { header, .. } in &mut blocks {
@@ -84,7 +83,7 @@ impl<'a> Output<'a> {
 impl Drop for Output<'_> {
     fn drop(&mut self) {
         if !self.named {
-            // On a disk that refuses, this may fail too: the next opening removes it.
+            // If this fails too, the next opening removes the file.
             let _ = self.shared.options.files.remove(&self.temporary);
         }
     }

@@ -1,4 +1,4 @@
-//! Blocks into files, and files into the recording.
+//! Writes the blocks of a bulk load to files, and lists those in the index.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Place;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 
 use super::output::Output;
-use super::workers::{Due, Room};
+use super::workers::{Budget, PendingBlocks};
 use crate::StoreError;
 use crate::base::layout::PARTS;
 use crate::base::worker::Refusal;
@@ -18,14 +18,14 @@ use crate::manifest::{Manifest, WITH_EXCERPTS};
 use crate::recovery::coverage::LOADING;
 use crate::samples::block::encode::Sealed;
 use crate::samples::block::framed::Encoded;
-use crate::samples::buffer::STRETCH;
+use crate::samples::buffer::BLOCK_PERIOD_NS;
 
-/// Bytes after which the first files are listed: not much is lost if somebody ends it soon. Later ones may have twice as many each time.
-const FIRST: u64 = 1 << 20;
-/// Files have no more than this. Four of them are more than what small files are joined to.
-const ENOUGH: u64 = 48 << 20;
+/// The first files are listed after this many bytes, so that an early interruption loses little. The size doubles each time.
+const FIRST_FILE_BYTES: u64 = 1 << 20;
+/// The largest file. Four of them exceed the limit of compaction, so they are not merged.
+const MAX_FILE_BYTES: u64 = 48 << 20;
 
-/// Topics that are kept equally long share a file, unless they lie far apart in time.
+/// Topics with equal retention share a file, unless they are far apart in time.
 type Class = (Option<Duration>, i64);
 
 pub struct Writer<'a> {
@@ -34,7 +34,7 @@ pub struct Writer<'a> {
     /// Bytes and samples in them.
     bytes: u64,
     samples: u64,
-    /// Bytes that are worth it to list them.
+    /// The size at which the files are listed.
     enough: u64,
     has_excerpts: bool,
 }
@@ -46,15 +46,19 @@ impl<'a> Writer<'a> {
             files: BTreeMap::new(),
             bytes: 0,
             samples: 0,
-            enough: FIRST,
+            enough: FIRST_FILE_BYTES,
             has_excerpts: false,
         }
     }
 
     /// Writes what comes until there is no more.
-    pub fn run(mut self, due: &Receiver<Option<Due>>, room: &Room) -> Result<(), StoreError> {
+    pub fn run(
+        mut self,
+        due: &Receiver<Option<PendingBlocks>>,
+        budget: &Budget,
+    ) -> Result<(), StoreError> {
         let reserve = self.shared.options.min_free_bytes;
-        self.write(due, room).map_err(|error| {
+        self.write(due, budget).map_err(|error| {
             match Refusal::of(&self.shared.options, &self.shared.dir, &error) {
                 full @ Refusal::Full { .. } => full.error(reserve),
                 Refusal::Failing { .. } => error,
@@ -62,10 +66,14 @@ impl<'a> Writer<'a> {
         })
     }
 
-    fn write(&mut self, due: &Receiver<Option<Due>>, room: &Room) -> Result<(), StoreError> {
-        // Whoever goes without a word leaves what is not listed yet.
+    fn write(
+        &mut self,
+        due: &Receiver<Option<PendingBlocks>>,
+        budget: &Budget,
+    ) -> Result<(), StoreError> {
+        // A closed channel aborts the load and discards what is not listed yet.
         while let Ok(next) = due.recv() {
-            let Some(Due { series, encoded, cost }) = next else { return self.publish() };
+            let Some(PendingBlocks { series, encoded, cost }) = next else { return self.publish() };
             self.shared.refusal().map_or(Ok(()), Err)?;
             let Encoded { blocks, has_excerpts } =
                 encoded.recv().map_err(|_| StoreError::Closed)?;
@@ -73,7 +81,7 @@ impl<'a> Writer<'a> {
             for sealed in blocks {
                 self.add(series, sealed)?;
             }
-            room.give(cost);
+            budget.release(cost);
             if self.bytes >= self.enough {
                 self.publish()?;
             }
@@ -86,7 +94,7 @@ impl<'a> Writer<'a> {
             let state = self.shared.state.lock();
             state.tables.keep.age(&state.topics.name_of(series))
         };
-        let class = (age, sealed.header.min_time.div_euclid(STRETCH));
+        let class = (age, sealed.header.min_time.div_euclid(BLOCK_PERIOD_NS));
         let file = match self.files.entry(class) {
             Place::Occupied(file) => file.into_mut(),
             Place::Vacant(free) => free.insert(Output::begin(self.shared)?),
@@ -98,7 +106,7 @@ impl<'a> Writer<'a> {
         file.add(series, sealed)
     }
 
-    /// Lists the files that there are.
+    /// Lists the open files in the index.
     fn publish(&mut self) -> Result<(), StoreError> {
         if self.files.is_empty() {
             return Ok(());
@@ -124,7 +132,7 @@ impl<'a> Writer<'a> {
         // The next opening removes it otherwise.
         let _ = std::fs::remove_file(marker);
         (self.bytes, self.samples) = (0, 0);
-        self.enough = (self.enough * 2).min(ENOUGH);
+        self.enough = (self.enough * 2).min(MAX_FILE_BYTES);
         listed
     }
 
@@ -141,7 +149,7 @@ impl<'a> Writer<'a> {
         }
         // The names of series are on disk before a file that has some of them.
         shared.sync_to(last)?;
-        // IMPORTANT: an index that is made anew takes the seqs of files for those of everything that is in files.
+        // IMPORTANT: seal older samples first. A rebuilt index assumes that everything up to the seq of a file is in files.
         let waiting = shared.state.lock().samples.first_seq();
         if waiting.is_some_and(|waiting| waiting < first) {
             shared.seal_samples()?;
@@ -157,7 +165,7 @@ impl<'a> Writer<'a> {
             },
             |_| {},
         )?;
-        shared.merge.notify_one();
+        shared.maintenance.notify_one();
         let topics = &mut shared.state.lock().topics;
         for (series, (samples, bytes)) in counts {
             topics.count(topics.catalog().series[series as usize].topic, samples, bytes);

@@ -1,7 +1,7 @@
-//! A consistent set of a recording's files, taken without a lock while another process writes.
+//! A consistent set of a recording's files for a backup, taken without a lock while another process writes.
 //!
-//! Files of blocks never change, so they can be copied beforehand: see [`data_files`]. A [`Checkpoint`] holds the others open, with
-//! the journal. It has everything that was acknowledged before it was taken.
+//! Data files are immutable, so they can be copied beforehand: see [`data_files`]. A [`Checkpoint`] holds the remaining files open,
+//! including the journal. It has everything that was acknowledged before it was taken.
 //!
 //! ```
 //! use tidewire_store::checkpoint::Checkpoint;
@@ -32,14 +32,14 @@ use crate::index::{Entry, Index, Listing};
 use crate::journal::segment;
 use crate::manifest::Manifest;
 
-/// How often it starts over because the index has changed meanwhile.
+/// Retries when the index changes meanwhile.
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
 const METADATA: [&str; 5] =
     [volumes::FILE, "rollups.json", "tokens.json", "imports.jsonl", "unfinished.txt"];
 
-/// A file of blocks that the index lists.
+/// A data file that the index lists.
 #[derive(Clone, Debug)]
 pub struct DataFile {
     /// Its path inside the recording.
@@ -47,10 +47,10 @@ pub struct DataFile {
     entry: Entry,
 }
 
-/// The files of blocks that a recording has now.
+/// The current data files of a recording.
 ///
 /// # Errors
-/// It is no recording, or its index cannot be read.
+/// It is not a recording, or its index cannot be read.
 pub fn data_files(dir: &Path) -> Result<Vec<DataFile>, StoreError> {
     Manifest::read(dir)?;
     Ok(Listing::read(dir)?.parts.into_iter().map(DataFile::new).collect())
@@ -85,7 +85,7 @@ pub struct OpenFile {
 /// The files of a recording as of one moment.
 #[derive(Debug)]
 pub struct Checkpoint {
-    /// Files of blocks. Those that the caller has already are not open.
+    /// Those that the caller has copied already are not open.
     pub data: Vec<(DataFile, Option<OpenFile>)>,
     /// All other files.
     pub files: Vec<OpenFile>,
@@ -94,10 +94,10 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Takes one. It writes a copy of the index into the empty folder `scratch`.
+    /// Takes a checkpoint. It writes a copy of the index into the empty folder `scratch`.
     ///
     /// # Errors
-    /// It is no recording, or a file of it is missing or cannot be read.
+    /// It is not a recording, or one of its files is missing or unreadable.
     pub fn take(
         dir: &Path,
         scratch: &Path,
@@ -126,14 +126,14 @@ impl Checkpoint {
                 files.extend(open(dir, &name)?);
             }
             files.extend(journal(dir)?);
-            // No commit in between: so no segment is gone whose records these files lack.
+            // If the index has not changed, no segment was removed whose records these files lack.
             if Listing::read(dir)? != listing || Volumes::read(dir)? != volumes {
                 continue;
             }
             if let Some(path) = missing {
                 return Err(StoreError::damaged(&path, 0, "the file is missing"));
             }
-            // After the journal: they describe all of it.
+            // After the journal, so that they describe all of it.
             for path in [catalog::path(Path::new("")), MANIFEST.into()] {
                 files.extend(open(dir, &path.to_string_lossy())?);
             }
@@ -151,10 +151,10 @@ impl Checkpoint {
     }
 }
 
-/// Damage in the files of a checkpoint that are no [`DataFile`].
+/// Verifies the files of a checkpoint other than its [`DataFile`]s.
 ///
 /// # Errors
-/// It is no recording.
+/// It is not a recording.
 pub fn verify_other_files(dir: &Path) -> Result<Vec<Problem>, StoreError> {
     let mut problems = logs_and_metadata(dir)?;
     problems
@@ -184,7 +184,7 @@ fn journal(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
     Ok(files)
 }
 
-/// The data files of format 1 below a folder. They are only ever replaced as a whole.
+/// The shard files of format 1 below a folder. They are only ever replaced as a whole.
 fn shards(dir: &Path, folder: &Path) -> Result<Vec<String>, StoreError> {
     let (path, mut names) = (dir.join(folder), Vec::new());
     let entries = match fs::read_dir(&path) {

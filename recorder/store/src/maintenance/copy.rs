@@ -1,4 +1,4 @@
-//! A whole copy of a recording beside it, in which files that never change are linked.
+//! A copy of an open recording, with hard links to its data files.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::{StoreError, catalog};
 
 impl Shared {
     pub fn copy_to(&self, dir: &Path) -> Result<(), StoreError> {
-        // A volume that begins while files are written may not be whole in them. The copy's log begins it again.
+        // A volume that begins during the flush may be incomplete in the files. The copy begins it again from the replicated log.
         let before = self.state.lock().tables.volumes.iter().last().map(|volume| volume.id);
         self.seal_all()?;
         let files = &*self.options.files;
@@ -19,7 +19,7 @@ impl Shared {
             fs::create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
         }
         let (listing, volumes) = {
-            // IMPORTANT: no file that is listed goes while this is held, and no volume.
+            // IMPORTANT: while the index is locked, no listed file is removed and no volume is offloaded.
             let index = self.index.lock();
             let volumes = self.state.lock().tables.volumes.through(before);
             for entry in &index.listing.parts {

@@ -1,4 +1,4 @@
-//! The last samples of latched topics, such as `/tf_static` or a map. They are state, so retention keeps them.
+//! The last samples of latched topics, such as `/tf_static` or a map.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,8 @@ use super::StoreReader;
 use crate::StoreError;
 use crate::catalog::TopicMeta;
 
-/// The depth of a latched topic's history: so many samples of one collection point are retained, and replayed to late readers.
+/// The deepest history of a latched topic: retention keeps this many samples of one collection point, and replay sends them to late
+/// joiners.
 pub const MAX_LATCHED_DEPTH: u32 = 64;
 
 /// The last sample of each writer. A channel of a bag may stand for several writers, so it keeps as many as its history says.

@@ -1,4 +1,4 @@
-//! All topics as one stream in order of time: what replay plays.
+//! A k-way merge of topics into one stream in time order, for replay.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BinaryHeap, VecDeque};
@@ -8,43 +8,41 @@ use std::vec;
 use tidewire_idl::Sample;
 
 use super::order::{Order, Position, Receptions};
-use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
+use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
 use crate::StoreError;
 use crate::catalog::TopicMeta;
-use crate::samples::remote::Stored;
+use crate::samples::remote::SampleSource;
 use crate::v1::path::ShardKey;
 
-/// Samples in order of time; see [`crate::StoreReader::merged`].
+/// Samples in time order: see [`crate::StoreReader::merged`].
 ///
-/// A block is decoded when the stream reaches its first sample. Files are looked at when it reaches
-/// theirs, and periods (of shards of format 1, and of the journal) when they begin. An error leaves
-/// out the block, file or shard that it names and the stream goes on.
+/// A block is decoded, and a file or period opened, when the stream reaches its first time. After an error the stream continues
+/// without the block, file or shard that it names.
 #[derive(Debug)]
 pub struct Merged {
     snapshot: Arc<Snapshot>,
     /// Series wanted with the index of their topic.
     series: Vec<(u32, usize)>,
     order: Order,
-    /// Of the time that orders.
+    /// The range of the ordering time.
     wanted: Range,
-    /// Of the source time.
+    /// The range of source times.
     range: Range,
     periods: VecDeque<(i64, Vec<ShardKey>)>,
     /// Each with its first time.
-    files: VecDeque<(i64, Stored)>,
+    files: VecDeque<(i64, SampleSource)>,
     /// Chunks that have not begun, the one that begins first on top.
     waiting: BinaryHeap<Reverse<Waiting>>,
     heads: BinaryHeap<Reverse<Head>>,
     /// The rest of each chunk that has begun, with its type.
     running: Vec<(vec::IntoIter<Sample>, Arc<TopicMeta>)>,
-    /// The type of the last sample.
     last_type: Option<Arc<TopicMeta>>,
     free: Vec<usize>,
     errors: VecDeque<StoreError>,
 }
 
-/// A chunk that has not begun: its first time, and its place among those of the same.
+/// A chunk that has not begun, ordered by its first time and then by arrival.
 #[derive(Debug)]
 struct Waiting {
     place: (i64, u64, usize),
@@ -72,7 +70,6 @@ impl Ord for Waiting {
     }
 }
 
-/// The next sample of a running chunk.
 #[derive(Debug)]
 struct Head {
     place: (Position, usize),
@@ -150,12 +147,12 @@ impl Merged {
         }
     }
 
-    /// What the topic of the last sample was when that was recorded: one of [`crate::StoreReader::types`].
+    /// The description that the last sample's topic had when it was recorded: one of [`crate::StoreReader::types`].
     pub fn last_type(&self) -> Option<&Arc<TopicMeta>> {
         self.last_type.as_ref()
     }
 
-    /// The first time of what has not been looked at yet.
+    /// The first time of the files and periods that are not open yet.
     fn next_source(&self) -> Option<i64> {
         self.next_period().into_iter().chain(self.files.front().map(|(first, _)| *first)).min()
     }
@@ -168,7 +165,6 @@ impl Merged {
         })
     }
 
-    /// Lists the chunks of the next file or period.
     fn begin(&mut self) {
         let ids: Vec<u32> = self.series.iter().map(|(id, _)| *id).collect();
         let chunks = match self.files.front() {
@@ -187,7 +183,7 @@ impl Merged {
                 let Some((period, shards)) = self.periods.pop_front() else { return };
                 let mut chunks = tail_chunks(&self.snapshot, &ids, self.range, Some(period));
                 for shard in shards {
-                    match sealed_chunks(&self.snapshot, &shard, &ids, self.range) {
+                    match shard_chunks(&self.snapshot, &shard, &ids, self.range) {
                         Ok(sealed) => chunks.extend(sealed),
                         Err(error) => self.errors.push_back(error),
                     }

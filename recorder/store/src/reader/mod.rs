@@ -1,4 +1,4 @@
-//! The reading end of a recording: in any process, also while another one writes it.
+//! Reads a recording, in any process, also while another one writes it.
 //!
 //! ```
 //! use tidewire_idl::{Sample, SampleInfo};
@@ -48,13 +48,13 @@ use tidewire_table::part::Cache;
 use crate::StoreError;
 use crate::base::problem::Problem;
 use crate::catalog::TopicMeta;
-use crate::index::remote::Lend;
+use crate::index::remote::RemoteVolumes;
 use crate::manifest::Manifest;
 use crate::rows::remote::Borrowed;
 use crate::rows::snapshot::Tables;
 use crate::rows::state::TableState;
 use crate::v1::path::period_ns;
-use refresh::Follower;
+use refresh::Refresher;
 use snapshot::Snapshot;
 
 pub use crate::samples::block::pick::{Leaf, Leaves, Texts};
@@ -63,29 +63,32 @@ pub use order::{Order, Position};
 pub use scan::{Chunk, Chunks, Scan};
 pub use topics::TopicSummary;
 
-/// An open recording. What it answers is one consistent snapshot, taken by [`Self::open`] and
-/// renewed by [`Self::refresh`]: exactly the samples up to [`Self::through`].
+/// A reader of one consistent snapshot, which [`Self::open`] takes and [`Self::refresh`] renews. It has exactly the writes up to
+/// [`Self::through`].
 #[derive(Debug)]
 pub struct StoreReader {
     manifest: Manifest,
     snapshot: Arc<Snapshot>,
     /// Set for the order of reception.
     receptions: Option<Arc<order::Receptions>>,
-    follower: Follower,
+    refresher: Refresher,
     problems: Vec<Problem>,
 }
 
 impl StoreReader {
-    /// Opens a recording for reading; takes no lock and never holds up its writer.
+    /// Opens a recording for reading. It takes no lock and never blocks the writer.
     ///
     /// # Errors
-    /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or
-    /// the catalog cannot be read. A damaged shard is no error here: see [`Self::problems`].
+    /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or the catalog is unreadable. A
+    /// damaged data file is not an error here: see [`Self::problems`].
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
         Self::open_with(dir.as_ref(), None)
     }
 
-    pub(crate) fn open_with(dir: &Path, lender: Option<Arc<dyn Lend>>) -> Result<Self, StoreError> {
+    pub(crate) fn open_with(
+        dir: &Path,
+        source: Option<Arc<dyn RemoteVolumes>>,
+    ) -> Result<Self, StoreError> {
         let dir = dir.to_owned();
         let manifest = Manifest::read(&dir)?;
         let snapshot = Snapshot {
@@ -96,7 +99,7 @@ impl StoreReader {
             shards: BTreeMap::new(),
             tail: BTreeMap::new(),
             files: Vec::new(),
-            borrowed: Vec::new(),
+            remote_files: Vec::new(),
             missing: Vec::new(),
             broken: Vec::new(),
             through_files: 0,
@@ -109,31 +112,29 @@ impl StoreReader {
             dir,
         };
 
-        snapshot.tables.borrowed.lend_from(lender);
+        snapshot.tables.borrowed.set_source(source);
         let mut reader = Self {
             manifest,
             snapshot: Arc::new(snapshot),
             receptions: None,
-            follower: Follower::default(),
+            refresher: Refresher::default(),
             problems: Vec::new(),
         };
         reader.refresh()?;
         Ok(reader)
     }
 
-    /// Takes in what was written since. Iterators made before keep their snapshot.
+    /// Advances the snapshot to the newest writes. Existing iterators keep theirs.
     pub fn refresh(&mut self) -> Result<(), StoreError> {
         self.receptions = None;
         let snapshot = Arc::make_mut(&mut self.snapshot);
-        self.follower.refresh(snapshot, &mut self.problems)
+        self.refresher.refresh(snapshot, &mut self.problems)
     }
 
-    /// The recording's folder.
     pub fn dir(&self) -> &Path {
         &self.snapshot.dir
     }
 
-    /// The recording's fixed properties.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
     }
@@ -143,7 +144,7 @@ impl StoreReader {
         self.snapshot.through
     }
 
-    /// Damage met so far: what cannot be read is named here, with its place, never just left out.
+    /// The damage found so far, with its location. Nothing unreadable is skipped silently.
     pub fn problems(&self) -> &[Problem] {
         &self.problems
     }
@@ -159,24 +160,23 @@ impl StoreReader {
     }
 
     /// The order that users expect of some topics: that of reception if one of them is of ROS 2.
-    pub fn usual_order(&self, is_meant: impl Fn(&str) -> bool) -> Order {
+    pub fn usual_order(&self, is_selected: impl Fn(&str) -> bool) -> Order {
         let mut topics = self.snapshot.topics.iter().map(|topic| &topic.meta);
-        if topics.any(|meta| meta.is_ros() && is_meant(&meta.name)) {
+        if topics.any(|meta| meta.is_ros() && is_selected(&meta.name)) {
             Order::Reception
         } else {
             Order::Source
         }
     }
 
-    /// Sets which time [`Self::merged`] and [`Self::topics`] go by, until the next [`Self::refresh`]. For the order of reception it
-    /// reads the beginning of each block, also in a tier. A recording without reception times keeps the order of source times.
+    /// Sets the time that [`Self::merged`] and [`Self::topics`] use, until the next [`Self::refresh`]. Reception order reads the
+    /// beginning of each block, also in a tier. A recording without reception times stays in source order.
     pub fn set_order(&mut self, order: Order) {
         let receptions = (order == Order::Reception).then(|| order::Receptions::of(&self.snapshot));
         self.receptions =
             receptions.filter(|it| it.topics.values().any(|span| *span != (0, 0))).map(Arc::new);
     }
 
-    /// The time that it goes by.
     pub fn order(&self) -> Order {
         if self.receptions.is_some() { Order::Reception } else { Order::Source }
     }
@@ -193,21 +193,20 @@ impl StoreReader {
         self.snapshot.tables.snapshot(&self.snapshot.registry, &self.snapshot.cache)
     }
 
-    /// Whether [`Self::topics`] counts all samples of a topic.
+    /// Checks that [`Self::topics`] counts all samples of a topic.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] names a shard that cannot be read and is for one of its points;
-    /// [`StoreError::UnknownTopic`].
+    /// [`StoreError::Damaged`] names an unreadable file that may have some. [`StoreError::UnknownTopic`].
     pub fn require_whole(&self, topic: &str) -> Result<(), StoreError> {
         topics::require(&self.snapshot, topic)?;
-        // Nobody knows whose samples a broken file has.
+        // An unreadable file may have samples of any topic.
         if let Some(broken) = self.snapshot.broken.first() {
             return Err(self.snapshot.broken_file(broken));
         }
-        if let Some((.., error)) = self.snapshot.lacks().next() {
+        if let Some((.., error)) = self.snapshot.unavailable().next() {
             return Err(error);
         }
-        // Each statement asks this of every topic, and most often nothing is broken.
+        // Each statement calls this for every topic, and usually nothing is damaged.
         if self.snapshot.shards.values().all(|shard| shard.broken.is_none()) {
             return Ok(());
         }
@@ -216,13 +215,11 @@ impl StoreReader {
         shards.try_for_each(|shard| self.snapshot.whole(&shard))
     }
 
-    /// The samples of a topic as chunks, one per (series, block), in time order inside each chunk.
-    ///
-    /// Sealed blocks come by period, point and start; then what is only in the journal. Chunks of
-    /// one series may overlap in time where samples came late; [`Self::merged`] orders them.
+    /// The samples of a topic as chunks, one for each block, in time order inside each chunk. The journal's tail comes last. Chunks
+    /// of one series may overlap in time if samples came late: [`Self::merged`] orders them.
     ///
     /// # Errors
-    /// [`StoreError::UnknownTopic`] with the names there are.
+    /// [`StoreError::UnknownTopic`].
     pub fn scan(&self, scan: &Scan) -> Result<Chunks, StoreError> {
         topics::require(&self.snapshot, &scan.topic)?;
         Ok(Chunks::new(self.snapshot.clone(), scan))
@@ -246,11 +243,10 @@ impl StoreReader {
         self.merged_at(&names, None, start, end)
     }
 
-    /// The same of some collection points, without reading the blocks of others. An empty list of
-    /// topics means none.
+    /// As [`Self::merged`], for some collection points, without reading the blocks of others. An empty list of topics means none.
     ///
     /// # Errors
-    /// [`StoreError::UnknownTopic`] with the names there are.
+    /// [`StoreError::UnknownTopic`].
     pub fn merged_at<S: AsRef<str>>(
         &self,
         topics: &[S],

@@ -1,6 +1,6 @@
-//! By which of their times samples are read in order.
+//! Orders samples by source time or by reception time.
 //!
-//! The index has source times only. For the order of reception, the beginning of each block is read once.
+//! The index has only source times. For reception order, the beginning of each block is read once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use std::sync::Arc;
 use serde::Deserialize;
 use tidewire_idl::{Guid, SampleInfo};
 
-use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
+use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::samples::remote::Stored;
+use crate::samples::remote::SampleSource;
 
 /// The time that orders samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -23,7 +23,7 @@ pub enum Order {
     Reception,
 }
 
-/// Where a sample stands among all others.
+/// The sort key of a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     /// The time that orders, in ns since the Unix epoch.
@@ -32,7 +32,7 @@ pub struct Position {
 }
 
 impl Order {
-    /// That time of a sample.
+    /// The ordering time of a sample.
     pub fn time(self, info: &SampleInfo) -> i64 {
         match self {
             Self::Source => info.source_time,
@@ -42,7 +42,7 @@ impl Order {
 
     /// Samples of one time come in the order of their file if they were imported, and else by source time, writer and number.
     pub fn position(self, info: &SampleInfo) -> Position {
-        // What came without a number is the end of what came with it, and of the same time.
+        // A sample without a sequence number ends the instance of a sample with the same time, so it sorts last.
         let mut ties = (info.source_time, info.writer, info.sequence.wrapping_sub(1));
         if info.writer.is_imported() {
             ties.0 = i64::MIN;
@@ -55,7 +55,7 @@ impl Order {
 /// The first and the last reception time.
 pub type Span = (i64, i64);
 
-/// Those of each file and topic of a snapshot. What cannot be read has none.
+/// The reception times of each readable file and topic of a snapshot.
 #[derive(Debug, Default)]
 pub struct Receptions {
     files: HashMap<[i64; 4], Span>,
@@ -73,13 +73,13 @@ impl Receptions {
         }
         all.add(&tail_chunks(snapshot, &series, range, None));
         for shard in periods(snapshot, &series, range).values().flatten() {
-            all.add(&sealed_chunks(snapshot, shard, &series, range).unwrap_or_default());
+            all.add(&shard_chunks(snapshot, shard, &series, range).unwrap_or_default());
         }
         all
     }
 
     /// A file that cannot be read may have samples of any time.
-    pub fn of_file(&self, file: &Stored) -> Span {
+    pub fn of_file(&self, file: &SampleSource) -> Span {
         self.files.get(&key(file)).copied().unwrap_or((i64::MIN, i64::MAX))
     }
 
@@ -98,8 +98,8 @@ pub fn hull(a: Span, b: Span) -> Span {
     (a.0.min(b.0), a.1.max(b.1))
 }
 
-/// Files of other recorders have numbers of their own.
-fn key(file: &Stored) -> [i64; 4] {
+/// File numbers alone are not unique across replicas.
+fn key(file: &SampleSource) -> [i64; 4] {
     let entry = file.entry();
     [entry.number as i64, entry.bytes as i64, entry.min, entry.max]
 }

@@ -1,14 +1,14 @@
-//! Bringing a snapshot up to date, in an order that makes it consistent while a writer goes on.
+//! Refreshes a snapshot, in an order that makes it consistent beside a writer.
 //!
 //! 1. Open every journal segment: an open file keeps its bytes when the writer removes it.
-//! 2. Read the watermarks of every shard that has a new commit.
-//! 3. List the journal again and open what is new. If anything of step 1 is gone, start over: since
-//!    segments go oldest first, one may have come and gone in between, unseen by step 2.
+//! 2. Read the index, and the watermarks of every shard of format 1 that has a new commit.
+//! 3. List the journal again and open what is new. If a segment of step 1 is gone, start over: segments are removed oldest first,
+//! so
+//!    another may have come and gone unseen by step 2.
 //! 4. Read the journal from where the last refresh stopped.
 //!
-//! The writer removes a segment only after its samples are in shards, so what step 1 no longer
-//! finds, step 2 does; what step 2 has not yet, step 4 does. What both have is told apart by the
-//! watermarks.
+//! The writer removes a segment only after its records are in files. So step 2 finds what step 1 misses, and step 4 finds what step
+//! 2 does not have yet. The seqs in the index remove the duplicates.
 
 use std::cell::LazyCell;
 use std::collections::HashMap;
@@ -41,18 +41,17 @@ use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
 use crate::v1::path::{self, period_of};
 
-/// A journal is read in pieces of this size, so that one waiting sample does not hold on to more.
-const PIECE: usize = 1 << 20;
+/// The journal is read in pieces of this size, so that one buffered sample pins no more than that.
+const READ_CHUNK_BYTES: usize = 1 << 20;
 
-/// The newest files, which may soon be joined with others, stay open.
-const HELD: usize = 64;
+/// The newest files stay open, since compaction may soon remove them.
+const MAX_OPEN_FILES: usize = 64;
 
-/// More attempts than a writer with the smallest sensible segments can spoil.
-const ATTEMPTS: u32 = 1000;
+/// More than a writer with the smallest sensible segments can invalidate.
+const MAX_ATTEMPTS: u32 = 1000;
 
-/// A journal segment that is being followed.
 #[derive(Debug)]
-struct Followed {
+struct OpenSegment {
     first_seq: u64,
     path: PathBuf,
     file: File,
@@ -64,34 +63,33 @@ struct Followed {
 
 /// Where the last refresh stopped.
 #[derive(Debug, Default)]
-pub struct Follower {
-    segments: Vec<Followed>,
+pub struct Refresher {
+    segments: Vec<OpenSegment>,
     /// Length and inode of the catalog when it was read.
     catalog: Option<(u64, u64)>,
     last_seq: u64,
 }
 
-struct Fresh {
+struct JournalSample {
     head: SampleHead,
     payload: Bytes,
 }
 
-/// What was read of the journal.
+/// New records of the journal.
 #[derive(Default)]
-struct News {
-    samples: Vec<Fresh>,
-    /// Batches of rows with their seqs.
+struct JournalRecords {
+    samples: Vec<JournalSample>,
     rows: Vec<(u64, Bytes)>,
 }
 
-impl Follower {
+impl Refresher {
     /// Updates the snapshot; damage goes to `problems`, once.
     pub fn refresh(
         &mut self,
         snapshot: &mut Snapshot,
         problems: &mut Vec<Problem>,
     ) -> Result<(), StoreError> {
-        // Before the rows that it speaks of.
+        // Read the progress of rollups before the rows that it describes.
         snapshot.tables.rollups = Rollup::read(&snapshot.dir).into();
         let mut sealed_rows = 0;
         for attempt in 1.. {
@@ -104,14 +102,14 @@ impl Follower {
             if still.eq(held.iter().copied()) && held.is_empty() == self.segments.is_empty() {
                 break;
             }
-            if attempt == ATTEMPTS {
+            if attempt == MAX_ATTEMPTS {
                 let path = snapshot.dir.join(JOURNAL);
                 return Err(StoreError::io(&path, "follow")(io::ErrorKind::ResourceBusy.into()));
             }
         }
-        let News { samples, rows } = self.read_journal(problems)?;
+        let JournalRecords { samples, rows } = self.read_journal(problems)?;
         self.read_catalog(snapshot, problems)?;
-        borrow(snapshot);
+        resolve_remote(snapshot);
         trim(snapshot);
         place(snapshot, samples, problems);
         Arc::make_mut(&mut snapshot.tables.active).trim(sealed_rows);
@@ -135,7 +133,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Opens the segments there are and lets go of those that are gone.
+    /// Opens new segments and closes removed ones.
     fn open_segments(&mut self, snapshot: &mut Snapshot) -> Result<(), StoreError> {
         let journal = snapshot.dir.join(JOURNAL);
         'again: loop {
@@ -158,7 +156,7 @@ impl Follower {
                     Some(i) => {
                         let known = self.segments.remove(i);
                         if meta.len() < known.offset {
-                            // Its writer cut what it could not make durable: read all again.
+                            // The writer has truncated a failed commit: read everything again.
                             self.segments.clear();
                             self.last_seq = 0;
                             snapshot.tail.clear();
@@ -167,7 +165,7 @@ impl Follower {
                         }
                         known
                     }
-                    None => Followed {
+                    None => OpenSegment {
                         first_seq: found.first_seq,
                         path,
                         file,
@@ -182,8 +180,8 @@ impl Follower {
         }
     }
 
-    fn read_journal(&mut self, problems: &mut Vec<Problem>) -> Result<News, StoreError> {
-        let mut fresh = News::default();
+    fn read_journal(&mut self, problems: &mut Vec<Problem>) -> Result<JournalRecords, StoreError> {
+        let mut fresh = JournalRecords::default();
         for i in 0..self.segments.len() {
             let follows = match self.segments.get(i + 1) {
                 Some(next) => next.follows()?,
@@ -241,7 +239,7 @@ fn topic(meta: Arc<crate::TopicMeta>) -> Topic {
     Topic { meta, plan }
 }
 
-impl Followed {
+impl OpenSegment {
     fn follows(&self) -> Result<Option<u64>, StoreError> {
         let mut header = [0; HEADER];
         match self.file.read_exact_at(&mut header, 0) {
@@ -259,7 +257,7 @@ impl Followed {
     fn read(
         &mut self,
         follows: Option<u64>,
-        fresh: &mut News,
+        fresh: &mut JournalRecords,
         problems: &mut Vec<Problem>,
     ) -> Result<(), StoreError> {
         let failed = |path: &PathBuf| StoreError::io(path, "read");
@@ -276,7 +274,7 @@ impl Followed {
             }
             self.offset = HEADER as u64;
         }
-        let mut wanted = PIECE;
+        let mut wanted = READ_CHUNK_BYTES;
         while self.offset < len {
             let take = (len - self.offset).min(wanted as u64) as usize;
             let mut piece = vec![0; take];
@@ -293,7 +291,7 @@ impl Followed {
                 match record {
                     Record::Sample { head, payload } => {
                         let payload = piece.slice_ref(payload);
-                        fresh.samples.push(Fresh { head, payload });
+                        fresh.samples.push(JournalSample { head, payload });
                     }
                     Record::Rows { seq, batch } => fresh.rows.push((seq, piece.slice_ref(batch))),
                     _ => {}
@@ -309,7 +307,7 @@ impl Followed {
                 wanted *= 2;
                 continue;
             }
-            wanted = PIECE;
+            wanted = READ_CHUNK_BYTES;
             self.offset += walk.end;
             if last {
                 break;
@@ -345,9 +343,9 @@ fn read_shards(
             Err(PageError::Io(e)) => Arc::new(ShardState::broken(0, e.to_string())),
         };
         if let Some((offset, what)) = &state.broken {
-            let remedy = "no count has its samples; restore the shard's folder";
+            let remedy = "its samples are missing from all counts; restore the shard's folder";
             let problem = Problem::new(&file, *offset, what.clone(), remedy);
-            // Not logged: whoever reads the shard gets an error that names it.
+            // Not logged: reading the shard returns an error that names it.
             if !problems.contains(&problem) {
                 problems.push(problem);
             }
@@ -357,7 +355,7 @@ fn read_shards(
     Ok(())
 }
 
-/// Which files of tables count; gives the seq up to which they have all rows.
+/// Reads the index. Returns the seq up to which files have all rows.
 fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u64, StoreError> {
     let file = snapshot.dir.join(INDEX).join(DATA);
     let stamp = Volumes::stamp(&snapshot.dir);
@@ -367,7 +365,7 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     }
     let mut listing = match Listing::read(&snapshot.dir) {
         Err(StoreError::Damaged { file, offset, what }) => {
-            let remedy = "what it lists is read from the files; the next writer makes it anew";
+            let remedy = "what it lists is read from the files; the next writer rebuilds it";
             add(problems, Problem::new(&file, offset, what, remedy));
             Listing::rebuild(&snapshot.dir, &snapshot.registry, problems)?
         }
@@ -380,7 +378,7 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     }
     listing.parts.retain(|entry| !volumes.is_away(entry));
     if !read_samples(snapshot, &listing, problems)? {
-        // Some were joined since: the index says by now what has their samples.
+        // A compaction has replaced some. The newer index lists their successors.
         return read_index(snapshot, problems);
     }
     let mut catalog = listing.catalog();
@@ -402,8 +400,8 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     listing.tables.values().for_each(|table| table.register(&snapshot.registry));
     (tables.catalog, tables.marks) = (catalog.into(), listing.marks.clone());
     let parts = tables.parts.next(&snapshot.dir, &listing.parts);
-    // The newest may be joined with others before anybody asks for them: an open file stays.
-    for file in parts.files.iter().rev().take(HELD) {
+    // Open the newest now, since compaction may remove them before a query needs them.
+    for file in parts.files.iter().rev().take(MAX_OPEN_FILES) {
         let gone = matches!(
             file.open(&snapshot.registry, &snapshot.cache),
             Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound
@@ -417,16 +415,16 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     Ok(listing.through)
 }
 
-/// Finds the samples of volumes that others keep.
-fn borrow(snapshot: &mut Snapshot) {
+/// Resolves the sample files of offloaded volumes.
+fn resolve_remote(snapshot: &mut Snapshot) {
     let (mut files, mut missing) = (Vec::new(), Vec::new());
     {
-        // Most often the same files are lent, and nobody needs it.
-        let own = LazyCell::new(|| Own::new(&snapshot.topics, &snapshot.series));
+        // Usually the remote files are unchanged, and this is not needed.
+        let own = LazyCell::new(|| LocalSeries::new(&snapshot.topics, &snapshot.series));
         for (volume, content) in snapshot.tables.volumes.away() {
             let mut number = |name: &TopicName, named: &Named| own.number(name, &named.point);
             match snapshot.tables.borrowed.samples(volume, &content, &mut number) {
-                Ok(lent) => files.extend(lent),
+                Ok(remote) => files.extend(remote),
                 Err(error) => {
                     let is_away = matches!(error, StoreError::Away { .. });
                     let what = match error {
@@ -439,16 +437,16 @@ fn borrow(snapshot: &mut Snapshot) {
             }
         }
     }
-    (snapshot.borrowed, snapshot.missing) = (files, missing);
+    (snapshot.remote_files, snapshot.missing) = (files, missing);
 }
 
-/// The series of this recording, by what other recorders call them.
-struct Own<'a> {
+/// Maps the topic names of other recordings to local series.
+struct LocalSeries<'a> {
     topics: Vec<TopicName>,
     series: HashMap<(u32, &'a str), u32>,
 }
 
-impl<'a> Own<'a> {
+impl<'a> LocalSeries<'a> {
     fn new(topics: &[Topic], series: &'a [SeriesMeta]) -> Self {
         let place = |(at, series): (u32, &'a SeriesMeta)| ((series.topic.0, &*series.point), at);
         Self {
@@ -457,7 +455,7 @@ impl<'a> Own<'a> {
         }
     }
 
-    /// Others may know the type better, or worse: then any topic of that name and type will do.
+    /// A peer may have another descriptor of the type. Then any topic with that name and type name matches.
     fn number(&self, name: &TopicName, point: &str) -> Option<u32> {
         let called = (0..).zip(&self.topics).filter(|(_, own)| own.is_called(name));
         let found = called
@@ -480,7 +478,7 @@ fn read_samples(
             files.push(file.clone());
             continue;
         }
-        match SampleFile::open(&snapshot.dir, *entry, at + HELD >= listed.len()) {
+        match SampleFile::open(&snapshot.dir, *entry, at + MAX_OPEN_FILES >= listed.len()) {
             Ok(file) => files.push(file),
             Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
                 if Listing::read(&snapshot.dir)?.parts.contains(entry) {
@@ -495,9 +493,9 @@ fn read_samples(
     }
     for (entry, offset, what) in &broken {
         let path = entry.path(&snapshot.dir);
-        let remedy = "no count has its samples; restore the file from a copy";
+        let remedy = "its samples are missing from all counts; restore the file from a copy";
         let problem = Problem::new(&path, *offset, what.clone(), remedy);
-        // Not logged: whoever reads the samples gets an error that names it.
+        // Not logged: reading the samples returns an error that names it.
         if !problems.contains(&problem) {
             problems.push(problem);
         }
@@ -507,7 +505,7 @@ fn read_samples(
     Ok(true)
 }
 
-/// The watermarks of a shard's newest commit. All its pages are looked at when it is `new` here.
+/// The watermarks of a shard's newest commit. All pages of a `new` shard are checked.
 fn read_marks(dir: &std::path::Path, new: bool) -> ShardState {
     let marks =
         |view: &View<'_>| Ok(ShardState { txn: view.txn(), marks: view.marks()?, broken: None });
@@ -518,7 +516,7 @@ fn read_marks(dir: &std::path::Path, new: bool) -> ShardState {
     })
 }
 
-/// Drops from the tail what is in shards by now.
+/// Drops from the tail what is in files by now.
 fn trim(snapshot: &mut Snapshot) {
     let keys: Vec<(u32, i64)> = snapshot.tail.keys().copied().collect();
     for (series, period) in keys {
@@ -536,9 +534,9 @@ fn trim(snapshot: &mut Snapshot) {
     }
 }
 
-fn place(snapshot: &mut Snapshot, fresh: Vec<Fresh>, problems: &mut Vec<Problem>) {
+fn place(snapshot: &mut Snapshot, fresh: Vec<JournalSample>, problems: &mut Vec<Problem>) {
     let mut sealed: HashMap<(u32, i64), u64> = HashMap::new();
-    for Fresh { head, payload } in fresh {
+    for JournalSample { head, payload } in fresh {
         let Some(series) = snapshot.series.get(head.series as usize) else {
             let what = format!("journal seq {} is of a series that is not in it", head.seq);
             let remedy = "run `tidewire verify`";

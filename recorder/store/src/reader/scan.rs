@@ -1,4 +1,4 @@
-//! Blocks of a topic in a time range, found by their index entries.
+//! Scans the blocks of a topic in a time range.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,14 +14,12 @@ use crate::samples::block::header::{BlockHeader, Encoding, Stats};
 use crate::samples::block::pick::{self, Leaves};
 use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
-use crate::samples::remote::Stored;
+use crate::samples::remote::SampleSource;
 use crate::v1::key::{BLOCK, BlockKey, INDEX};
 use crate::v1::path::{ShardKey, period_of};
 
-/// What to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// Topic name.
     pub topic: String,
     /// Smallest source time wanted: ns since the Unix epoch.
     pub start: Option<i64>,
@@ -107,19 +105,17 @@ impl Chunk {
         &self.topic
     }
 
-    /// Their collection point.
     pub fn point(&self) -> &Arc<str> {
         &self.point
     }
 
-    /// Count, time range and statistics, without decoding. They speak of the whole chunk, also of
-    /// samples outside the scan's time range: see [`Self::is_whole`].
+    /// Count, time range and statistics, without decoding. They cover the whole chunk, including samples outside the scan's time
+    /// range: see [`Self::is_whole`].
     pub fn header(&self) -> &BlockHeader {
         &self.header
     }
 
-    /// Whether the scan's time range takes in all of the chunk, so that the header's counts and
-    /// statistics are those of [`Self::samples`].
+    /// Whether the scan's time range covers the chunk, so that the header describes exactly [`Self::samples`].
     pub fn is_whole(&self) -> bool {
         self.range.covers(self.header.min_time, self.header.max_time)
     }
@@ -165,12 +161,11 @@ impl Chunk {
         Ok(samples)
     }
 
-    /// Source times and some leaves of the samples inside the scan's time range, in the order of
-    /// [`Self::samples`] but much quicker: nothing else is decoded. Leaves have names as in
-    /// [`Self::stats`]; strings and truth values are some, too.
+    /// Source times and some leaf fields of the samples in the scan's time range, in the order of [`Self::samples`]. It is much
+    /// faster, since nothing else is decoded. Leaves are named as in [`Self::stats`], and include strings and booleans.
     ///
-    /// `None` where samples have to be asked instead: for the journal's tail, and for a block that is
-    /// damaged, that has disposes, or that may have a payload that does not decode as its type.
+    /// `None` means that the caller has to use [`Self::samples`]: for the journal's tail, and for a block that is damaged, has
+    /// disposes, or may have a payload that does not decode as its type.
     pub fn leaves(&self, names: &[&str]) -> Option<Leaves> {
         let header = &self.header;
         let plan = match &self.source {
@@ -184,7 +179,7 @@ impl Chunk {
         if header.alive != header.count || !(names.is_empty() || plan.is_some_and(has)) {
             return None;
         }
-        // Whoever asks for the samples is told of damage.
+        // Damage is reported when the caller falls back to the samples.
         let decode = |data: &[u8]| pick::leaves(header, data, plan, names);
         let mut leaves = match &self.source {
             Source::Tail(_) => return None,
@@ -202,9 +197,6 @@ impl Chunk {
     }
 
     /// The source times of the whole chunk, ascending. Of a block nothing else is decoded.
-    ///
-    /// # Errors
-    /// As [`Self::samples`].
     pub fn times(&self) -> Result<Vec<i64>, StoreError> {
         match &self.source {
             Source::Tail(tail) => {
@@ -234,10 +226,7 @@ impl Chunk {
         Ok(times.iter().map(|time| (*time, *time)).fold((i64::MAX, i64::MIN), super::order::hull))
     }
 
-    /// Who wrote the samples of the whole chunk, each with the writer's own count. Of a block nothing of the payloads is decoded.
-    ///
-    /// # Errors
-    /// As [`Self::samples`].
+    /// The writer and sequence number of each sample in the whole chunk. No payload is decoded.
     pub fn writers(&self) -> Result<Vec<(Guid, u64)>, StoreError> {
         match &self.source {
             Source::Tail(tail) => {
@@ -282,7 +271,7 @@ pub struct Chunks {
     series: Vec<u32>,
     range: Range,
     shards: VecDeque<ShardKey>,
-    files: VecDeque<Result<Stored, StoreError>>,
+    files: VecDeque<Result<SampleSource, StoreError>>,
     ready: VecDeque<Chunk>,
     tail_done: bool,
 }
@@ -306,7 +295,7 @@ impl Iterator for Chunks {
                 return Some(Ok(chunk));
             }
             if let Some(shard) = self.shards.pop_front() {
-                match sealed_chunks(&self.snapshot, &shard, &self.series, self.range) {
+                match shard_chunks(&self.snapshot, &shard, &self.series, self.range) {
                     Ok(chunks) => self.ready = chunks.into(),
                     Err(error) => return Some(Err(error)),
                 }
@@ -328,8 +317,7 @@ impl Iterator for Chunks {
     }
 }
 
-/// Shards that may hold something of these series in this range. Nobody knows of a broken one what
-/// it held: it may be anything of the collection points that it is for.
+/// The shards that may have samples of these series in this range. An unreadable one may have any of its collection points.
 pub fn shards_in<'a>(
     snapshot: &'a Snapshot,
     series: &'a [u32],
@@ -346,7 +334,7 @@ pub fn shards_in<'a>(
 }
 
 /// The blocks of a shard that belong to the snapshot.
-pub fn sealed_chunks(
+pub fn shard_chunks(
     snapshot: &Arc<Snapshot>,
     shard: &ShardKey,
     series: &[u32],
@@ -367,7 +355,7 @@ pub fn sealed_chunks(
             let to = BlockKey { series, start: range.high, seq: u64::MAX }.bytes(INDEX);
             view.range(&from, &to, |key, value| {
                 let key = BlockKey::read(key)
-                    .ok_or_else(|| StoreError::damaged(&file, 0, "an index key has no sense"))?;
+                    .ok_or_else(|| StoreError::damaged(&file, 0, "an index key is malformed"))?;
                 let header =
                     BlockHeader::read(value).map_err(|e| StoreError::damaged(&file, 0, e))?;
                 if header.last_seq <= mark.seq && range.overlaps(header.min_time, header.max_time) {
@@ -387,25 +375,24 @@ pub fn files_in(
     snapshot: &Snapshot,
     series: &[u32],
     range: Range,
-) -> Vec<Result<Stored, StoreError>> {
-    let own = snapshot.files.iter().cloned().map(Stored::Here);
-    let lent = snapshot.borrowed.iter().cloned().map(Stored::Lent);
-    let is_meant = |file: &Stored| {
-        // One that is lent may have to come from far away.
+) -> Vec<Result<SampleSource, StoreError>> {
+    let own = snapshot.files.iter().cloned().map(SampleSource::Local);
+    let remote = snapshot.remote_files.iter().cloned().map(SampleSource::Remote);
+    let is_selected = |file: &SampleSource| {
+        // Opening a remote file is expensive.
         range.overlaps(file.entry().min, file.entry().max)
-            && (matches!(file, Stored::Here(_))
+            && (matches!(file, SampleSource::Local(_))
                 || file.totals().iter().any(|total| series.contains(&total.series)))
     };
-    let mut files: Vec<Stored> = own.chain(lent).filter(is_meant).collect();
+    let mut files: Vec<SampleSource> = own.chain(remote).filter(is_selected).collect();
     files.sort_by_key(|file| (file.entry().min, file.entry().number));
     let broken = snapshot.broken.iter().filter(|(entry, ..)| range.overlaps(entry.min, entry.max));
     let broken = broken.map(|broken| Err(snapshot.broken_file(broken)));
-    let missing = snapshot.lacks().filter(|(first, last, _)| range.overlaps(*first, *last));
+    let missing = snapshot.unavailable().filter(|(first, last, _)| range.overlaps(*first, *last));
     let broken = broken.chain(missing.map(|(.., error)| Err(error)));
     broken.chain(files.into_iter().map(Ok)).collect()
 }
 
-/// The blocks that a file has of some series.
 pub fn file_chunks(
     snapshot: &Arc<Snapshot>,
     file: &Arc<SampleFile>,

@@ -1,14 +1,14 @@
-//! What came after some moment.
+//! Finds the samples that are newer than a rollup.
 
 use super::StoreReader;
-use super::scan::{Range, sealed_chunks, shards_in};
+use super::scan::{Range, shard_chunks, shards_in};
 use crate::StoreError;
 use crate::index::rollup::Rollup;
 use crate::samples::block::decode;
-use crate::samples::remote::Stored;
+use crate::samples::remote::SampleSource;
 
-/// Passes over what is damaged: whoever reads the samples is told.
-fn unharmed(times: Result<Vec<i64>, StoreError>) -> Result<Vec<i64>, StoreError> {
+/// Skips damage, which reading the samples reports.
+fn skip_damage(times: Result<Vec<i64>, StoreError>) -> Result<Vec<i64>, StoreError> {
     match times {
         Err(StoreError::Damaged { .. }) => Ok(Vec::new()),
         times => times,
@@ -16,8 +16,8 @@ fn unharmed(times: Result<Vec<i64>, StoreError>) -> Result<Vec<i64>, StoreError>
 }
 
 impl StoreReader {
-    /// Hands over source times, ns since the Unix epoch, of a topic's samples, and from which on they are meant: of those that came
-    /// later than what a rollup has all, of others from `open` on. Others that lie in a block with later ones count as later.
+    /// Calls `take` with source times of a topic's samples and the time from which they count: all samples that are newer than the
+    /// rollup, and others from `open` on. Samples in a block with newer ones count as newer.
     pub(crate) fn times_since(
         &self,
         topic: &str,
@@ -31,17 +31,17 @@ impl StoreReader {
             // Nothing has been added to shards since files took their place.
             let range = Range::new(None, Some(rollup.until));
             for shard in shards_in(snapshot, &series, range) {
-                for chunk in sealed_chunks(snapshot, &shard, &series, range)? {
+                for chunk in shard_chunks(snapshot, &shard, &series, range)? {
                     take(
-                        &unharmed(chunk.times())?,
+                        &skip_damage(chunk.times())?,
                         if rollup.through == 0 { i64::MIN } else { open },
                     );
                 }
             }
         }
-        let own = snapshot.files.iter().cloned().map(Stored::Here);
-        let lent = snapshot.borrowed.iter().cloned().map(Stored::Lent);
-        for stored in own.chain(lent) {
+        let own = snapshot.files.iter().cloned().map(SampleSource::Local);
+        let remote = snapshot.remote_files.iter().cloned().map(SampleSource::Remote);
+        for stored in own.chain(remote) {
             let entry = *stored.entry();
             if rollup.since(entry.seq, (entry.min, entry.max), open).is_none() {
                 continue;
@@ -50,12 +50,15 @@ impl StoreReader {
             for block in series.iter().flat_map(|series| file.directory.of(*series)) {
                 let header = &file.directory.blocks[block].header;
                 let times = (header.min_time, header.max_time);
-                // What is lent has seqs of somebody else.
-                let seq =
-                    if matches!(stored, Stored::Lent(_)) { entry.seq } else { header.last_seq };
+                // The seqs in a remote file are those of another store.
+                let seq = if matches!(stored, SampleSource::Remote(_)) {
+                    entry.seq
+                } else {
+                    header.last_seq
+                };
                 if let Some(from) = rollup.since(seq, times, open) {
                     let times = file.read(block, |block, data| decode::times(&block.header, data));
-                    take(&unharmed(times)?, from);
+                    take(&skip_damage(times)?, from);
                 }
             }
         }

@@ -16,22 +16,22 @@ use crate::index::volumes::Stamp;
 use crate::rows::state::TableState;
 use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
-use crate::samples::remote::LentSamples;
+use crate::samples::remote::RemoteSampleFile;
 use crate::v1::key::Watermark;
 use crate::v1::path::ShardKey;
 use crate::{PartitionBy, StoreError};
 
-/// Samples of some time that nobody lends.
+/// A time range of samples in an unavailable volume.
 #[derive(Clone, Debug)]
 pub struct Missing {
     pub first: i64,
     pub last: i64,
-    /// There is nobody who could.
+    /// No source of remote volumes is set.
     pub is_away: bool,
     pub what: String,
 }
 
-/// A sample that no shard has yet.
+/// A sample that is only in the journal.
 #[derive(Clone, Debug)]
 pub struct TailSample {
     pub seq: u64,
@@ -54,7 +54,6 @@ impl ShardState {
     }
 }
 
-/// A topic as readers know it.
 #[derive(Clone, Debug)]
 pub struct Topic {
     pub meta: Arc<TopicMeta>,
@@ -64,10 +63,10 @@ pub struct Topic {
 /// Samples in the journal only, by (series, period).
 pub type Tail = BTreeMap<(u32, i64), Arc<Vec<TailSample>>>;
 
-/// Immutable; iterators keep it while the reader moves on.
+/// Immutable: iterators keep it while the reader moves on.
 ///
-/// A block belongs to it when its last seq is at or below the series' watermark here: blocks never
-/// change and watermarks only grow, so no LMDB transaction has to stay open for it.
+/// A block of a shard belongs to it if its last seq is at most the series' watermark here. Blocks never change and watermarks only
+/// grow, so no LMDB transaction has to stay open.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub dir: PathBuf,
@@ -79,9 +78,8 @@ pub struct Snapshot {
     pub tail: Tail,
     /// Files of samples, by seq.
     pub files: Vec<Arc<SampleFile>>,
-    /// The same of volumes that others keep.
-    pub borrowed: Vec<Arc<LentSamples>>,
-    /// Volumes that nobody lends.
+    /// Sample files of offloaded volumes.
+    pub remote_files: Vec<Arc<RemoteSampleFile>>,
     pub missing: Vec<Missing>,
     /// Files that cannot be read: entry, offset and reason.
     pub broken: Vec<(Entry, u64, String)>,
@@ -89,10 +87,9 @@ pub struct Snapshot {
     pub through_files: u64,
     pub registry: Arc<Registry>,
     pub cache: Arc<Cache>,
-    /// LMDB commit at which the index of the tables was read, and the seq up to which files have
-    /// all rows.
+    /// The LMDB commit at which the index was read, and the seq up to which files have all rows.
     pub index: Option<(u64, u64)>,
-    /// Which version of the volumes fits it.
+    /// The version of `volumes.json` that goes with it.
     pub volumes: Stamp,
     pub tables: TableState,
     /// Journal seq of the last sample in it.
@@ -100,7 +97,6 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The shard of a series in a period.
     pub fn shard_of(&self, series: u32, period: i64) -> Option<ShardKey> {
         let point = &self.series.get(series as usize)?.point;
         Some(ShardKey { period, partition: self.partition.name(point).into() })
@@ -124,8 +120,8 @@ impl Snapshot {
         series.map(|(id, _)| id as u32).collect()
     }
 
-    /// Why some samples up to a time and from another on cannot be had, though nothing is damaged.
-    pub fn lacks(&self) -> impl Iterator<Item = (i64, i64, StoreError)> {
+    /// The time ranges of unavailable volumes, each with its error.
+    pub fn unavailable(&self) -> impl Iterator<Item = (i64, i64, StoreError)> {
         self.missing.iter().map(|Missing { first, last, is_away, what }| {
             let (first, last, what) = (*first, *last, what.clone());
             let error = match is_away {
@@ -136,12 +132,10 @@ impl Snapshot {
         })
     }
 
-    /// The error of a file that cannot be read.
     pub fn broken_file(&self, (entry, offset, what): &(Entry, u64, String)) -> StoreError {
         StoreError::damaged(&entry.path(&self.dir), *offset, what.clone())
     }
 
-    /// Whether a shard can be read; the error says why not.
     pub fn whole(&self, key: &ShardKey) -> Result<(), StoreError> {
         let Some((offset, what)) = self.shards.get(key).and_then(|s| s.broken.clone()) else {
             return Ok(());
@@ -150,7 +144,6 @@ impl Snapshot {
         Err(StoreError::damaged(&file, offset, what))
     }
 
-    /// Reads a shard, unless it was found broken.
     pub fn read<R>(
         &self,
         key: &ShardKey,

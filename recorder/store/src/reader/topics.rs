@@ -1,4 +1,4 @@
-//! What a recording holds, told from watermarks and tail without reading a block.
+//! Summarises topics from file directories, watermarks and the journal's tail, without reading a block.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +7,6 @@ use super::snapshot::Snapshot;
 use crate::StoreError;
 use crate::catalog::TopicMeta;
 
-/// A topic of a recording.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSummary {
     /// Name, type and QoS; where the type changed while recording, the last one.
@@ -53,7 +52,7 @@ pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
     };
     for (key, state) in &snapshot.shards {
         if state.broken.is_some() {
-            // Nobody knows what it held. Who reads point by point has to meet the damage.
+            // Its contents are unknown. List its points, so that a scan by point reports the damage.
             let is_for = |s: &u32| snapshot.shard_of(*s, key.period).as_ref() == Some(key);
             let held = (0..snapshot.series.len() as u32).filter(is_for);
             for (at, series) in held.filter_map(at) {
@@ -71,8 +70,8 @@ pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
             summary.see(mark.max_time);
         }
     }
-    let lent = snapshot.borrowed.iter().flat_map(|file| &file.totals);
-    for total in snapshot.files.iter().flat_map(|file| &file.totals).chain(lent) {
+    let remote = snapshot.remote_files.iter().flat_map(|file| &file.totals);
+    for total in snapshot.files.iter().flat_map(|file| &file.totals).chain(remote) {
         let Some((at, series)) = at(total.series) else { continue };
         points[at].insert(series.point.to_string());
         let summary = &mut summaries[at];

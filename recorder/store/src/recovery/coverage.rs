@@ -20,7 +20,7 @@ use crate::samples::file::SampleFile;
 /// Exists in `parts/` while a load lists its files. Their samples are in no journal, and the import can be repeated.
 pub const LOADING: &str = "loading.tmp";
 
-/// The last seq before the first segment, if the index does not reach it: the records between are missing.
+/// The last seq before the first segment, if the index does not reach it. The records in between are missing.
 pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
     match segment::read_header(segments.first()?, JOURNAL_MAGIC) {
         Head::Good { follows, .. } if follows > listing.through.max(listing.sealed) => {

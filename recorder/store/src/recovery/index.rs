@@ -12,14 +12,14 @@ use super::{Recovery, coverage};
 use crate::base::layout::{INDEX, JOURNAL};
 use crate::base::problem::{LIVE_COPY, Problem, UNLISTED};
 use crate::index::volumes::Volumes;
-use crate::index::{self, Entry, Index, Kind, Known, Listing, RESTORE};
+use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry};
 use crate::journal::segment;
 use crate::rows::remote::Borrowed;
 use crate::samples::file::SampleFile;
 use crate::{StoreError, StoreOptions};
 
-/// Opens the index of the tables' files. What it does not list was being written when the program
-/// ended, or had been replaced. If such a file may hold the only copy of rows, the index is rebuilt.
+/// Opens the index and removes unlisted files, which were being written at the crash or had been replaced. If one of them may hold
+/// the only copy of rows, the index is rebuilt instead.
 pub fn open_index(
     dir: &Path,
     options: &StoreOptions,
@@ -30,9 +30,9 @@ pub fn open_index(
 ) -> Result<Index, StoreError> {
     let listing = match Listing::read(dir) {
         Err(StoreError::Damaged { file, offset, what }) => {
-            let remedy = "it is made anew from the files that it listed; check the disk";
+            let remedy = "it is rebuilt from the files that it listed; check the disk";
             report.problems.push(Problem::new(&file, offset, what, remedy));
-            renew_index(dir, options, registry, None, report)?
+            rebuild_index(dir, options, registry, None, report)?
         }
         Ok(listing) => {
             let missing =
@@ -43,11 +43,11 @@ pub fn open_index(
                 (Some(path), _) if numbers.any(|number| number >= listing.next) => {
                     let what = "the index lists this file, and there are newer ones instead";
                     report.problems.push(Problem::new(&path, 0, what, LIVE_COPY));
-                    renew_index(dir, options, registry, Some(listing), report)?
+                    rebuild_index(dir, options, registry, Some(listing), report)?
                 }
                 (_, Some(path)) => {
                     report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
-                    renew_index(dir, options, registry, Some(listing), report)?
+                    rebuild_index(dir, options, registry, Some(listing), report)?
                 }
                 (Some(path), None) => {
                     let what = "the index lists this file, and it is not there";
@@ -62,7 +62,7 @@ pub fn open_index(
     listing.tables.values().for_each(|table| table.register(registry));
     let mut index = Index::open(dir, &*options.files, listing)?;
     if index.listing.parts.iter().any(|entry| volumes.is_away(entry)) {
-        // It was about to let go of them, or to take them back.
+        // The crash interrupted the offloading or restoring of their volume.
         let mut kept = index.listing.clone();
         kept.parts.retain(|entry| !volumes.is_away(entry));
         index.commit(kept)?;
@@ -78,9 +78,9 @@ pub fn open_index(
     Ok(index)
 }
 
-/// Makes the index anew from the files, and from the `old` one if that can be read. A crash in between leaves the old
-/// one, or none: then this is done again.
-fn renew_index(
+/// Rebuilds the index from the data files, and from the `old` one if that is readable. A crash leaves the old index or none, so the
+/// next opening repeats this.
+fn rebuild_index(
     dir: &Path,
     options: &StoreOptions,
     registry: &Registry,
@@ -97,7 +97,7 @@ fn renew_index(
     let first = segment::list(&dir.join(JOURNAL))?.first().map_or(u64::MAX, |it| it.first_seq);
     let before_journal = rows.map(|entry| entry.seq.min(first.saturating_sub(1)));
     listing.through = before_journal.fold(listing.through, u64::max);
-    // What cannot be read now may be readable tomorrow, or by somebody else. What the index does not list goes.
+    // Unlisted files are removed, so rename these: they may be readable later, or by another user.
     for problem in &report.problems[known..] {
         rename(&problem.file, &problem.file.with_extension("damaged"))?;
     }
@@ -114,8 +114,7 @@ fn renew_index(
 }
 
 impl Listing {
-    /// The same from the files themselves. Databases without tables are lost, and how long policies
-    /// keep them.
+    /// Rebuilds the listing from the data files. Databases without tables and the durations of retention policies are lost.
     pub fn rebuild(
         dir: &Path,
         registry: &Registry,
@@ -125,7 +124,7 @@ impl Listing {
         let (cache, mut replaced) = (Arc::new(Cache::new(0)), Vec::new());
         for path in index::files(dir)? {
             let Some(number) = index::number(&path) else { continue };
-            // Also of a file that cannot be read: it may come back.
+            // Also for an unreadable file: it may be restored.
             listing.next = listing.next.max(number + 1);
             let is = |kind: &str| path.extension().is_some_and(|own| own == kind);
             if !is("tws") && !is("twp") {
@@ -169,14 +168,14 @@ impl Listing {
             let (seq, bytes) = (part.seq(), part.bytes());
             listing.parts.push(Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes });
             listing.through = listing.through.max(seq);
-            listing.know(part.tables().iter().map(|table| Known::of(table.table())));
+            listing.add_tables(part.tables().iter().map(|table| TableEntry::of(table.table())));
         }
-        // Tables of which all rows are elsewhere. A cluster brings them back by itself.
+        // Tables whose rows are all offloaded. In a cluster, replication restores them.
         let borrowed = Borrowed::of(dir);
         for volume in Volumes::read(dir).iter().flat_map(Volumes::iter) {
             let files = volume.away.and_then(|content| borrowed.tables(volume, &content).ok());
             for part in files.iter().flatten().filter_map(|file| file.open(registry, &cache).ok()) {
-                listing.know(part.tables().iter().map(|table| Known::of(table.table())));
+                listing.add_tables(part.tables().iter().map(|table| TableEntry::of(table.table())));
             }
         }
         listing.parts.retain(|entry| !replaced.contains(&entry.number));
@@ -184,7 +183,7 @@ impl Listing {
         Ok(listing)
     }
 
-    /// The same with what an index that can be read says of databases and tables.
+    /// Rebuilds the listing, and keeps the databases and tables of a readable `old` one.
     pub fn renew(
         dir: &Path,
         registry: &Registry,
@@ -194,10 +193,10 @@ impl Listing {
         let mut listing = Self::rebuild(dir, registry, problems)?;
         if let Some(old) = old {
             (listing.databases, listing.marks) = (old.databases, old.marks);
-            listing.distrust_rollups();
+            listing.mark_rollups_dirty();
             listing.next = listing.next.max(old.next);
-            listing.know(old.tables.into_values());
-            // Rows that are in the journal and in a file are the same rows.
+            listing.add_tables(old.tables.into_values());
+            // Replaying rows that are in a file too is harmless.
             listing.through = old.through;
             listing.sealed = listing.sealed.max(old.sealed);
         }

@@ -1,4 +1,4 @@
-//! Opening a recording: what a crash left is found, cut, replayed and reported.
+//! Crash recovery: checks the index, truncates torn writes and replays the write-ahead log.
 
 pub mod coverage;
 mod index;
@@ -28,20 +28,19 @@ use crate::v1::watermarks::{Marks, highest_watermark, last_series};
 use crate::{StoreError, StoreOptions};
 use index::open_index;
 
-/// What [`crate::Store::open`] found and did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovery {
-    /// Samples taken over from the journal because no shard had them yet.
+    /// Journal records that were replayed because no file had them yet.
     pub replayed: u64,
-    /// Samples in the journal that shards had already.
+    /// Journal records that were in files already.
     pub skipped: u64,
-    /// Bytes of torn writes that were cut; no commit had acknowledged them.
+    /// Bytes of torn writes that were truncated. No commit had acknowledged them.
     pub torn_bytes: u64,
-    /// Damage: never expected after a crash, always a reason to look at the disk.
+    /// Damage. A crash causes none, so check the disk.
     pub problems: Vec<Problem>,
 }
 
-/// What the threads start from.
+/// The initial state of the engine.
 pub struct Recovered {
     /// The last seq that may have been assigned.
     pub floor: u64,
@@ -51,9 +50,9 @@ pub struct Recovered {
     pub registry: Arc<Registry>,
     pub index: Index,
     pub segments: Vec<SegmentFile>,
-    /// Segments to keep as evidence when they are sealed.
+    /// Segments to keep as evidence once their records are in files.
     pub damaged: Vec<PathBuf>,
-    /// The catalog had damage or a torn tail: write it anew.
+    /// The catalog has damage or a torn tail.
     pub rewrite_catalog: bool,
     /// Last seq the journal holds.
     pub last_seq: u64,
@@ -149,7 +148,7 @@ pub fn recover(
                     Ok(runs) => {
                         let runs = runs.into_iter().map(|(table, run)| (table, Arc::new(run)));
                         tables.add(seq, runs.collect());
-                        // Nobody knows any more whose they were.
+                        // The journal does not record whether these rows were replicated.
                         Arc::make_mut(&mut tables.active).is_own = true;
                         report.replayed += 1;
                     }
@@ -200,7 +199,7 @@ pub fn recover(
         report.torn_bytes += walk.torn;
         settle(options, path, walk.end, walk.torn)?;
     }
-    // A segment without a whole header holds nothing; a new one may want its name.
+    // A segment without a whole header is empty, and a new one may need its name.
     let mut kept = Vec::new();
     for (segment, (head, _)) in segments.drain(..).zip(&files) {
         if *head == Head::Short {
@@ -210,8 +209,8 @@ pub fn recover(
             kept.push(segment);
         }
     }
-    // Seqs are never used twice: a fresh reservation begins above all that were given out, and
-    // where the catalog cannot be trusted for that, above everything any shard knows.
+    // Seqs are never reused. The new reservation begins above all that were assigned and, if the catalog is unreliable, above all
+    // watermarks of format 1.
     let mut floor =
         last_seq.max(catalog.reserved).max(index.listing.through).max(index.listing.sealed);
     if let Some(segment) = kept.last() {
@@ -240,8 +239,8 @@ pub fn recover(
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
      *.damaged for inspection, check the disk";
 
-/// Cuts a torn tail and makes what was recovered durable before it counts as acknowledged: the
-/// crash may have come between a write and its fdatasync.
+/// Truncates a torn tail and syncs the rest before it counts as acknowledged: the crash may have come between a write and its
+/// fdatasync.
 fn settle(options: &StoreOptions, path: &Path, end: u64, torn: u64) -> Result<(), StoreError> {
     let mut file = options.files.open(path).map_err(StoreError::io(path, "open"))?;
     if torn > 0 {

@@ -12,58 +12,49 @@ use crate::catalog::tables::{Policy, Table};
 use crate::engine::shared::Shared;
 use crate::rows::batch::tags_of;
 
-/// What one recorder has heard on the bus, and others maybe, too.
+/// What one recorder has captured from the bus. Its peers may have captured it too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Captured {
-    /// [`Samples`] of topics.
+    /// Encoded [`Samples`](super::Samples).
     Samples(Vec<u8>),
-    /// A batch of rows that were samples.
-    Rows {
-        /// The rows.
-        batch: Vec<u8>,
-        /// Which samples they were.
-        from: Vec<Span>,
-    },
+    /// A batch of rows that were converted from the samples `from`.
+    Rows { batch: Vec<u8>, from: Vec<Span> },
 }
 
-/// Samples of one writer that follow each other.
+/// Consecutive samples of one writer: its GUID, and an inclusive range of sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
-    /// The writer's GUID.
     pub writer: [u8; 16],
-    /// The first sequence number.
     pub first: u64,
-    /// The last one.
     pub last: u64,
 }
 
 impl Span {
-    /// One sample.
+    /// The span of one sample.
     pub fn of(writer: &Guid, sequence: u64) -> Self {
         Self { writer: writer.0, first: sequence, last: sequence }
     }
 }
 
-/// What tells a batch that is sent again from others.
+/// Identifies a batch across retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Key {
-    /// The sender's text.
+pub struct IdempotencyKey {
+    /// The key as the client sent it.
     pub text: String,
-    /// The sum of what was sent, if it is known.
+    /// The checksum of the request's body, if known.
     #[serde(default)]
     pub body: Option<i64>,
 }
 
-/// What became of a batch.
+/// The result of a write with an idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Told {
-    /// It is written.
+pub enum WriteOutcome {
     Written,
-    /// Another with its key was written before: the sum of that one.
+    /// A batch with this key was written before. The value is that batch's checksum.
     Before(Option<i64>),
 }
 
-/// A change of databases, tables and topics, with names instead of the numbers that each store has for itself.
+/// A change of databases, tables or topics. It uses names, since ids differ between replicas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub enum Change {
@@ -76,7 +67,7 @@ pub enum Change {
     Topic { meta: Box<TopicMeta> },
 }
 
-/// Some series of a table by their tags. There is none to delete from if the table is not there.
+/// The deletion of some series as a [`Change`], which names them by their tags. `None` if there is no such table.
 pub fn deletion(
     shared: &Shared,
     name: &TableName,

@@ -4,63 +4,56 @@ use std::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
 
-/// Is told of those that have died.
-pub type Mourn = Box<dyn Fn(&str) + Send + Sync>;
+/// Is called with the name of a failed peer.
+pub type OnPeerDown = Box<dyn Fn(&str) + Send + Sync>;
 
-/// One of those that keep the same rows.
+/// A recorder in a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Where the others reach it.
+    /// Its address for peers.
     pub address: String,
-    /// Whether it is the one that tells this.
+    /// Whether it is the recorder that reports this list.
     pub here: bool,
-    /// Whether all writes go through it.
+    /// Whether it is the leader.
     pub leads: bool,
-    /// Whether it counts when most have to agree. One that has just joined catches up first.
+    /// Whether it counts for the quorum. A new member is a learner until it has caught up.
     pub votes: bool,
-    /// Whether it answers. If not, the rest is empty.
+    /// Whether it responds. If not, the fields below are empty.
     pub answers: bool,
-    /// Entries of the common log that it has not carried out yet.
+    /// Log entries that it has not applied yet.
     pub behind: u64,
-    /// Whether its disk is full.
     pub full: bool,
-    /// Where programs write and ask, as it listens there itself.
+    /// Its address for clients, as it has bound it.
     pub http: String,
-    /// Bytes of its recording.
     pub bytes_on_disk: u64,
-    /// Bytes that its disk has left, if it says so.
+    /// Free space on its disk, if it reports that.
     #[serde(default)]
     pub free_bytes: Option<u64>,
-    /// Volumes that it keeps for the others. `None` if its release knows of none.
+    /// The number of volumes that it holds. `None` if its release has no volumes.
     #[serde(default)]
     pub volumes: Option<u64>,
-    /// Volumes on their way to it, or about to go.
+    /// Volumes that are moving to or from it.
     #[serde(default)]
     pub moving: u64,
-    /// Whether others take over what it keeps, so that it can leave.
+    /// Whether it is being drained, so that it can leave.
     #[serde(default)]
     pub leaves: bool,
 }
 
-/// Why a cluster stays as it is.
+/// Why a change of membership or placement failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StaysError {
-    /// Nobody is there.
+pub enum MembershipError {
+    /// No member has this address. `known` lists those that exist.
     #[error("the cluster has no recorder at {address}; it has {known}")]
-    Unknown {
-        /// Where it should be.
-        address: String,
-        /// The addresses that there are.
-        known: String,
-    },
-    /// It would ask to come back.
+    Unknown { address: String, known: String },
+    /// The member still runs and would rejoin.
     #[error("{0} still runs: stop it first")]
     Runs(String),
-    /// Most of the others, and of all with it, have to agree.
-    #[error("too few recorders of the cluster answer ({0}): start more of them first")]
+    /// There is no quorum, in the old or in the new membership.
+    #[error("the cluster has no quorum ({0}): start more recorders first")]
     Alone(String),
-    /// It makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Impossible(String),
 }

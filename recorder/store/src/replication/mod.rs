@@ -1,22 +1,24 @@
-//! Stores that several machines keep alike.
+//! Replication: several stores that apply the same writes in the same order.
 //!
-//! What is written to such a store is not taken in at once: [`Agree`] carries it to all of them. Each takes it in with
-//! [`Store::take_rows`] and [`Store::take_change`], in the same order. Taking in the last part of that order once more
-//! changes nothing, so that a store may begin again a little earlier than where it ended.
+//! A replicated store passes each write to its [`Replicator`], which commits it on all replicas. Each replica then calls
+//! [`Store::apply_rows`](crate::Store::apply_rows) or [`Store::apply_change`](crate::Store::apply_change). Applying the tail of
+//! that log again changes nothing, so a store may resume a little before where it stopped.
+//!
+//! Consensus and transport are the replicator's business: see `tidewire-cluster`.
 //!
 //! ```
 //! use std::sync::{Arc, Mutex};
-//! use tidewire_store::agree::{Agree, Change, Key, Told};
+//! use tidewire_store::replication::{Replicator, Change, IdempotencyKey, WriteOutcome};
 //! use tidewire_store::{Store, StoreError, StoreOptions, TableName, Value};
 //!
 //! /// Keeps what is written for later.
 //! #[derive(Debug, Default)]
-//! struct Notes(Mutex<Vec<Vec<u8>>>);
+//! struct Log(Mutex<Vec<Vec<u8>>>);
 //!
-//! impl Agree for Notes {
-//!     fn rows(&self, batch: Vec<u8>, _: Option<Key>) -> Result<Told, StoreError> {
+//! impl Replicator for Log {
+//!     fn rows(&self, batch: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
 //!         self.0.lock().unwrap().push(batch);
-//!         Ok(Told::Written)
+//!         Ok(WriteOutcome::Written)
 //!     }
 //!     fn change(&self, _: Change) -> Result<(), StoreError> {
 //!         Ok(())
@@ -25,8 +27,8 @@
 //!
 //! let dir = tempfile::tempdir()?;
 //! let store = Store::open(dir.path(), StoreOptions::default())?;
-//! let notes = Arc::new(Notes::default());
-//! store.agree(Some(notes.clone()));
+//! let log = Arc::new(Log::default());
+//! store.set_replicator(Some(log.clone()));
 //! let mut batch = store.batch();
 //! let rows = batch.rows(&TableName::new("weather"));
 //! let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
@@ -35,8 +37,8 @@
 //! store.write(batch)?;
 //! assert_eq!(store.stats().rows, 0);
 //!
-//! for batch in notes.0.lock().unwrap().iter() {
-//!     store.take_rows(batch)?;
+//! for batch in log.0.lock().unwrap().iter() {
+//!     store.apply_rows(batch)?;
 //! }
 //! assert_eq!(store.stats().rows, 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -59,184 +61,173 @@ use std::sync::Arc;
 use tidewire_idl::SampleInfo;
 
 use crate::deletion::predicate::Deletion;
-use crate::index::remote::Lend;
-use crate::index::remote_file::Loans;
+use crate::index::remote::RemoteVolumes;
+use crate::index::remote_file::RemoteFiles;
 use crate::lock::WriterLock;
 use crate::{StoreError, StoreReader};
 
 pub use crate::catalog::tables::Table;
 pub use crate::rows::batch::tags_of;
-pub use command::{Captured, Change, Key, Span, Told, deletion};
-pub use membership::{Member, Mourn, StaysError};
-pub use placement::{Arrange, Share, Shares};
+pub use command::{Captured, Change, IdempotencyKey, Span, WriteOutcome, deletion};
+pub use membership::{Member, MembershipError, OnPeerDown};
+pub use placement::{Placement, PlacementChange, VolumePlacement};
 pub use samples::Samples;
-pub use seen::Heard;
+pub use seen::SeenSamples;
 
-/// Carries what is written to all stores that are kept alike.
-pub trait Agree: Debug + Send + Sync {
-    /// Returns once a batch of rows (`docs/format.md` has its bytes) is safe and this store has taken it in. One whose
-    /// key is known is left out.
-    ///
-    /// # Errors
-    /// Too few of the others answer. The rows may be taken in all the same.
-    fn rows(&self, batch: Vec<u8>, key: Option<Key>) -> Result<Told, StoreError>;
+/// Commits writes on all replicas. A write that returns an error, as without a quorum, may be applied all the same.
+pub trait Replicator: Debug + Send + Sync {
+    /// Returns once a batch of rows (`docs/format.md` has its bytes) is committed and this store has applied it. A batch whose key
+    /// is known is skipped.
+    fn rows(&self, batch: Vec<u8>, key: Option<IdempotencyKey>)
+    -> Result<WriteOutcome, StoreError>;
 
-    /// The same for a change.
-    ///
-    /// # Errors
-    /// As for rows.
+    /// Replicates a change of databases, tables or topics.
     fn change(&self, change: Change) -> Result<(), StoreError>;
 
-    /// The same for a deletion. `resolved` is what it means on this recorder now, for those that take no predicates.
-    ///
-    /// # Errors
-    /// As for rows.
+    /// Replicates a deletion. `resolved` is its effect on this recorder now, for replicas that do not support predicates.
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
         let _ = deletion;
         resolved.into_iter().try_for_each(|change| self.change(change))
     }
 
-    /// The same for rows of rollups that were computed when this store had [reached](Self::reached) `basis`. Returns the basis of
-    /// further ones. They are left out, and it is `None`, if rows were deleted or other rollups written since.
-    ///
-    /// # Errors
-    /// As for rows.
+    /// Replicates rollup rows that were computed when this store had [reached](Self::reached) `basis`, and returns the basis for
+    /// further ones. Returns `None` and skips them if rows were deleted or other rollups written since.
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
         self.rows(batch, None).map(|_| Some(basis))
     }
 
-    /// Returns once what this recorder has heard on the bus is safe. What others have brought before is left out: the
-    /// number of those samples.
-    ///
-    /// # Errors
-    /// As for rows.
+    /// Returns once samples that this recorder has captured from the bus are committed, with the number of duplicates that other
+    /// recorders had submitted before.
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
         let _ = captured;
-        Err(StoreError::Alone { what: "the others take no samples".to_owned() })
+        Err(StoreError::Alone { what: "the replicas do not accept samples".to_owned() })
     }
 
-    /// How many of some samples of one writer are taken already, from the first one to the first that is not.
+    /// The length of the prefix of one writer's samples that is committed already.
     fn known(&self, samples: &mut dyn Iterator<Item = &SampleInfo>) -> usize {
         let _ = samples;
         0
     }
 
-    /// How many of the others come before this recorder when a topic's samples are to be brought. It changes with who is
-    /// there.
+    /// How many recorders precede this one in submitting a topic's samples. It changes with the live members.
     fn rank(&self, topic: &str) -> usize {
         let _ = topic;
         0
     }
 
-    /// Whether this recorder takes no part any more, so that nothing will ever be taken.
+    /// Whether this recorder has left the cluster, so that no write will ever commit.
+    #[doc(alias = "has_left")]
     fn is_over(&self) -> bool {
         false
     }
 
-    /// Why nothing can be written now, if so.
+    /// Why writes fail now, if they do.
+    #[doc(alias = "refusal")]
     fn trouble(&self) -> Option<String> {
         None
     }
 
-    /// Tells the others what this recorder is called elsewhere, and is told of those of them that have died, by that
-    /// name. `None` ends it.
-    fn introduce(&self, own: Option<(String, Mourn)>) {
+    /// Announces this recorder's name on the bus to its peers, and registers a callback for the names of failed peers. `None` ends
+    /// both.
+    #[doc(alias = "announce")]
+    fn introduce(&self, own: Option<(String, OnPeerDown)>) {
         let _ = own;
     }
 
-    /// The last of what all have agreed on that this store has taken in.
+    /// The index of the last log entry that this store has applied.
+    #[doc(alias = "applied_index")]
     fn reached(&self) -> u64 {
         0
     }
 
-    /// Waits until it has taken in so much; `false` if that takes too long.
+    /// Waits until that entry is applied. Returns `false` on timeout.
     fn wait_for(&self, reached: u64) -> bool {
         let _ = reached;
         true
     }
 
-    /// Waits until it has taken in what any of the others has now, for a while at most.
+    /// Waits, with a timeout, until this store has applied what any peer has applied now.
     fn catch_up(&self) {}
 
-    /// Connects to one of the others, for something else than what this trait is for.
-    ///
-    /// # Errors
-    /// It does not answer.
+    /// Connects to a peer for a distributed query. The store never calls this.
+    #[doc(alias = "connect")]
     fn visit(&self, address: &str) -> io::Result<TcpStream> {
         let _ = address;
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Who takes such connections here.
-    fn welcome(&self, host: Host) {
-        let _ = host;
+    /// Sets the handler for connections that peers make with [`Self::visit`]. The store never calls this.
+    #[doc(alias = "accept")]
+    fn welcome(&self, handler: ConnectionHandler) {
+        let _ = handler;
     }
 
-    /// The files of a volume that this recorder has given away, from one that keeps it. As long as nothing in it is changed,
-    /// the same ones come again.
+    /// The files of an offloaded volume, from a peer that holds it. An unchanged volume yields the same files again.
     ///
     /// # Errors
-    /// Why nobody can be asked.
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
+    /// No peer can serve it.
+    #[doc(alias = "fetch")]
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         let _ = volume;
-        Err("none of them lends anything".to_owned())
+        Err("no peer serves volumes".to_owned())
     }
 
-    /// Counts files of others that could not be read any more, since who lent them is gone. A question that failed then
-    /// is worth asking again.
+    /// Counts remote files that became unreadable because their peer failed. A query that failed meanwhile can be retried.
     fn lost(&self) -> u64 {
         0
     }
 
-    /// Who keeps old rows and samples.
-    fn shares(&self) -> Shares {
-        Shares::default()
+    /// Which recorders hold each volume.
+    #[doc(alias = "placement")]
+    fn shares(&self) -> Placement {
+        Placement::default()
     }
 
-    /// Changes who does. The files follow in the background.
+    /// Changes the placement. The files follow in the background.
     ///
     /// # Errors
-    /// There is no such recorder or volume, or too few of the others answer.
-    fn arrange(&self, change: Arrange) -> Result<(), StaysError> {
+    /// There is no such recorder or volume, or no quorum.
+    #[doc(alias = "change_placement")]
+    fn arrange(&self, change: PlacementChange) -> Result<(), MembershipError> {
         let _ = change;
-        Err(StaysError::Impossible("it is in no cluster".to_owned()))
+        Err(MembershipError::Impossible("it is in no cluster".to_owned()))
     }
 
-    /// Who keeps the same rows. Each is asked, for a second at most.
+    /// The members of the cluster. Each has one second to respond.
     fn members(&self) -> Vec<Member> {
         Vec::new()
     }
 
-    /// The same, each with the number of its damaged files.
+    /// The members, each with the number of its damaged files.
     fn members_with_damage(&self) -> Vec<(Member, u64)> {
         self.members().into_iter().map(|member| (member, 0)).collect()
     }
 
-    /// Goes on without one that has stopped for good.
+    /// Removes a member that has stopped permanently.
     ///
     /// # Errors
-    /// It still runs, there is none at that address, or too few of the others answer.
-    fn remove(&self, address: &str) -> Result<(), StaysError> {
-        Err(StaysError::Unknown { address: address.to_owned(), known: "none".to_owned() })
+    /// It still runs, the address is unknown, or there is no quorum.
+    fn remove(&self, address: &str) -> Result<(), MembershipError> {
+        Err(MembershipError::Unknown { address: address.to_owned(), known: "none".to_owned() })
     }
 }
 
-/// Takes connections of others.
-pub type Host = Box<dyn Fn(TcpStream) + Send + Sync>;
+/// Accepts connections from peers.
+pub type ConnectionHandler = Box<dyn Fn(TcpStream) + Send + Sync>;
 
-/// Works on the files of a recording while nobody has it open.
+/// Runs `work` while holding the recording's writer lock.
 ///
 /// # Errors
-/// [`StoreError::Locked`] if somebody has.
+/// [`StoreError::Locked`] if a writer has it open.
 pub fn while_closed<T>(dir: &Path, work: impl FnOnce() -> T) -> Result<T, StoreError> {
     let _lock = WriterLock::take(dir)?;
     Ok(work())
 }
 
-/// The recorders of a cluster: what all have agreed to remove, each removes by itself.
-impl Lend for Arc<dyn Agree> {
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
-        Agree::borrow(&**self, volume)
+/// In a cluster, each replica applies committed removals to the volumes that it holds.
+impl RemoteVolumes for Arc<dyn Replicator> {
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
+        Replicator::borrow(&**self, volume)
     }
 }
 
@@ -244,8 +235,8 @@ impl StoreReader {
     /// Opens the recording of a replica, as [`Self::open`] does. Offloaded volumes are read from the other replicas.
     pub fn open_among(
         dir: impl AsRef<Path>,
-        replicator: Option<Arc<dyn Agree>>,
+        replicator: Option<Arc<dyn Replicator>>,
     ) -> Result<Self, StoreError> {
-        Self::open_with(dir.as_ref(), replicator.map(|it| Arc::new(it) as Arc<dyn Lend>))
+        Self::open_with(dir.as_ref(), replicator.map(|it| Arc::new(it) as Arc<dyn RemoteVolumes>))
     }
 }

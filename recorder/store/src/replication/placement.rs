@@ -1,66 +1,42 @@
-//! Which recorders keep old rows and samples, for people who look after a cluster.
+//! The placement of volumes on recorders, as operators see and change it.
 
 use serde::{Deserialize, Serialize};
 
-/// Who keeps what.
+/// Which recorders hold each volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shares {
-    /// Recorders that keep each volume. Where there are no more than that, all keep everything.
+pub struct Placement {
+    /// The replication factor of volumes. If the cluster is no larger, every recorder holds everything.
     pub copies: usize,
-    /// Age in s from which on rows and samples are put into volumes.
+    /// The age in seconds at which data is put into volumes.
     pub after_s: u64,
     /// The volumes, the oldest first.
-    pub volumes: Vec<Share>,
+    pub volumes: Vec<VolumePlacement>,
 }
 
-/// A volume: rows and samples of one time.
+/// The contents and the holders of one volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
-    /// Its number.
+pub struct VolumePlacement {
     pub volume: u64,
-    /// First time in it, in ns since the Unix epoch.
+    /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
-    /// Last time.
     pub last: i64,
-    /// Rows of tables.
     pub rows: u64,
-    /// Samples of topics.
     pub samples: u64,
-    /// Bytes on the disk of each keeper.
+    /// The size of each copy.
     pub bytes: u64,
-    /// The addresses of those that keep it, or are about to.
+    /// The addresses of the recorders that hold it, or are about to.
     pub keepers: Vec<String>,
 }
 
-/// A change of who keeps what.
+/// A change of the [`Placement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Arrange {
-    /// For all volumes; `None` leaves it as it is.
-    All {
-        /// Recorders that keep each volume.
-        copies: Option<usize>,
-        /// Age in s from which on there are volumes.
-        after_s: Option<u64>,
-    },
-    /// Others take over what the recorder at an address keeps, since it is to leave.
-    Drain {
-        /// Its address.
-        address: String,
-        /// It stays after all.
-        stays: bool,
-    },
-    /// One keeps a volume instead of another.
-    Move {
-        /// Its number.
-        volume: u64,
-        /// Who lets go of it, once the other has it.
-        from: String,
-        /// Who takes it.
-        to: String,
-    },
-    /// Nobody has a volume any more: it is given up.
-    GiveUp {
-        /// Its number.
-        volume: u64,
-    },
+pub enum PlacementChange {
+    /// Changes the settings of the [`Placement`]. `None` keeps a value.
+    All { copies: Option<usize>, after_s: Option<u64> },
+    /// Moves all volumes off a recorder that is to leave. `stays` cancels that.
+    Drain { address: String, stays: bool },
+    /// Moves one copy of a volume. `from` drops its copy once `to` has one.
+    Move { volume: u64, from: String, to: String },
+    /// Declares a volume lost after its last copy has gone.
+    GiveUp { volume: u64 },
 }

@@ -1,4 +1,4 @@
-//! Samples of topics as bytes that mean the same to every store.
+//! The encoding of samples in the replicated log. It has no ids that are local to a store.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use bytes::{Buf, BufMut, Bytes};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 
 use crate::StoreError;
-use crate::catalog::{TopicId, TopicMeta, sum};
+use crate::catalog::{TopicId, TopicMeta, descriptor_crc};
 use crate::engine::shared::Shared;
 
-/// A topic: `0 u8, keyed u8, sum of the type's description u32, name, type name`. Those behind it name it by its place.
+/// A topic: `0 u8, keyed u8, checksum of the type descriptor u32, name, type name`. Later samples refer to it by its position.
 const TOPIC: u8 = 0;
 
 /// A sample: `1 u8, state u8, topic u32, source time i64, reception time i64, sequence u64, writer 16 bytes, key 16
@@ -20,9 +20,9 @@ const SAMPLE: u8 = 1;
 /// Bytes of a sample before its point.
 const FIXED: usize = 61;
 
-const BAD: &str = "these bytes are no samples";
+const BAD: &str = "the encoded samples are malformed";
 
-/// Samples on their way to several stores.
+/// A batch of samples for replication.
 #[derive(Debug, Default)]
 pub struct Samples {
     bytes: Vec<u8>,
@@ -44,12 +44,10 @@ fn text(from: &mut Bytes) -> Option<String> {
 }
 
 impl Samples {
-    /// Bytes so far.
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
@@ -66,7 +64,7 @@ impl Samples {
                 let meta = shared.state.lock().topics.meta(id.0);
                 let meta = meta.ok_or(StoreError::UnknownTopicId(id.0))?;
                 self.bytes.extend([TOPIC, meta.keyed.into()]);
-                self.bytes.put_u32_le(sum(&meta));
+                self.bytes.put_u32_le(descriptor_crc(&meta));
                 put(&mut self.bytes, meta.name.as_bytes());
                 put(&mut self.bytes, meta.type_name.as_bytes());
                 let next = self.topics.len() as u32;
@@ -87,7 +85,6 @@ impl Samples {
         Ok(())
     }
 
-    /// What others understand.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -118,7 +115,7 @@ impl Shared {
         Ok(samples)
     }
 
-    /// The topic of a name and type: the one whose type has this description, or any.
+    /// Finds or registers a topic by name and type. It prefers the one whose descriptor has this checksum.
     pub(crate) fn topic_of(
         &self,
         meta: &TopicMeta,
@@ -134,7 +131,7 @@ impl Shared {
             drop(state);
             if own.len() > 1 {
                 own.sort_by_cached_key(|(meta, at)| {
-                    (wanted == Some(sum(meta)), meta.descriptor.is_some(), *at)
+                    (wanted == Some(descriptor_crc(meta)), meta.descriptor.is_some(), *at)
                 });
             }
             own.last().map(|(_, at)| *at)

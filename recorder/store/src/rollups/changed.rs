@@ -6,26 +6,26 @@ use std::ops::Range;
 use tidewire_table::TableName;
 
 use crate::index::rollup::{Rollup, Windows};
-use crate::rows::file::failed;
+use crate::rows::file::table_error;
 use crate::rows::snapshot::Tables;
 use crate::{StoreError, StoreReader};
 
-/// A rollup that has all rows and ends at a time: only those of its open windows count as changed.
+/// A complete rollup that ends at a time, so that only its open windows count as changed.
 fn up_to(every: i64, until: i64) -> Rollup {
     Rollup { through: u64::MAX, until, ..Rollup::new("", every) }
 }
 
 impl Tables {
-    /// How far the recording's rollups have come.
+    /// The configured rollups and their progress.
     pub fn rollups(&self) -> &[Rollup] {
         &self.rollups
     }
 
-    /// The windows before the end of a rollup that a table has changed since: by rows that came later than those in it, or whose time
-    /// is `open` or later.
+    /// The windows of a rollup that are out of date for a table: those with rows that are newer than the rollup, or whose time is
+    /// `open` or later.
     ///
     /// # Errors
-    /// A file cannot be read. What is damaged is passed over.
+    /// A file is unreadable. Damaged data is skipped.
     pub fn changed(
         &self,
         name: &TableName,
@@ -40,9 +40,6 @@ impl Tables {
     }
 
     /// The windows of some length that have rows of a table in a range of time.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
     pub fn windows(
         &self,
         name: &TableName,
@@ -53,9 +50,6 @@ impl Tables {
     }
 
     /// The tables for which [`Self::changed`] may find something. The cost does not grow with the other tables.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
     pub fn touched(&self, rollup: &Rollup, open: i64) -> Result<BTreeSet<TableName>, StoreError> {
         let mut names = BTreeSet::new();
         for file in self.files_since(None, rollup, open)? {
@@ -71,7 +65,7 @@ impl Tables {
             names.extend(tables.map(|own| own.table().name.clone()));
         }
         let registered = std::cell::LazyCell::new(|| self.registry.tables());
-        for (id, runs) in self.memories.iter().flat_map(|memory| &memory.runs) {
+        for (id, runs) in self.memtables.iter().flat_map(|memory| &memory.runs) {
             if runs
                 .iter()
                 .any(|(seq, run)| run.times().and_then(|it| rollup.since(*seq, it, open)).is_some())
@@ -82,11 +76,7 @@ impl Tables {
         Ok(names)
     }
 
-    /// The first time of a table's rows that a rollup does not know yet, ns since the Unix epoch; `i64::MAX` if it knows all that
-    /// it can.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
+    /// The first time of a table's rows that a rollup lacks, in ns since the Unix epoch. `i64::MAX` if it is up to date.
     pub fn unrolled_since(&self, name: &TableName, rollup: &Rollup) -> Result<i64, StoreError> {
         let mut first = i64::MAX;
         let take = &mut |times: &[i64], _| first = first.min(rollup.first(times));
@@ -94,8 +84,8 @@ impl Tables {
         Ok(first)
     }
 
-    /// Hands over times of rows, and from which on they are meant: of those that came later than what a rollup has all, of others
-    /// from `open` on.
+    /// Calls `take` with times of rows and the time from which they count: all rows that are newer than the rollup, and others from
+    /// `open` on.
     fn times_since(
         &self,
         name: &TableName,
@@ -114,19 +104,20 @@ impl Tables {
                 part => part?,
             };
             for own in part.of_table(table.id) {
-                let is_meant = |at: &usize| {
+                let is_selected = |at: &usize| {
                     let (first, last) = own.block_times(*at);
                     first < rollup.until && last >= from
                 };
-                for block in (0..own.blocks()).filter(is_meant) {
-                    match own.block_rows(block).map_err(failed) {
+                for block in (0..own.blocks()).filter(is_selected) {
+                    match own.block_rows(block).map_err(table_error) {
                         Err(StoreError::Damaged { .. }) => {}
                         rows => take(&rows?.times, from),
                     }
                 }
             }
         }
-        for (seq, run) in self.memories.iter().filter_map(|all| all.runs.get(&table.id)).flatten() {
+        for (seq, run) in self.memtables.iter().filter_map(|all| all.runs.get(&table.id)).flatten()
+        {
             if let Some(from) = run.times().and_then(|times| rollup.since(*seq, times, open)) {
                 take(&run.times, from);
             }
@@ -137,9 +128,6 @@ impl Tables {
 
 impl StoreReader {
     /// As [`Tables::changed`], for a topic.
-    ///
-    /// # Errors
-    /// A file cannot be read. What is damaged is passed over.
     pub fn changed(&self, topic: &str, rollup: &Rollup, open: i64) -> Result<Windows, StoreError> {
         let mut windows = Windows::new();
         self.times_since(topic, rollup, open, &mut |times, from| {
@@ -149,9 +137,6 @@ impl StoreReader {
     }
 
     /// As [`Tables::windows`], for a topic.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
     pub fn windows(
         &self,
         topic: &str,
@@ -162,9 +147,6 @@ impl StoreReader {
     }
 
     /// As [`Tables::unrolled_since`], for a topic.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
     pub fn unrolled_since(&self, topic: &str, rollup: &Rollup) -> Result<i64, StoreError> {
         let mut first = i64::MAX;
         let take = &mut |times: &[i64], _| first = first.min(rollup.first(times));

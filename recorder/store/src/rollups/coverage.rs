@@ -14,7 +14,6 @@ use crate::{StoreError, StoreReader};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Coverage {
-    /// The table with its rows.
     pub table: TableName,
     /// The length of a window in ns.
     pub every: i64,
@@ -67,7 +66,7 @@ impl Tables {
         self.coverage_of((name, &title, false), &changed, &|| self.first_time(name))
     }
 
-    /// The time of a table's first row. `None` if it has none, or that cannot be told.
+    /// The time of a table's first row. `None` if it has none or is unreadable.
     pub(crate) fn first_time(&self, name: &TableName) -> Option<i64> {
         let view = self.view(name, &(i64::MIN..=i64::MAX)).ok()??;
         Some(Ranges::of(&view).hull()?.start)
@@ -134,9 +133,6 @@ impl Tables {
 
 impl StoreReader {
     /// As [`Tables::coverage`], for a topic.
-    ///
-    /// # Errors
-    /// A file cannot be read.
     pub fn coverage(&self, topic: &str) -> Result<Vec<Coverage>, StoreError> {
         let changed = |rollup: &Rollup| self.changed(topic, rollup, i64::MAX);
         let source = (&TableName::new(topic), topic, true);

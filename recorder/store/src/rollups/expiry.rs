@@ -28,7 +28,7 @@ pub struct Expiring {
 }
 
 impl Tables {
-    /// The lengths of the windows of the rollups that are configured for some rows, and whether each one has them.
+    /// The window lengths of the rollups that are configured for some rows, and whether each one has them.
     pub(crate) fn rolled_up(&self, rows: &Expiring) -> Result<Vec<(i64, bool)>, StoreError> {
         let Expiring { table, is_topic, times, seq } = rows;
         let rolled = self.marks.get(table);
@@ -56,7 +56,7 @@ impl Tables {
 }
 
 impl Shared {
-    /// As [`Store::release`]. With `must`, rows that a rollup lacks are marked as lost.
+    /// Marks rows as expired unless a rollup still needs them. With `must`, such rows are marked as lost.
     pub fn release(&self, all: &[Expiring], must: bool) -> Result<bool, StoreError> {
         let tables = self.tables();
         let mut rolled_up = Vec::with_capacity(all.len());
@@ -113,9 +113,9 @@ impl Shared {
             })
     }
 
-    /// Marks what is older than it is kept in the volumes of other recorders: they remove it without a word.
-    pub fn mark_expired_elsewhere(&self) -> Result<(), StoreError> {
-        let (tables, keep) = (self.tables(), self.state.lock().tables.keep.clone());
+    /// Marks data in other recorders' volumes that is past its retention. They remove it without notice.
+    pub fn mark_expired_offloaded(&self) -> Result<(), StoreError> {
+        let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
         let away = tables.volumes.away().map(|(_, it)| it.first..it.last.saturating_add(1));
         let away: Ranges = away.collect();
         if away.is_empty() || !self.is_replica.load(Ordering::Acquire) {
@@ -123,8 +123,11 @@ impl Shared {
         }
         let mut changes = Vec::new();
         for (source, rolled) in tables.marks.iter() {
-            let age =
-                if rolled.is_topic { keep.age(&source.name) } else { self.age(&keep, source) };
+            let age = if rolled.is_topic {
+                retention.age(&source.name)
+            } else {
+                self.age(&retention, source)
+            };
             let Some(age) = age else { continue };
             // Rounded up, so that the marks change seldom.
             let step = i64::try_from(age.as_nanos() / 64).unwrap_or(i64::MAX).max(1);

@@ -1,8 +1,7 @@
-//! Rollups: what there was in each window of time, kept longer than the rows themselves.
+//! Rollups (downsampling): aggregates for each window of time, which outlive the rows.
 //!
-//! A rollup is a table like any other, in a retention policy of its own. `rollups.json` says how far each one has come. The
-//! [`Marks`] in the index say, for each table, which windows are dirty and where rows have expired
-//! (`docs/decisions/0021-rollup-marks.md`).
+//! A rollup is an ordinary table in a retention policy of its own. `rollups.json` records its progress. The [`Marks`] in the index
+//! record, for each table, which windows are dirty and where rows have expired (`docs/decisions/0021-rollup-marks.md`).
 
 mod changed;
 pub(crate) mod coverage;

@@ -7,7 +7,7 @@ use tidewire_table::{Batch, Run, Series, Table, wire};
 use crate::StoreError;
 use crate::journal::record::{MAX_BODY, PREFIX, rows_len};
 
-/// The rows of a batch, and as bytes. `None` if there are none.
+/// Encodes a batch and returns the bytes with its rows. `None` if it is empty.
 pub fn encode(batch: Batch) -> Result<Option<Encoded>, StoreError> {
     let runs = batch.into_runs();
     if runs.iter().all(|(_, run)| run.is_empty()) {
@@ -24,16 +24,16 @@ pub fn encode(batch: Batch) -> Result<Option<Encoded>, StoreError> {
 
 type Encoded = (Vec<u8>, Vec<(Arc<Table>, Run)>);
 
-/// The bytes of a batch alone, for others than the journal.
-pub fn bytes(batch: Batch) -> Result<Option<Vec<u8>>, StoreError> {
+/// Encodes a batch for replication.
+pub fn to_bytes(batch: Batch) -> Result<Option<Vec<u8>>, StoreError> {
     Ok(encode(batch)?.map(|(bytes, _)| bytes))
 }
 
-pub fn no_batch(what: &'static str) -> StoreError {
+pub fn invalid_batch(what: &'static str) -> StoreError {
     StoreError::Option { option: "batch", what: what.into() }
 }
 
-/// The tags of some series by their numbers.
+/// The tags of the series with these ids.
 pub fn tags_of(known: &Series, series: &[u32]) -> Vec<Vec<(String, String)>> {
     let tags = |series: &u32| {
         let tags = known.tags().enumerate();

@@ -1,4 +1,4 @@
-//! The files that count, opened when somebody asks for them.
+//! The listed row files, opened on first use.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,39 +9,44 @@ use tidewire_table::part::{Cache, Part};
 use tidewire_table::{Registry, TableError, TableName};
 
 use crate::StoreError;
-use crate::index::remote_file::Loan;
+use crate::index::remote_file::RemoteFile;
 use crate::index::{Entry, Kind, Listing};
 
-/// One file.
 #[derive(Debug)]
-pub struct File {
+pub struct RowFile {
     pub entry: Entry,
     pub path: PathBuf,
-    /// If somebody else has it.
-    lent: Option<Loan>,
+    /// Set if the file is in an offloaded volume.
+    remote: Option<RemoteFile>,
     part: Mutex<Option<Arc<Part>>>,
-    /// Other files have its rows, or nobody wants them: it goes with the last one who reads it.
-    gone: AtomicBool,
+    /// The file is obsolete, and is removed when its last reader drops it.
+    is_obsolete: AtomicBool,
 }
 
-/// The files of a recording, by seq: of two values, that of the later file counts.
+/// The row files of a recording, by seq. Of two values, the one in the later file wins.
 #[derive(Clone, Debug, Default)]
 pub struct Parts {
-    pub files: Vec<Arc<File>>,
+    pub files: Vec<Arc<RowFile>>,
 }
 
-impl File {
+impl RowFile {
     pub fn new(dir: &Path, entry: Entry) -> Arc<Self> {
         Self::at(entry, entry.path(dir), None)
     }
 
-    /// A file that another recorder has.
-    pub fn borrowed(entry: Entry, loan: &Loan) -> Arc<Self> {
-        Self::at(entry, loan.path.clone(), Some(loan.clone()))
+    /// A file of an offloaded volume.
+    pub fn remote(entry: Entry, remote: &RemoteFile) -> Arc<Self> {
+        Self::at(entry, remote.path.clone(), Some(remote.clone()))
     }
 
-    fn at(entry: Entry, path: PathBuf, lent: Option<Loan>) -> Arc<Self> {
-        Arc::new(Self { entry, path, lent, part: Mutex::new(None), gone: AtomicBool::new(false) })
+    fn at(entry: Entry, path: PathBuf, remote: Option<RemoteFile>) -> Arc<Self> {
+        Arc::new(Self {
+            entry,
+            path,
+            remote,
+            part: Mutex::new(None),
+            is_obsolete: AtomicBool::new(false),
+        })
     }
 
     pub fn open(&self, registry: &Registry, cache: &Arc<Cache>) -> Result<Arc<Part>, StoreError> {
@@ -50,11 +55,11 @@ impl File {
             return Ok(part.clone());
         }
         let (number, cache) = (self.entry.number, cache.clone());
-        let opened = match &self.lent {
-            Some(loan) => Part::read(&self.path, loan.file.clone(), number, registry, cache),
+        let opened = match &self.remote {
+            Some(remote) => Part::read(&self.path, remote.file.clone(), number, registry, cache),
             None => Part::open(&self.path, number, registry, cache),
         };
-        Ok(part.insert(Arc::new(opened.map_err(failed)?)).clone())
+        Ok(part.insert(Arc::new(opened.map_err(table_error)?)).clone())
     }
 
     /// Whether it may have rows between two times.
@@ -62,32 +67,32 @@ impl File {
         self.entry.min <= last && self.entry.max >= first
     }
 
-    /// Whether it may have rows of a table. It need not be opened to know that of one that is lent.
+    /// Whether it may have rows of a table. It does not open the file.
     pub fn may_have(&self, table: &TableName) -> bool {
-        self.lent.as_ref().is_none_or(|loan| loan.item.may_have(table))
+        self.remote.as_ref().is_none_or(|remote| remote.item.may_have(table))
     }
 
     /// Whether it is gone, and the index still lists it.
     pub fn is_missing(&self) -> bool {
         let listing = self.path.ancestors().nth(2).map(Listing::read);
-        self.lent.is_none()
+        self.remote.is_none()
             && !self.path.exists()
             && listing.is_some_and(|l| l.is_ok_and(|l| l.parts.contains(&self.entry)))
     }
 
-    /// Removes the file as soon as nobody reads it any more.
+    /// Removes the file when its last reader drops it.
     pub fn remove(&self) {
-        self.gone.store(true, Ordering::Release);
+        self.is_obsolete.store(true, Ordering::Release);
     }
 }
 
-impl Drop for File {
+impl Drop for RowFile {
     fn drop(&mut self) {
-        if self.gone.load(Ordering::Acquire)
+        if self.is_obsolete.load(Ordering::Acquire)
             && let Err(error) = std::fs::remove_file(&self.path)
         {
             // The next opening removes what the index does not list.
-            tracing::debug!(%error, path = %self.path.display(), "a file stays for now");
+            tracing::debug!(%error, path = %self.path.display(), "an obsolete file could not be removed");
         }
     }
 }
@@ -97,18 +102,18 @@ impl Parts {
     pub fn next(&self, dir: &Path, entries: &[Entry]) -> Self {
         let known = |entry: &Entry| self.files.iter().find(|file| file.entry == *entry).cloned();
         let entries = entries.iter().filter(|entry| entry.kind == Kind::Tables);
-        let files = entries.map(|e| known(e).unwrap_or_else(|| File::new(dir, *e))).collect();
+        let files = entries.map(|e| known(e).unwrap_or_else(|| RowFile::new(dir, *e))).collect();
         Self { files }
     }
 
     /// Files that may have rows between two times.
-    pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<File>> {
+    pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<RowFile>> {
         self.files.iter().filter(move |file| file.touches(first, last))
     }
 }
 
-/// The store's error for one of a file of blocks.
-pub fn failed(error: TableError) -> StoreError {
+/// Converts an error of a row file.
+pub fn table_error(error: TableError) -> StoreError {
     match error {
         TableError::Io { path, source } => StoreError::Io { path, doing: "read", source },
         TableError::Damaged { path, offset, what } => {

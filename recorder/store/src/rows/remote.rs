@@ -6,25 +6,24 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 
-use super::file::File;
+use super::file::RowFile;
 use crate::StoreError;
 use crate::catalog::series::Named;
-use crate::index::remote::{Lend, find};
-use crate::index::remote_file::{Loans, TopicName};
+use crate::index::remote::{RemoteVolumes, find};
+use crate::index::remote_file::{RemoteFiles, TopicName};
 use crate::index::volumes::{Content, Volume};
-use crate::samples::remote::LentSamples;
+use crate::samples::remote::RemoteSampleFile;
 
-/// Open files of volumes, as long as the same ones are lent.
-type Known<F> = Mutex<HashMap<u64, (Loans, Vec<Arc<F>>)>>;
+/// Open files by volume, valid while the volume yields the same remote files.
+type OpenFiles<F> = Mutex<HashMap<u64, (RemoteFiles, Vec<Arc<F>>)>>;
 
-/// What is borrowed for one registry of tables, or for one reader.
+/// A cache of open remote files, for one store or reader.
 #[derive(Debug, Default)]
 pub struct Borrowed {
-    /// The recording that has given something away.
     dir: PathBuf,
-    lender: RwLock<Option<Arc<dyn Lend>>>,
-    tables: Known<File>,
-    samples: Known<LentSamples>,
+    source: RwLock<Option<Arc<dyn RemoteVolumes>>>,
+    tables: OpenFiles<RowFile>,
+    samples: OpenFiles<RemoteSampleFile>,
 }
 
 impl Borrowed {
@@ -32,47 +31,52 @@ impl Borrowed {
         Arc::new(Self { dir: dir.to_owned(), ..Self::default() })
     }
 
-    pub fn lend_from(&self, lender: Option<Arc<dyn Lend>>) {
-        *self.lender.write() = lender;
+    pub fn set_source(&self, source: Option<Arc<dyn RemoteVolumes>>) {
+        *self.source.write() = source;
     }
 
-    /// Who lends, if anybody does.
-    pub fn lender(&self) -> Option<Arc<dyn Lend>> {
-        let known = self.lender.read().clone();
+    pub fn source(&self) -> Option<Arc<dyn RemoteVolumes>> {
+        let known = self.source.read().clone();
         known.or_else(|| {
             let found = find(&self.dir)?;
-            Some(self.lender.write().get_or_insert(found).clone())
+            Some(self.source.write().get_or_insert(found).clone())
         })
     }
 
-    fn loans(&self, volume: &Volume, content: &Content) -> Result<Loans, StoreError> {
+    fn remote_files(&self, volume: &Volume, content: &Content) -> Result<RemoteFiles, StoreError> {
         let Content { first, last, .. } = *content;
-        match self.lender() {
-            Some(lender) => {
-                lender.borrow(volume.id).map_err(|what| StoreError::Unlent { first, last, what })
+        match self.source() {
+            Some(source) => {
+                source.borrow(volume.id).map_err(|what| StoreError::Unlent { first, last, what })
             }
             None => {
-                let what = "a running one answers for all of them, at /api/v1/sql".into();
+                let what =
+                    "query a running recorder, which reads all of them, at /api/v1/sql".into();
                 Err(StoreError::Away { first, last, what })
             }
         }
     }
 
     /// The files of a volume that have rows.
-    pub fn tables(&self, volume: &Volume, content: &Content) -> Result<Vec<Arc<File>>, StoreError> {
+    pub fn tables(
+        &self,
+        volume: &Volume,
+        content: &Content,
+    ) -> Result<Vec<Arc<RowFile>>, StoreError> {
         if content.rows == 0 {
             return Ok(Vec::new());
         }
-        let loans = self.loans(volume, content)?;
+        let remote_files = self.remote_files(volume, content)?;
         let mut known = self.tables.lock();
-        if let Some((_, files)) = known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &loans))
+        if let Some((_, files)) =
+            known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &remote_files))
         {
             return Ok(files.clone());
         }
-        let own = loans.iter().filter(|loan| !loan.item.samples);
-        let files = own.map(|loan| File::borrowed(loan.entry(volume.seq), loan));
-        let files: Vec<Arc<File>> = files.collect();
-        known.insert(volume.id, (loans, files.clone()));
+        let own = remote_files.iter().filter(|remote| !remote.item.samples);
+        let files = own.map(|remote| RowFile::remote(remote.entry(volume.seq), remote));
+        let files: Vec<Arc<RowFile>> = files.collect();
+        known.insert(volume.id, (remote_files, files.clone()));
         Ok(files)
     }
 
@@ -82,27 +86,28 @@ impl Borrowed {
         self.samples.lock().remove(&volume);
     }
 
-    /// The files of a volume that have samples. `series` gives the number that a series has here.
+    /// The sample files of a volume. `series` maps their series to local ids.
     pub fn samples(
         &self,
         volume: &Volume,
         content: &Content,
         series: &mut dyn FnMut(&TopicName, &Named) -> Option<u32>,
-    ) -> Result<Vec<Arc<LentSamples>>, StoreError> {
+    ) -> Result<Vec<Arc<RemoteSampleFile>>, StoreError> {
         if content.samples == 0 {
             return Ok(Vec::new());
         }
-        let loans = self.loans(volume, content)?;
+        let remote_files = self.remote_files(volume, content)?;
         let mut known = self.samples.lock();
-        if let Some((_, files)) = known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &loans))
+        if let Some((_, files)) =
+            known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &remote_files))
         {
             return Ok(files.clone());
         }
         let mut files = Vec::new();
-        for loan in loans.iter().filter(|loan| loan.item.samples) {
-            files.push(Arc::new(LentSamples::new(loan, volume.seq, series)?));
+        for remote in remote_files.iter().filter(|remote| remote.item.samples) {
+            files.push(Arc::new(RemoteSampleFile::new(remote, volume.seq, series)?));
         }
-        known.insert(volume.id, (loans, files.clone()));
+        known.insert(volume.id, (remote_files, files.clone()));
         Ok(files)
     }
 }

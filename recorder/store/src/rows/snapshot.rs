@@ -1,4 +1,4 @@
-//! All tables as of one moment.
+//! Snapshots of all tables.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tidewire_table::part::Cache;
 use tidewire_table::{Layer, Registry, Run, TableName, TableView};
 
-use super::file::{File, Parts};
-use super::memtable::Memory;
+use super::file::{Parts, RowFile};
+use super::memtable::Memtable;
 use super::remote::Borrowed;
 use crate::StoreError;
 use crate::catalog::tables::Catalog;
@@ -15,7 +15,7 @@ use crate::index::marks::AllMarks;
 use crate::index::rollup::Rollup;
 use crate::index::volumes::Volumes;
 
-/// All tables as of one moment. What is written later does not change it.
+/// A snapshot of all tables. Later writes do not change it.
 #[derive(Clone, Debug)]
 pub struct Tables {
     pub(crate) registry: Arc<Registry>,
@@ -25,20 +25,19 @@ pub struct Tables {
     pub(crate) borrowed: Arc<Borrowed>,
     pub(crate) cache: Arc<Cache>,
     /// The oldest first.
-    pub(crate) memories: Vec<Arc<Memory>>,
+    pub(crate) memtables: Vec<Arc<Memtable>>,
     pub(crate) rollups: Arc<[Rollup]>,
     pub(crate) marks: Arc<AllMarks>,
-    /// The catalog with the tables that are not to be seen.
+    /// The catalog including hidden tables.
     pub(crate) whole: Arc<Catalog>,
 }
 
 impl Tables {
-    /// The databases and the tables.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
 
-    /// The same without the tables that are not to be seen.
+    /// Hides the tables for which `sees` is false.
     pub fn seen_by(mut self, sees: impl Fn(&Catalog, &TableName) -> bool) -> Self {
         let catalog = self.catalog.clone();
         if !catalog.tables.iter().all(|table| sees(&catalog, table)) {
@@ -47,13 +46,13 @@ impl Tables {
         self
     }
 
-    /// The same with all tables again, to read the rollups of those that are seen.
+    /// Shows all tables again, to read the rollups of the visible ones.
     pub fn unfiltered(mut self) -> Self {
         self.catalog = self.whole.clone();
         self
     }
 
-    /// The same without the databases that are not to be seen. Those with a table stay.
+    /// Hides the databases for which `sees` is false, unless they have a visible table.
     pub fn with_databases(mut self, sees: impl Fn(&str) -> bool) -> Self {
         let catalog = self.catalog.clone();
         let stays = |name: &String| sees(name) || catalog.tables_of(name).next().is_some();
@@ -80,19 +79,19 @@ impl Tables {
         first.map_or(Ok(view), Err)
     }
 
-    /// Those rows alone that are here: nobody else is asked.
+    /// Restricts the snapshot to local data, without offloaded volumes.
     pub fn own(mut self) -> Self {
         self.volumes = Arc::default();
         self
     }
 
-    /// The files here, and those of volumes that are not here and have rows that a rollup means.
+    /// The local files, and those of offloaded volumes with rows that a rollup needs.
     pub(crate) fn files_since(
         &self,
         name: Option<&TableName>,
         rollup: &Rollup,
         open: i64,
-    ) -> Result<Vec<Arc<File>>, StoreError> {
+    ) -> Result<Vec<Arc<RowFile>>, StoreError> {
         let mut files = self.parts.files.clone();
         let away = self.volumes.away().filter(|(volume, own)| {
             own.rows > 0 && rollup.since(volume.seq, (own.first, own.last), open).is_some()
@@ -105,20 +104,20 @@ impl Tables {
         Ok(files)
     }
 
-    /// Whether other recorders or a tier have something of a range of time.
+    /// Whether an offloaded volume overlaps a time range.
     pub fn is_away(&self, times: &Range<i64>) -> bool {
         self.volumes.away().any(|(_, it)| it.first < times.end && it.last >= times.start)
     }
 
-    /// Whether files may go to other recorders, or are there.
+    /// Whether the recording has volumes, so that files may be remote.
     pub fn borrows(&self) -> bool {
         self.volumes.iter().next().is_some()
     }
 
-    /// The same without the files that are damaged: `damaged` hears of each.
+    /// As [`Self::view`], but skips damaged files and reports each to `damaged`.
     ///
     /// # Errors
-    /// A file cannot be read for another reason.
+    /// A file is unreadable for another reason.
     pub fn view_past_damage(
         &self,
         name: &TableName,
@@ -142,13 +141,13 @@ impl Tables {
                     }
                     Err(error) => return Err(error),
                 };
-                let is_meant = |file: &Arc<File>| {
+                let is_selected = |file: &Arc<RowFile>| {
                     within(file.entry.min, file.entry.max) && file.may_have(name)
                 };
-                files.extend(own.into_iter().filter(is_meant));
+                files.extend(own.into_iter().filter(is_selected));
             }
         }
-        // What is borrowed is as old as if it were here.
+        // Remote files take the same place in the order of overwrites as local ones.
         files.sort_by_key(|file| file.entry.seq);
         for file in files {
             match file.open(&self.registry, &self.cache) {
@@ -156,14 +155,14 @@ impl Tables {
                     layers.extend(part.of_table(table.id).map(|own| Layer::Part(own.clone())));
                 }
                 Err(error @ StoreError::Damaged { .. }) => damaged(error),
-                // Else others have taken its place since.
+                // If it is no longer listed, a compaction has replaced it.
                 Err(_) if file.is_missing() => {
                     damaged(StoreError::damaged(&file.path, 0, "the file is missing"));
                 }
                 Err(error) => return Err(error),
             }
         }
-        let runs = self.memories.iter().flat_map(|memory| memory.runs(&table));
+        let runs = self.memtables.iter().flat_map(|memtable| memtable.runs(&table));
         let is_in = |run: &Arc<Run>| run.times().is_some_and(|(first, last)| within(first, last));
         layers.extend(runs.filter(is_in).map(Layer::Run));
         Ok(Some(TableView::new(table, layers)))

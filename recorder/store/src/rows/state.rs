@@ -7,31 +7,31 @@ use tidewire_table::part::Cache;
 use tidewire_table::{Registry, Run, Table, TableName};
 
 use super::file::Parts;
-use super::memtable::Memory;
+use super::memtable::Memtable;
 use super::remote::Borrowed;
 use super::snapshot::Tables;
 use crate::StoreOptions;
 use crate::base::worker::WorkerStatus;
-use crate::catalog::retention::Keep;
+use crate::catalog::retention::Retention;
 use crate::catalog::tables::Catalog;
 use crate::index::marks::AllMarks;
 use crate::index::rollup::Rollup;
 use crate::index::volumes::Volumes;
 
-/// What the store's lock protects of the tables.
+/// The current version of the tables: memtables, files and metadata. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct TableState {
     pub catalog: Arc<Catalog>,
-    /// Rows that come in.
-    pub active: Arc<Memory>,
-    /// Rows that are being written to files.
-    pub frozen: Option<Arc<Memory>>,
-    pub keep: Arc<Keep>,
+    /// The memtable that takes writes.
+    pub active: Arc<Memtable>,
+    /// The memtable that is being flushed.
+    pub frozen: Option<Arc<Memtable>>,
+    pub keep: Arc<Retention>,
     pub parts: Arc<Parts>,
     pub volumes: Arc<Volumes>,
-    /// Others are about to bring files of the rows in memory.
+    /// Another replica will ship files for the rows in the memtable.
     pub waits: bool,
-    /// Files of volumes that are not here.
+    /// Open files of offloaded volumes.
     pub borrowed: Arc<Borrowed>,
     pub rollups: Arc<[Rollup]>,
     pub marks: Arc<AllMarks>,
@@ -40,27 +40,27 @@ pub struct TableState {
 impl TableState {
     /// The smallest seq whose rows are in no file.
     pub fn first_unsealed(&self) -> Option<u64> {
-        let memories = self.frozen.iter().chain([&self.active]);
-        memories.filter_map(|memory| memory.first_seq).min()
+        let memtables = self.frozen.iter().chain([&self.active]);
+        memtables.filter_map(|memtable| memtable.first_seq).min()
     }
 
-    /// Bytes in memory that are in no file.
+    /// The size of both memtables.
     pub fn bytes(&self) -> usize {
-        self.active.bytes + self.frozen.as_ref().map_or(0, |memory| memory.bytes)
+        self.active.bytes + self.frozen.as_ref().map_or(0, |memtable| memtable.bytes)
     }
 
-    /// Rows in files and in memory, and those that others keep.
+    /// Rows in files, memtables and offloaded volumes.
     pub fn rows(&self) -> u64 {
         let files: u64 = self.parts.files.iter().map(|file| file.entry.rows).sum();
         let away: u64 = self.volumes.away().map(|(_, away)| away.rows).sum();
-        files + away + self.active.rows + self.frozen.as_ref().map_or(0, |memory| memory.rows)
+        files + away + self.active.rows + self.frozen.as_ref().map_or(0, |memtable| memtable.rows)
     }
 
-    /// Whether somebody else may have rows of a table.
+    /// Whether an offloaded volume may have rows of a table.
     pub fn may_be_away(&self, table: &TableName) -> bool {
         let mut away = self.volumes.away().filter(|(_, content)| content.rows > 0);
-        let lender = self.borrowed.lender();
-        away.any(|(volume, _)| lender.as_ref().is_none_or(|it| it.may_have(volume.id, table)))
+        let source = self.borrowed.source();
+        away.any(|(volume, _)| source.as_ref().is_none_or(|it| it.may_have(volume.id, table)))
     }
 
     pub fn add(&mut self, seq: u64, runs: Vec<(Arc<Table>, Arc<Run>)>) {
@@ -75,8 +75,9 @@ impl TableState {
     }
 
     pub fn snapshot(&self, registry: &Arc<Registry>, cache: &Arc<Cache>) -> Tables {
-        let memories = self.frozen.iter().chain([&self.active]);
-        let memories = memories.filter(|memory| memory.first_seq.is_some()).cloned().collect();
+        let memtables = self.frozen.iter().chain([&self.active]);
+        let memtables =
+            memtables.filter(|memtable| memtable.first_seq.is_some()).cloned().collect();
         Tables {
             registry: registry.clone(),
             catalog: self.catalog.clone(),
@@ -84,24 +85,24 @@ impl TableState {
             volumes: self.volumes.clone(),
             borrowed: self.borrowed.clone(),
             cache: cache.clone(),
-            memories,
+            memtables,
             rollups: self.rollups.clone(),
             marks: self.marks.clone(),
             whole: self.catalog.clone(),
         }
     }
 
-    /// Bytes in memory from which on a file is worth it, and those that writers wait for.
+    /// The memtable sizes in bytes at which a flush begins and at which writers wait.
     pub fn limits(&self, options: &StoreOptions) -> (usize, usize) {
-        let most = options.max_unsealed_bytes;
-        // Who makes the files has up to `most` in memory, and they take a moment to come.
-        if self.waits { (most + most / 2, 2 * most) } else { (most / 2, most) }
+        let limit = options.max_unsealed_bytes;
+        // The shipping replica buffers up to `limit` bytes, and its files take a moment to arrive.
+        if self.waits { (limit + limit / 2, 2 * limit) } else { (limit / 2, limit) }
     }
 
-    pub(crate) fn takes(&self, after: Option<u64>, through: u64) -> bool {
+    pub(crate) fn accepts_shipped(&self, after: Option<u64>, through: u64) -> bool {
         let first = self.active.first_seq.filter(|first| *first <= through);
         let has_all = |first| after.is_none_or(|after| first > after);
-        // No file has anything of two volumes.
+        // No file spans two volumes.
         let divided = |first| self.volumes.seqs().any(|end| (first..through).contains(&end));
         let fits = first.is_some_and(|first| has_all(first) && !divided(first));
         fits && self.frozen.is_none() && !self.active.is_own
@@ -109,27 +110,27 @@ impl TableState {
 
     /// Whether the active memtable is large or old enough to be flushed.
     pub(crate) fn is_flush_due(&self, options: &StoreOptions, journalled: u64) -> bool {
-        let memory = &self.active;
-        // Where others make files of the same rows, theirs come first.
+        let memtable = &self.active;
+        // If the leader ships its files, give them time to arrive.
         let longer = if self.waits { 2 } else { 1 };
         let old = |since: Option<Instant>, age: Duration| {
             since.is_some_and(|since| since.elapsed() >= age * longer)
         };
-        memory.bytes >= self.limits(options).0
-            || old(memory.since, options.block_age * PATIENCE)
-            || (memory.bytes >= LITTLE && old(memory.last, options.block_age))
-            || journalled - memory.journalled >= JOURNAL * u64::from(longer)
+        memtable.bytes >= self.limits(options).0
+            || old(memtable.since, options.block_age * MAX_AGE_FACTOR)
+            || (memtable.bytes >= MIN_IDLE_FLUSH_BYTES && old(memtable.last, options.block_age))
+            || journalled - memtable.journalled >= MAX_PINNED_JOURNAL_BYTES * u64::from(longer)
     }
 }
 
-/// Rows wait for others so many times longer than samples do.
-const PATIENCE: u32 = 60;
+/// The memtable is flushed after this many times `block_age`.
+const MAX_AGE_FACTOR: u32 = 60;
 
-/// Fewer bytes than this are no reason to write a file just because nothing else comes.
-const LITTLE: usize = 1 << 20;
+/// A smaller memtable is not flushed just because writes have paused.
+const MIN_IDLE_FLUSH_BYTES: usize = 1 << 20;
 
-/// Journal bytes that may be held back for a few rows.
-const JOURNAL: u64 = 256 << 20;
+/// The memtable is flushed once it pins this much of the journal.
+const MAX_PINNED_JOURNAL_BYTES: u64 = 256 << 20;
 
 /// Coordinates flushes with writers. It is apart from [`TableState`], which readers have too.
 #[derive(Debug, Default)]

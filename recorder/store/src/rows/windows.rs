@@ -9,33 +9,33 @@ use tidewire_table::{Run, Table};
 
 use crate::base::time::DAY;
 
-/// Rows that make a file of their own worth it.
-const MANY: usize = 1 << 18;
+/// Rows that justify a file of their own.
+const DENSE_ROWS: usize = 1 << 18;
 
-/// A table and its rows in memory.
-pub type Own<'a> = (Arc<Table>, Vec<&'a Run>);
+/// A table and its rows in the memtable.
+pub type TableRuns<'a> = (Arc<Table>, Vec<&'a Run>);
 
-/// Ranges of time that get a file each: of some days where there are many rows, of a year where there
-/// are few, and never so long that one row keeps others much beyond their age.
-pub fn windows(tables: &[Own<'_>], age: Option<Duration>) -> Vec<RangeInclusive<i64>> {
+/// The time ranges that get a file each: days for dense data, up to a year for sparse data, and never so long that one row keeps
+/// others far past their retention.
+pub fn windows(tables: &[TableRuns<'_>], age: Option<Duration>) -> Vec<RangeInclusive<i64>> {
     let mut days: BTreeMap<i64, usize> = BTreeMap::new();
     for run in tables.iter().flat_map(|(_, runs)| runs) {
         for rows in run.times.chunk_by(|a, b| a.div_euclid(DAY) == b.div_euclid(DAY)) {
             *days.entry(rows[0].div_euclid(DAY)).or_default() += rows.len();
         }
     }
-    let longest = longest(age);
+    let max_days = max_days(age);
     let mut windows: Vec<(i64, i64, usize)> = Vec::new();
     for (day, rows) in days {
         match windows.last_mut() {
             Some((first, last, own))
-                if *own + rows <= MANY && day - *first < longest && day - *last <= 31 =>
+                if *own + rows <= DENSE_ROWS && day - *first < max_days && day - *last <= 31 =>
             {
                 (*last, *own) = (day, *own + rows);
             }
-            // A day more or less is no reason for another file.
+            // One more day does not justify another file.
             Some((first, last, own))
-                if day == *first + 1 && *last == *first && *own + rows <= 16 * MANY =>
+                if day == *first + 1 && *last == *first && *own + rows <= 16 * DENSE_ROWS =>
             {
                 (*last, *own) = (day, *own + rows);
             }
@@ -47,7 +47,7 @@ pub fn windows(tables: &[Own<'_>], age: Option<Duration>) -> Vec<RangeInclusive<
     windows.into_iter().map(|(first, last, _)| start(first)..=end(last)).collect()
 }
 
-/// Cuts ranges of time where others begin. `ends` ascend.
+/// Splits time ranges at `ends`, which ascend.
 pub fn cut(windows: Vec<RangeInclusive<i64>>, ends: &[i64]) -> Vec<RangeInclusive<i64>> {
     let mut cut = Vec::with_capacity(windows.len());
     for window in windows {
@@ -63,8 +63,8 @@ pub fn cut(windows: Vec<RangeInclusive<i64>>, ends: &[i64]) -> Vec<RangeInclusiv
     cut
 }
 
-/// Days that a file may span where rows are few.
-pub fn longest(age: Option<Duration>) -> i64 {
+/// The most days that a file of sparse data may span.
+pub fn max_days(age: Option<Duration>) -> i64 {
     let days = |age: Duration| (age.as_secs() / 86_400 / 8) as i64;
     age.map_or(366, days).clamp(1, 366)
 }
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(spans(&year, None), [(0, 364)]);
         assert_eq!(spans(&year, Some(80)).len(), 37);
         assert_eq!(spans(&[(-3, 5), (20_000, 5)], None), [(-3, -3), (20_000, 20_000)]);
-        let dense: Vec<(i64, usize)> = (0..4).map(|day| (day, MANY)).collect();
+        let dense: Vec<(i64, usize)> = (0..4).map(|day| (day, DENSE_ROWS)).collect();
         assert_eq!(spans(&dense, None), [(0, 1), (2, 3)]);
     }
 }

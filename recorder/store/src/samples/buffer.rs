@@ -3,17 +3,16 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::block::rows::{MAX_ROWS, Rows};
+use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use crate::base::worker::WorkerStatus;
 use crate::index::volumes::Volumes;
 use crate::journal::record::SampleHead;
 
-/// Times that lie further apart share no block: a clock that was wrong for a moment makes none that
-/// spans decades.
-pub const STRETCH: i64 = 32 * 86_400_000_000_000;
+/// No block spans a multiple of this, so that a clock glitch cannot make one span decades.
+pub const BLOCK_PERIOD_NS: i64 = 32 * 86_400_000_000_000;
 
-/// Empty buffers kept for new blocks.
-const SPARE: usize = 256;
+/// Empty buffers that are kept for new blocks.
+const MAX_SPARE_BLOCKS: usize = 256;
 
 /// Bytes that a buffered sample takes besides its payload.
 const SAMPLE_OVERHEAD: usize = 61;
@@ -24,11 +23,11 @@ pub struct SampleBuffers {
     /// The seal thread.
     pub worker: WorkerStatus,
     /// Open blocks by series, one for each period: nearly always one.
-    open: Vec<Vec<Rows>>,
+    open: Vec<Vec<OpenBlock>>,
     /// Full blocks that wait for the seal thread.
-    full: VecDeque<Rows>,
+    full: VecDeque<OpenBlock>,
     /// Buffers of sealed blocks, for reuse.
-    spare: Vec<Rows>,
+    spare: Vec<OpenBlock>,
     /// Bytes in open, full and encoded blocks.
     bytes: usize,
     /// Arrival of the first sample since the seal thread last took all blocks.
@@ -48,7 +47,7 @@ impl SampleBuffers {
     ) -> bool {
         // No block spans two volumes.
         let volume = volumes.of(head.seq, head.source_time).map_or(0, |it| it.id as i64);
-        let period = (head.source_time.div_euclid(STRETCH), volume);
+        let period = (head.source_time.div_euclid(BLOCK_PERIOD_NS), volume);
         self.since.get_or_insert_with(Instant::now);
         if self.open.len() <= head.series as usize {
             self.open.resize_with(head.series as usize + 1, Vec::new);
@@ -60,14 +59,14 @@ impl SampleBuffers {
                     rows.reset(head.series, period);
                     rows
                 }
-                None => Rows::new(head.series, period),
+                None => OpenBlock::new(head.series, period),
             });
             open.len() - 1
         });
         let rows = &mut open[at];
         rows.push(head, payload);
         self.bytes += payload.len() + SAMPLE_OVERHEAD;
-        let is_full = rows.payload.len() >= block_bytes || rows.len() >= MAX_ROWS;
+        let is_full = rows.payload.len() >= block_bytes || rows.len() >= MAX_BLOCK_SAMPLES;
         if is_full {
             self.full.push_back(open.swap_remove(at));
         }
@@ -92,7 +91,7 @@ impl SampleBuffers {
     }
 
     /// Hands the full blocks to the seal thread, and with `all` the open ones too.
-    pub fn take(&mut self, all: bool) -> Vec<Rows> {
+    pub fn take(&mut self, all: bool) -> Vec<OpenBlock> {
         if all {
             self.close_blocks();
             self.since = None;
@@ -104,9 +103,9 @@ impl SampleBuffers {
     }
 
     /// Accounts for a block that now takes `bytes` in encoded form, and recycles its buffers.
-    pub fn encoded(&mut self, rows: Rows, bytes: usize) {
+    pub fn encoded(&mut self, rows: OpenBlock, bytes: usize) {
         self.bytes = self.bytes.saturating_sub(rows_cost(&rows)) + bytes;
-        if self.spare.len() < SPARE && rows.payload.capacity() < 1 << 20 {
+        if self.spare.len() < MAX_SPARE_BLOCKS && rows.payload.capacity() < 1 << 20 {
             self.spare.push(rows);
         }
     }
@@ -129,6 +128,6 @@ impl SampleBuffers {
 }
 
 /// Bytes that a buffered block takes.
-pub fn rows_cost(rows: &Rows) -> usize {
+pub fn rows_cost(rows: &OpenBlock) -> usize {
     rows.payload.len() + SAMPLE_OVERHEAD * rows.len()
 }

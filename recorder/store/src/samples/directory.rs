@@ -1,23 +1,20 @@
-//! The end of a file of samples: which blocks it has, and whose they are.
+//! The directory at the end of a sample file: its series and blocks.
 
 use super::block::header::BlockHeader;
 use crate::catalog::series::Named;
 use crate::journal::record::{u32_at, u64_at};
 
-/// What a file says about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
     /// Last journal seq whose samples may be in it.
     pub seq: u64,
-    /// Numbers of the files whose samples it took over.
+    /// Numbers of the files that it replaces.
     pub replaces: Vec<u64>,
-    /// Its series by number.
     pub series: Vec<Named>,
     /// By series, time and arrival.
     pub blocks: Vec<Block>,
 }
 
-/// Where a block lies, and what is known of it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     pub series: u32,
@@ -25,7 +22,6 @@ pub struct Block {
     pub header: BlockHeader,
 }
 
-/// What a file has of one series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Total {
     pub series: u32,
@@ -53,7 +49,6 @@ impl Directory {
         own.map(|own| own.iter().fold(none(own[0].series), add)).collect()
     }
 
-    /// The blocks of a series.
     pub fn of(&self, series: u32) -> std::ops::Range<usize> {
         let start = self.blocks.partition_point(|block| block.series < series);
         start..self.blocks.partition_point(|block| block.series <= series)
@@ -107,7 +102,6 @@ impl Directory {
     }
 }
 
-/// Bytes that are not read yet.
 struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {

@@ -25,17 +25,17 @@ const HEADER: usize = 16;
 /// uncompressed and the CRC-32 of what stands there (u32 each), zero (u32) and the magic.
 const TRAILER: usize = 32;
 const VERSION: u32 = 1;
-/// A byte of the directory may stand for so many.
-const MOST: usize = 1 << 12;
+/// The highest compression ratio of a valid directory.
+const MAX_COMPRESSION_RATIO: usize = 1 << 12;
 
-/// A file of samples. It stays readable after others have taken its place.
+/// An open sample file.
 #[derive(Debug)]
 pub struct SampleFile {
     pub entry: Entry,
     pub path: PathBuf,
     pub directory: Directory,
     pub totals: Vec<Total>,
-    /// Held open where the file may soon be joined with others, and thus removed.
+    /// Held open if compaction may soon remove the file.
     file: Option<Arc<dyn ReadAt>>,
 }
 
@@ -89,7 +89,7 @@ pub fn end(directory: &Directory, offset: u64) -> Vec<u8> {
 }
 
 impl SampleFile {
-    /// `hold` says whether others may take its place soon.
+    /// With `hold`, the file stays open, and so readable after a compaction has replaced it.
     pub fn open(dir: &Path, entry: Entry, hold: bool) -> Result<Arc<Self>, StoreError> {
         let path = entry.path(dir);
         let file = File::open(&path).map_err(StoreError::io(&path, "open"))?;
@@ -98,7 +98,7 @@ impl SampleFile {
         Ok(Arc::new(Self { entry, path, directory, totals, file }))
     }
 
-    /// Opens a file that is listed nowhere: it says itself what the index would.
+    /// Opens an unlisted file and derives its index entry from its directory.
     pub fn at(path: &Path, entry: Entry) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(StoreError::io(path, "open"))?;
         let bytes = file.metadata().map_err(StoreError::io(path, "read"))?.len();
@@ -111,8 +111,8 @@ impl SampleFile {
         Ok(Self { entry, path: path.to_owned(), directory, totals, file: Some(Arc::new(file)) })
     }
 
-    /// Opens a file of another recording. `number` gives the one that a series has in this one.
-    pub fn borrowed(
+    /// Opens a file of another recording. `number` maps its series to local ids.
+    pub fn remote(
         path: PathBuf,
         entry: Entry,
         file: Arc<dyn ReadAt>,
@@ -138,7 +138,6 @@ impl SampleFile {
         Ok(Self { entry, path, directory, totals, file: Some(file) })
     }
 
-    /// Reads a block.
     pub fn read<R>(
         &self,
         block: usize,
@@ -147,7 +146,7 @@ impl SampleFile {
         self.read_start(block, self.directory.blocks[block].header.data_len as usize, decode)
     }
 
-    /// The same for the first bytes of a block.
+    /// Reads the first bytes of a block.
     pub fn read_start<R>(
         &self,
         block: usize,
@@ -175,7 +174,7 @@ impl SampleFile {
         }
     }
 
-    /// A block as it is, once its checksum was looked at.
+    /// Reads a block without decoding it, and verifies its checksum.
     pub fn copy(&self, block: usize) -> Result<Sealed, StoreError> {
         self.read(block, |block, data| match crc32fast::hash(data) == block.header.data_crc {
             true => Ok(Sealed { header: block.header.clone(), data: data.to_vec() }),
@@ -183,13 +182,12 @@ impl SampleFile {
         })
     }
 
-    /// The samples of a block.
     pub fn rows(&self, block: usize, plan: Option<&Plan>) -> Result<Decoded, StoreError> {
         self.read(block, |block, data| decode::rows(&block.header, data, plan))
     }
 }
 
-/// A file of samples as it reads once its flipped bits are put right: one in each block, and one in the directory can be.
+/// A view of a sample file with flipped bits corrected: at most one in each block and one in the directory.
 pub fn mend(file: Arc<dyn ReadAt>) -> io::Result<Mended> {
     let mut mended = Mended { file, flips: Vec::new() };
     if mended.ends(MAGIC, VERSION, TRAILER, 16)?.is_none() {
@@ -233,9 +231,11 @@ fn read_directory(path: &Path, file: &dyn ReadAt) -> Result<Directory, StoreErro
     let plain = u32_at(&trailer, 12) as usize;
     let bytes = match plain == size {
         true => small,
-        false if plain / MOST > size => return Err(bad(offset, "the directory is too long")),
+        false if plain / MAX_COMPRESSION_RATIO > size => {
+            return Err(bad(offset, "the directory is too long"));
+        }
         false => zstd::bulk::decompress(&small, plain)
-            .map_err(|_| bad(offset, "zstd refuses the directory"))?,
+            .map_err(|_| bad(offset, "the directory cannot be decompressed"))?,
     };
     let directory = Directory::get(&bytes).map_err(|what| bad(offset, &what))?;
     let inside = |block: &Block| {

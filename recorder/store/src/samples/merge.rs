@@ -1,4 +1,4 @@
-//! Small blocks of several files into larger ones.
+//! Merges the small blocks of several files into larger ones.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::block::decode::Decoded;
 use super::block::encode::{Sealed, encode};
 use super::block::header::BlockHeader;
 use super::block::plan::Plan;
-use super::block::rows::{MAX_ROWS, Rows};
+use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use super::directory::Block;
 use super::file::SampleFile;
 use crate::StoreError;
@@ -25,7 +25,7 @@ pub fn unpack(
     for row in 0..rows.len() {
         let end = rows.ends[row] as usize;
         let head = SampleHead {
-            // Of the first and the last seq is all that is kept; they lie in this order.
+            // A block keeps only its first and its last seq.
             seq: if row + 1 == rows.len() { header.last_seq } else { header.first_seq },
             series,
             source_time: rows.source[row],
@@ -48,8 +48,8 @@ pub fn select(
     series: u32,
     header: &BlockHeader,
     mut test: impl FnMut(&SampleHead, &[u8]) -> bool,
-) -> Rows {
-    let mut own = Rows::new(series, (0, 0));
+) -> OpenBlock {
+    let mut own = OpenBlock::new(series, (0, 0));
     unpack(rows, series, header, |head, payload| {
         if test(head, payload) {
             own.push(head, payload);
@@ -59,9 +59,9 @@ pub fn select(
     own
 }
 
-/// The blocks that some files have together, the oldest file first, each with at least `enough`
-/// payload bytes if there are so many. `None` if it was interrupted.
-pub fn join(
+/// Merges the blocks of some files, the oldest file first, into blocks of about `enough` payload bytes. `None` if it was
+/// interrupted.
+pub fn merge_blocks(
     files: &[Arc<SampleFile>],
     enough: usize,
     plan: impl Fn(u32) -> Option<Arc<Plan>>,
@@ -79,19 +79,19 @@ pub fn join(
     for own in places.chunk_by(|a, b| a.0 == b.0) {
         let series = own[0].0;
         let plan = plan(series);
-        let mut waiting = Rows::new(series, (0, 0));
+        let mut waiting = OpenBlock::new(series, (0, 0));
         for (.., file, number) in own {
             if interrupted() {
                 return Ok(None);
             }
             let header = &files[*file].directory.blocks[*number].header;
             let bytes = header.payload_bytes as usize;
-            let large = bytes * 2 > enough || header.count as usize * 2 > MAX_ROWS;
+            let large = bytes * 2 > enough || header.count as usize * 2 > MAX_BLOCK_SAMPLES;
             let full = waiting.payload.len() + bytes > enough.max(bytes)
-                || waiting.len() + header.count as usize > MAX_ROWS;
+                || waiting.len() + header.count as usize > MAX_BLOCK_SAMPLES;
             if waiting.len() > 0 && (large || full) {
                 blocks.push((series, encode(&waiting, plan.as_deref())));
-                waiting = Rows::new(series, (0, 0));
+                waiting = OpenBlock::new(series, (0, 0));
             }
             if large {
                 blocks.push((series, files[*file].copy(*number)?));

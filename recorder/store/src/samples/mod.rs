@@ -1,6 +1,6 @@
-//! Files of samples: blocks of many topics and points, written together and never changed.
+//! Samples of topics: their buffers, their blocks and the immutable `.tws` files.
 //!
-//! A block holds samples of one series. `docs/format.md` draws the bytes.
+//! A block holds samples of one series, and a file holds blocks of many series. `docs/format.md` has the bytes.
 
 pub mod block;
 pub mod buffer;

@@ -1,4 +1,4 @@
-//! Files of samples for whoever lends them and has them in another form.
+//! Builds sample files, for holders that store volumes in another format.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use tidewire_idl::Sample;
 
 use super::block::encode::{Sealed, encode};
 use super::block::plan::Plan;
-use super::block::rows::{MAX_ROWS, Rows};
+use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use super::file::image;
 use crate::catalog::TopicMeta;
 use crate::catalog::series::Named;
 use crate::journal::record::SampleHead;
 
 /// Payload bytes of a block.
-const BLOCK: usize = 256 << 10;
+const BLOCK_BYTES: usize = 256 << 10;
 
 /// Makes the bytes of a file that has samples of one topic, which is number 0 in it.
 ///
@@ -41,7 +41,7 @@ pub struct SamplePacker {
     plan: Option<Plan>,
     seq: u64,
     points: Vec<Arc<str>>,
-    open: Option<Rows>,
+    open: Option<OpenBlock>,
     blocks: Vec<(u32, Sealed)>,
 }
 
@@ -62,11 +62,11 @@ impl SamplePacker {
     pub fn push(&mut self, sample: &Sample) {
         let (info, payload) = (&sample.info, &sample.payload);
         let is_last =
-            |points: &[Arc<str>], rows: &Rows| *points[rows.series as usize] == *info.point;
-        let fits = |rows: &&Rows| {
+            |points: &[Arc<str>], rows: &OpenBlock| *points[rows.series as usize] == *info.point;
+        let fits = |rows: &&OpenBlock| {
             is_last(&self.points, rows)
-                && rows.len() < MAX_ROWS
-                && (rows.payload.is_empty() || rows.payload.len() + payload.len() <= BLOCK)
+                && rows.len() < MAX_BLOCK_SAMPLES
+                && (rows.payload.is_empty() || rows.payload.len() + payload.len() <= BLOCK_BYTES)
         };
         if self.open.as_ref().is_none_or(|rows| !fits(&rows)) {
             self.seal();
@@ -75,7 +75,7 @@ impl SamplePacker {
                 self.points.push(info.point.clone());
                 self.points.len() - 1
             });
-            self.open = Some(Rows::new(series as u32, (0, 0)));
+            self.open = Some(OpenBlock::new(series as u32, (0, 0)));
         }
         let Some(rows) = &mut self.open else { return };
         let head = SampleHead::of(info, self.seq, rows.series);
@@ -88,7 +88,6 @@ impl SamplePacker {
         }
     }
 
-    /// The bytes.
     pub fn finish(mut self) -> Vec<u8> {
         self.seal();
         let named = |(id, point): (u32, &Arc<str>)| Named {

@@ -1,4 +1,4 @@
-//! Files of samples that somebody lends, opened when their samples are asked for.
+//! Remote sample files, opened on first use.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -8,71 +8,72 @@ use super::file::SampleFile;
 use crate::StoreError;
 use crate::catalog::series::Named;
 use crate::index::Entry;
-use crate::index::remote_file::{Heard, Loan, TopicName};
+use crate::index::remote_file::{RemoteFile, SeriesSummary, TopicName};
 
-/// A file of samples that somebody lends.
 #[derive(Debug)]
-pub struct LentSamples {
+pub struct RemoteSampleFile {
     pub entry: Entry,
     pub totals: Vec<Total>,
-    loan: Loan,
-    /// The number here of each series, by its topic's number there and its point.
+    remote: RemoteFile,
+    /// The local id of each series, by remote topic id and point.
     series: HashMap<(u32, String), u32>,
     file: OnceLock<Arc<SampleFile>>,
 }
 
-/// A file of samples, wherever it is.
+/// A local or remote sample file.
 #[derive(Clone, Debug)]
-pub enum Stored {
-    Here(Arc<SampleFile>),
-    Lent(Arc<LentSamples>),
+pub enum SampleSource {
+    Local(Arc<SampleFile>),
+    Remote(Arc<RemoteSampleFile>),
 }
 
-impl Stored {
+impl SampleSource {
     pub fn entry(&self) -> &Entry {
         match self {
-            Self::Here(file) => &file.entry,
-            Self::Lent(file) => &file.entry,
+            Self::Local(file) => &file.entry,
+            Self::Remote(file) => &file.entry,
         }
     }
 
     pub fn totals(&self) -> &[Total] {
         match self {
-            Self::Here(file) => &file.totals,
-            Self::Lent(file) => &file.totals,
+            Self::Local(file) => &file.totals,
+            Self::Remote(file) => &file.totals,
         }
     }
 
     pub fn open(&self) -> Result<Arc<SampleFile>, StoreError> {
         match self {
-            Self::Here(file) => Ok(file.clone()),
-            Self::Lent(file) => file.open(),
+            Self::Local(file) => Ok(file.clone()),
+            Self::Remote(file) => file.open(),
         }
     }
 }
 
-impl LentSamples {
-    /// `series` gives the number that a series has here.
+impl RemoteSampleFile {
+    /// `series` maps a series to its local id.
     pub fn new(
-        loan: &Loan,
+        remote: &RemoteFile,
         seq: u64,
         series: &mut dyn FnMut(&TopicName, &Named) -> Option<u32>,
     ) -> Result<Self, StoreError> {
-        let entry = loan.entry(seq);
-        let lent = Self {
+        let entry = remote.entry(seq);
+        let this = Self {
             entry,
             totals: Vec::new(),
-            loan: loan.clone(),
+            remote: remote.clone(),
             series: HashMap::new(),
             file: OnceLock::new(),
         };
-        if loan.item.series.is_empty() {
-            let file = loan.samples(entry, series)?;
-            return Ok(Self { totals: file.totals.clone(), file: Arc::new(file).into(), ..lent });
+        if remote.item.series.is_empty() {
+            let file = remote.samples(entry, series)?;
+            return Ok(Self { totals: file.totals.clone(), file: Arc::new(file).into(), ..this });
         }
         let (mut totals, mut numbers) = (Vec::new(), HashMap::new());
-        for Heard { topic, point, samples, alive, bytes, first, last } in &loan.item.series {
-            let name = loan.topic(*topic);
+        for SeriesSummary { topic, point, samples, alive, bytes, first, last } in
+            &remote.item.series
+        {
+            let name = remote.topic(*topic);
             let named = |name: &TopicName| Named {
                 id: 0,
                 topic: *topic,
@@ -80,8 +81,8 @@ impl LentSamples {
                 point: point.clone(),
             };
             let own = name.and_then(|name| series(name, &named(name))).ok_or_else(|| {
-                let what = format!("nobody knows here whose samples these are, from {point:?}");
-                StoreError::damaged(&loan.path, 0, what)
+                let what = format!("unknown series of the collection point {point:?}");
+                StoreError::damaged(&remote.path, 0, what)
             })?;
             numbers.insert((*topic, point.clone()), own);
             totals.push(Total {
@@ -93,7 +94,7 @@ impl LentSamples {
                 max: *last,
             });
         }
-        Ok(Self { totals, series: numbers, ..lent })
+        Ok(Self { totals, series: numbers, ..this })
     }
 
     fn open(&self) -> Result<Arc<SampleFile>, StoreError> {
@@ -101,24 +102,24 @@ impl LentSamples {
             return Ok(file.clone());
         }
         let known = |named: &Named| self.series.get(&(named.topic, named.point.clone())).copied();
-        let (path, file) = (self.loan.path.clone(), self.loan.file.clone());
-        let file = SampleFile::borrowed(path, self.entry, file, known)?;
+        let (path, file) = (self.remote.path.clone(), self.remote.file.clone());
+        let file = SampleFile::remote(path, self.entry, file, known)?;
         Ok(self.file.get_or_init(|| Arc::new(file)).clone())
     }
 }
 
-impl Loan {
+impl RemoteFile {
     fn topic(&self, number: u32) -> Option<&TopicName> {
         self.item.topics.iter().find(|(id, _)| *id == number).map(|(_, name)| name)
     }
 
-    /// Opens a file of samples with the numbers that series have here.
+    /// Opens a sample file and maps its series to local ids.
     pub fn samples(
         &self,
         entry: Entry,
         series: &mut dyn FnMut(&TopicName, &Named) -> Option<u32>,
     ) -> Result<SampleFile, StoreError> {
         let number = |named: &Named| series(self.topic(named.topic)?, named);
-        SampleFile::borrowed(self.path.clone(), entry, self.file.clone(), number)
+        SampleFile::remote(self.path.clone(), entry, self.file.clone(), number)
     }
 }

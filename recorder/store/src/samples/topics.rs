@@ -10,9 +10,9 @@ use crate::catalog::{Catalog, SeriesMeta, TopicId, TopicMeta, put_topic};
 use crate::journal::record;
 
 /// Seqs are reserved in the catalog in steps of this many, one fdatasync each.
-const RESERVE: u64 = 1 << 24;
+const SEQS_PER_RESERVATION: u64 = 1 << 24;
 
-/// A topic while it is recorded.
+/// A topic of an open store, with its statistics since the opening.
 #[derive(Debug)]
 pub struct Topic {
     pub meta: Arc<TopicMeta>,
@@ -131,7 +131,7 @@ impl Topics {
     /// Makes sure that no seq up to `last` is assigned again after the next opening.
     pub fn reserve_seqs(&mut self, last: u64) {
         if last > self.catalog.reserved {
-            self.catalog.reserved = last + RESERVE;
+            self.catalog.reserved = last + SEQS_PER_RESERVATION;
             record::put_reserve(&mut self.pending, self.catalog.reserved);
         }
     }

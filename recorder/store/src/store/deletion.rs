@@ -16,39 +16,39 @@ use crate::rollups::expiry::Expiring;
 const ROLLUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Store {
-    /// Deletes rows and samples, on all recorders of a cluster, and corrects their rollups.
+    /// Deletes rows and samples, on all replicas, and corrects their rollups.
     ///
     /// # Errors
-    /// The disk refuses, a file that has some of them is damaged, or rollups that are to stay have not been built.
+    /// The disk fails, an affected file is damaged, or rollups that are to stay have not been built.
     pub fn delete_where(&self, deletion: &Deletion) -> Result<(), StoreError> {
         let predicate = Predicate::new(deletion)?;
         self.mark_before_deleting()?;
         if deletion.targets.iter().any(|target| target.keeps_rollups) {
             self.await_rollups(&predicate)?;
         }
-        let Some(others) = self.others() else {
+        let Some(replicator) = self.replicator() else {
             return self.shared.delete_where(&predicate, false).map(drop);
         };
         let selected = self.shared.select(&self.tables(), &predicate, true)?;
         let tables = selected.iter().filter(|it| !it.is_topic && !it.series.is_empty());
         let change =
             |it: &Selected| resolved(&self.shared, &it.table, &it.series, &deletion.times());
-        others.delete(deletion.clone(), tables.filter_map(change).collect())
+        replicator.delete(deletion.clone(), tables.filter_map(change).collect())
     }
 
-    /// Applies a deletion that all recorders have agreed on.
+    /// Applies a committed deletion.
     ///
     /// # Errors
-    /// The disk refuses, or a file that has some of the rows is damaged.
-    pub fn take_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
+    /// The disk fails, or an affected file is damaged.
+    pub fn apply_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
         self.shared.delete_where(&Predicate::new(deletion)?, true).map(drop)
     }
 
-    /// Removes the samples of a topic whose source time is in a range, and says how many there were. The topic stays known
-    /// with its type. Other recorders of a cluster keep theirs.
+    /// Removes the samples of a topic in a range of source times, and returns their number. The topic and its type stay registered.
+    /// It is not replicated.
     ///
     /// # Errors
-    /// The disk refuses, or a file that has some of them is damaged.
+    /// The disk fails, or an affected file is damaged.
     pub fn delete_samples(
         &self,
         topic: &str,
@@ -56,12 +56,12 @@ impl Store {
     ) -> Result<u64, StoreError> {
         let deletion = Deletion::of(&TableName::new(topic), true, times);
         self.mark_before_deleting()?;
-        self.shared.delete_where(&Predicate::new(&deletion)?, self.is_agreed())
+        self.shared.delete_where(&Predicate::new(&deletion)?, self.is_replicated())
     }
 
     /// Rollups of an earlier release have no marks yet. A recorder of a cluster has set them when it started.
     fn mark_before_deleting(&self) -> Result<(), StoreError> {
-        if self.is_agreed() { Ok(()) } else { self.mark_sources() }
+        if self.is_replicated() { Ok(()) } else { self.mark_sources() }
     }
 
     fn await_rollups(&self, predicate: &Predicate<'_>) -> Result<(), StoreError> {
@@ -87,20 +87,19 @@ impl Store {
         Ok(())
     }
 
-    /// Removes the rows of some series (numbers of the table's view) in a range of time. A table
-    /// without rows is no longer listed. Its rollups are built again from the rows that are left: see also [`Self::delete_where`].
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Removes the rows of some series (ids from the table's view) in a time range. A table without rows is no longer listed. Its
+    /// rollups are rebuilt from the remaining rows. See also [`Self::delete_where`].
     pub fn delete(
         &self,
         name: &TableName,
         series: &[u32],
         times: &RangeInclusive<i64>,
     ) -> Result<(), StoreError> {
-        let Some(others) = self.others() else { return self.shared.delete(name, series, times) };
+        let Some(replicator) = self.replicator() else {
+            return self.shared.delete(name, series, times);
+        };
         match resolved(&self.shared, name, series, times) {
-            Some(change) => others.change(change),
+            Some(change) => replicator.change(change),
             None => Ok(()),
         }
     }

@@ -10,73 +10,60 @@ use tidewire_table::TableName;
 use super::Store;
 use crate::StoreError;
 use crate::base::problem::Problem;
-use crate::catalog::retention::Keep;
-use crate::maintenance::compaction::Merger;
+use crate::catalog::retention::Retention;
+use crate::maintenance::compaction::Compactor;
 use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;
 
 impl Store {
-    /// Says what may go from now on: the oldest rows and samples, by whole files. It is logged what goes.
-    pub fn keep(&self, keep: Keep) {
-        self.shared.state.lock().tables.keep = Arc::new(keep);
-        self.shared.merge.notify_all();
+    /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each removal.
+    pub fn set_retention(&self, retention: Retention) {
+        self.shared.state.lock().tables.keep = Arc::new(retention);
+        self.shared.maintenance.notify_all();
     }
 
-    /// Does one step of compaction, and says whether there was one to do.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Runs one compaction step, and returns whether there was work.
     pub fn compact_once(&self) -> Result<bool, StoreError> {
         let _work = self.shared.rewrite.background();
-        Merger::new(self.shared.clone()).join()
+        Compactor::new(self.shared.clone()).compact_step()
     }
 
-    /// Compacts files and removes expired ones now, as is done in the background.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Runs compaction and retention now, as the background thread does.
     pub fn maintain(&self) -> Result<(), StoreError> {
-        Merger::new(self.shared.clone()).maintain()
+        Compactor::new(self.shared.clone()).maintain()
     }
 
-    /// Rows before this time may have gone from a topic or table: ns since the Unix epoch.
+    /// Retention may have removed rows of a topic or table before this time. In ns since the Unix epoch.
     pub fn kept_since(&self, name: &str) -> i64 {
-        self.expired_before(name).max(self.shared.gone.load(Ordering::Acquire))
+        self.expired_before(name).max(self.shared.evicted_before.load(Ordering::Acquire))
     }
 
-    /// Rows and samples of a topic or table before this time are older than they are kept: ns since the Unix epoch.
+    /// Data of a topic or table before this time is past its retention. In ns since the Unix epoch.
     pub fn expired_before(&self, name: &str) -> i64 {
         let shared = &self.shared;
-        let (keep, catalog) = {
+        let (retention, catalog) = {
             let state = shared.state.lock();
             (state.tables.keep.clone(), state.tables.catalog.clone())
         };
         let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
-        let age = table.map_or_else(|| keep.age(name), |table| shared.age(&keep, table));
+        let age = table.map_or_else(|| retention.age(name), |table| shared.age(&retention, table));
         shared.cutoff(age)
     }
 
-    /// Rows of a table before this time are older than they are kept: ns since the Unix epoch.
+    /// Rows of a table before this time are past their retention. In ns since the Unix epoch.
     pub fn table_expired_before(&self, table: &TableName) -> i64 {
-        let keep = self.shared.state.lock().tables.keep.clone();
-        self.shared.cutoff(self.shared.age(&keep, table))
+        let retention = self.shared.state.lock().tables.keep.clone();
+        self.shared.cutoff(self.shared.age(&retention, table))
     }
 
-    /// Marks rows as expired before they are removed. `false` if they have to stay: a rollup still needs them, or they may
+    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, or they may
     /// have overwritten rows that still exist.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file cannot be read.
     pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
         Ok(!self.shared.hides_older(rows, self.now()) && self.shared.release(rows, false)?)
     }
 
-    /// Makes a recording in a new folder that has everything written so far, and maybe some of what is written
-    /// meanwhile. It takes little room as long as this one keeps its files, and must lie on the same file system.
-    /// Shards of format 1 are left out.
-    ///
-    /// # Errors
-    /// The disk refuses, or the folder is on another one.
+    /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are
+    /// hard links, so the folder must be on the same file system. Shards of format 1 are left out.
     pub fn copy_to(&self, dir: impl AsRef<Path>) -> Result<(), StoreError> {
         self.shared.copy_to(dir.as_ref())
     }

@@ -1,4 +1,4 @@
-//! The writing end of a recording.
+//! [`Store`], the writer's handle to a recording. The files of this module hold its methods by subject.
 //!
 //! ```
 //! use tidewire_idl::{Sample, SampleInfo};
@@ -48,18 +48,18 @@ use crate::engine::Engine;
 use crate::engine::create::prepare;
 use crate::engine::shared::Shared;
 use crate::lock::WriterLock;
-use crate::maintenance::compaction::Merger;
+use crate::maintenance::compaction::Compactor;
 use crate::manifest::Manifest;
-use crate::replication::Agree;
+use crate::replication::Replicator;
 use crate::replication::command::Change;
-use crate::rows::batch::bytes;
+use crate::rows::batch::to_bytes;
 use crate::rows::snapshot::Tables;
 use crate::{StoreError, StoreOptions};
 use write_hook::Hooks;
 
 pub use crate::base::layout::{JOURNAL, disk_bytes};
 pub use crate::base::time::now_ns;
-pub use crate::engine::feed::{Feed, News};
+pub use crate::engine::feed::{Feed, FeedEvent};
 pub use crate::engine::stats::{StoreStats, TopicStats};
 pub use crate::recovery::Recovery;
 pub use crate::v1::path::period_ns;
@@ -67,37 +67,31 @@ pub use crate::v1::path::period_ns;
 /// Bytes of decoded columns that the stores and readers of a process cache together, by default.
 pub const CACHE: usize = Cache::SHARED_BYTES;
 
-/// An open recording: appends go to the journal first and to the shards behind it.
+/// A recording that is open for writing. Writes go to the journal and into memory, and from there to data files in the background.
 ///
-/// All methods may be called from several threads. Dropping it closes it.
+/// All methods may be called from several threads. Those that write fail if the disk does. Dropping the store closes it.
 #[derive(Debug)]
 pub struct Store {
     engine: Engine,
     pub(crate) shared: Arc<Shared>,
     hooks: Hooks,
-    /// Who carries what is written to other stores first.
-    others: RwLock<Option<Arc<dyn Agree>>>,
+    replicator: RwLock<Option<Arc<dyn Replicator>>>,
 }
 
 impl Store {
     /// Opens a recording for writing, or creates one in a new or empty folder.
     ///
-    /// After a crash, what the journal holds beyond the shards is taken over; [`Self::recovery`]
-    /// tells how much, and any damage found on the way.
+    /// After a crash it replays the journal. [`Self::recovery`] reports how much, and any damage.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] while another process records into it, [`StoreError::NewerVersion`],
-    /// [`StoreError::NotEmpty`] for a folder of something else, [`StoreError::Damaged`] where a
-    /// shard that is needed for recovery cannot be read.
+    /// [`StoreError::Locked`] while another process writes it, [`StoreError::NewerVersion`], [`StoreError::NotEmpty`] for a folder
+    /// with other files, [`StoreError::Damaged`] if a file that recovery needs is unreadable.
     pub fn open(dir: impl AsRef<Path>, options: StoreOptions) -> Result<Self, StoreError> {
         Self::open_with(dir.as_ref().to_owned(), options, None)
     }
 
-    /// The same for a simulation: retention and rollups go by `clock`, which has ns since the Unix epoch, and files are compacted and
-    /// expire only in [`Self::maintain`].
-    ///
-    /// # Errors
-    /// As [`Self::open`].
+    /// Opens a recording for a simulation. Retention and rollups use `clock`, in ns since the Unix epoch. Compaction and retention
+    /// run only in [`Self::maintain`].
     pub fn open_simulated(
         dir: impl AsRef<Path>,
         options: StoreOptions,
@@ -114,21 +108,20 @@ impl Store {
         options.check()?;
         let existed = prepare(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        let engine = Engine::start(dir, options, existed, lock, clock, Merger::run_on)?;
+        let engine = Engine::start(dir, options, existed, lock, clock, Compactor::run_on)?;
         Ok(Self {
             shared: engine.shared.clone(),
             engine,
             hooks: Hooks::default(),
-            others: RwLock::default(),
+            replicator: RwLock::default(),
         })
     }
 
-    /// The time that retention and rollups go by, in ns since the Unix epoch.
+    /// The clock of retention and rollups, in ns since the Unix epoch.
     pub fn now(&self) -> i64 {
         self.shared.now()
     }
 
-    /// The recording's folder.
     pub fn dir(&self) -> &Path {
         &self.shared.dir
     }
@@ -138,22 +131,20 @@ impl Store {
         !self.shared.state.lock().topics.all().is_empty()
     }
 
-    /// The recording's fixed properties.
     pub fn manifest(&self) -> &Manifest {
         &self.engine.manifest
     }
 
-    /// What opening found.
+    /// The report of the recovery at opening.
     pub fn recovery(&self) -> &Recovery {
         &self.engine.recovery
     }
 
-    /// Registers a topic and returns once the catalog on disk has it, or finds the one registered with the same name and type; a changed QoS
-    /// replaces the old one. A topic of the same name and another type or descriptor gets an id of
-    /// its own and shares the name.
+    /// Registers a topic durably, or finds the one with the same name and type and updates its QoS. A topic with the same name and
+    /// another type or descriptor gets an id of its own.
     pub fn register_topic(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
         let id = self.shared.register(meta)?;
-        self.watch(id, meta);
+        self.add_inspector(id, meta);
         Ok(id)
     }
 
@@ -162,28 +153,27 @@ impl Store {
         Batch::new(self.shared.registry.clone())
     }
 
-    /// Takes rows in, all of a batch or none, and returns their journal seq. They are safe once
-    /// [`Self::wait`] has returned for it. Rows that have series and time in common become one: the
-    /// last value of each field counts.
+    /// Writes a batch atomically and returns its journal seq. It is durable once [`Self::wait`] has returned for that. Rows with
+    /// the same series and time are merged: the last value of each field wins.
     ///
     /// # Errors
-    /// As [`Self::append`], and [`StoreError::Busy`] if the disk is too slow for what comes.
+    /// As [`Self::append`], and [`StoreError::Busy`] if backpressure lasts too long.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
-        let batch = self.let_in(batch)?;
-        let Some(others) = self.others() else { return self.shared.write(batch) };
+        let batch = self.run_write_hook(batch)?;
+        let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
         self.refusal().map_or(Ok(()), Err)?;
-        if let Some(batch) = bytes(batch)? {
-            others.rows(batch, None)?;
+        if let Some(batch) = to_bytes(batch)? {
+            replicator.rows(batch, None)?;
         }
-        // It is safe already.
+        // It is durable already.
         Ok(0)
     }
 
-    /// Carries out a change, here or everywhere.
+    /// Replicates a change, or applies it directly if there is no replicator.
     fn change(&self, change: Change) -> Result<(), StoreError> {
-        match self.others() {
-            Some(others) => others.change(change),
-            None => self.take_change(change),
+        match self.replicator() {
+            Some(replicator) => replicator.change(change),
+            None => self.apply_change(change),
         }
     }
 
@@ -195,7 +185,7 @@ impl Store {
         self.shared.sync_to(seq).map(drop)
     }
 
-    /// The descriptions of its topics in the order in which they came, without the first `skipped`.
+    /// The topics in order of registration, without the first `skipped`.
     pub fn topics_from(&self, skipped: usize) -> Vec<Arc<TopicMeta>> {
         let state = self.shared.state.lock();
         state.topics.all().iter().skip(skipped).map(|topic| topic.meta.clone()).collect()
@@ -211,23 +201,17 @@ impl Store {
         self.shared.state.lock().tables.catalog.clone()
     }
 
-    /// All tables as of now, with every row that was written.
+    /// A snapshot of all tables.
     pub fn tables(&self) -> Tables {
         self.shared.tables()
     }
 
-    /// Makes a database; nothing happens if it is there.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Creates a database unless it exists.
     pub fn create_database(&self, name: &str) -> Result<(), StoreError> {
         self.change(Change::CreateDatabase { name: name.to_owned() })
     }
 
-    /// Makes or changes a retention policy of a database, which is made if it is not there.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Creates or changes a retention policy, and creates its database if needed.
     pub fn set_policy(
         &self,
         database: &str,
@@ -239,37 +223,26 @@ impl Store {
         self.change(Change::SetPolicy { database, name, policy, default })
     }
 
-    /// Removes a retention policy with its tables.
-    ///
-    /// # Errors
-    /// The disk refuses.
     pub fn drop_policy(&self, database: &str, name: &str) -> Result<(), StoreError> {
         let (database, name) = (database.to_owned(), name.to_owned());
         self.change(Change::DropPolicy { database, name })
     }
 
-    /// Removes a database with its tables.
-    ///
-    /// # Errors
-    /// The disk refuses.
     pub fn drop_database(&self, name: &str) -> Result<(), StoreError> {
         self.change(Change::DropDatabase { name: name.to_owned() })
     }
 
-    /// Removes a table with its rows and columns; nothing happens if it is not there.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Removes a table with its rows and columns, if it exists.
     pub fn drop_table(&self, name: &TableName) -> Result<(), StoreError> {
         self.change(Change::DropTable { table: name.into() })
     }
 
-    /// Follows what comes in from now on.
-    pub fn follow(&self) -> Feed {
-        self.shared.state.lock().followers.add()
+    /// Subscribes to all later commits.
+    pub fn subscribe(&self) -> Feed {
+        self.shared.state.lock().subscribers.add()
     }
 
-    /// Highest journal seq that is on disk with all before it. Never goes back.
+    /// The highest journal seq that is on disk with all before it. It never decreases.
     pub fn acknowledged(&self) -> u64 {
         self.shared.durable_seq()
     }
@@ -284,8 +257,8 @@ impl Store {
         self.shared.sync()
     }
 
-    /// Returns once everything appended so far is in shards, full blocks or not. For tests and for
-    /// a reader that wants no journal; recording needs no call of it.
+    /// Flushes all buffered samples and rows to data files, also blocks that are not full. Durability does not require it: it is
+    /// for tests, and for readers that want an empty journal.
     pub fn seal(&self) -> Result<(), StoreError> {
         self.shared.seal_all()
     }
@@ -294,70 +267,62 @@ impl Store {
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.shared.stats();
         if stats.refusal.is_none() {
-            stats.refusal = self.others().and_then(|others| others.trouble());
+            stats.refusal = self.replicator().and_then(|replicator| replicator.trouble());
         }
         stats
     }
 
-    /// Seals everything, ends the threads and gives the lock back.
+    /// Flushes everything, stops the threads and releases the lock.
     ///
     /// # Errors
-    /// Where the disk refuses to the end. What was acknowledged is then in the journal and the next
-    /// opening goes on from there.
+    /// The disk still refuses writes. Acknowledged data is then in the journal, and the next opening replays it.
     pub fn close(self) -> Result<(), StoreError> {
         self.engine.shut()
     }
 
-    /// Ends at once and seals nothing, as if the process had been killed now: for tests of
-    /// recovery.
+    /// Stops at once without flushing, as if the process had been killed. For tests of recovery.
     #[doc(hidden)]
     pub fn abandon(self) {
         self.shared.abandoned.store(true, Ordering::Release);
         let _ = self.engine.shut();
     }
 
-    /// What a topic is called.
     pub fn topic_name(&self, topic: TopicId) -> Option<String> {
         self.shared.state.lock().topics.all().get(topic.0 as usize).map(|it| it.meta.name.clone())
     }
 
-    /// Bytes that its disk has left, if the system tells.
+    /// Free space on the recording's disk, if the system reports it.
     pub fn free_bytes(&self) -> Option<u64> {
         self.shared.options.files.free_bytes(self.dir()).ok()
     }
 
-    /// Why this store's own disk takes no new rows now, if so.
+    /// Why this store's own disk refuses writes now, if it does.
     pub fn refusal(&self) -> Option<StoreError> {
         self.shared.refusal()
     }
 
-    /// The last journal seq that was given to rows or samples.
+    /// The last journal seq that was assigned.
     pub fn last_seq(&self) -> u64 {
         self.shared.state.lock().journal.last_seq()
     }
 
-    /// Returns once all rows of tables are in files.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Flushes the memtable: returns once all rows are in files.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.shared.flush_all()
     }
 
-    /// Takes a sample in and returns its journal seq. It is safe once [`Self::acknowledged`] has
-    /// reached that. Waits while the disk is behind by more than the options allow. Others do not get it:
-    /// [`Agree::captured`](crate::agree::Agree::captured) is for that.
+    /// Appends a sample and returns its journal seq. It is durable once [`Self::acknowledged`] has reached that. Blocks under
+    /// backpressure. It does not replicate: use [`Replicator::captured`] for that.
     ///
-    /// If a [`Gate`](crate::Gate) stops the sample, the seq is that of what is told of it.
+    /// If a [`WriteHook`](crate::WriteHook) rejects the sample, the seq is that of the hook's findings.
     ///
     /// # Errors
-    /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk takes nothing: the
-    /// sample is not taken in and may be offered again.
+    /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        let mut told = None;
-        let passes = self.inspect(topic, sample, &mut told)?;
-        if let Some(told) = told {
-            let seq = self.shared.write(told)?;
+        let mut findings = None;
+        let passes = self.inspect(topic, sample, &mut findings)?;
+        if let Some(findings) = findings {
+            let seq = self.shared.write(findings)?;
             if !passes {
                 return Ok(seq);
             }
@@ -365,7 +330,7 @@ impl Store {
         self.shared.append(topic, sample, false)
     }
 
-    /// A description of a topic with the QoS that the recording has of it, which [`TopicMeta::add_writer`] adds to.
+    /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].
     pub fn with_known_offers(&self, meta: TopicMeta) -> TopicMeta {
         let state = self.shared.state.lock();
         let is_same = |own: &&std::sync::Arc<TopicMeta>| {
@@ -375,7 +340,7 @@ impl Store {
         TopicMeta { qos: known.map_or(meta.qos.clone(), |known| known.qos.clone()), ..meta }
     }
 
-    /// How many descriptions of topics it has. It never shrinks.
+    /// The number of topic descriptions. It never decreases.
     pub fn topic_count(&self) -> usize {
         self.shared.state.lock().topics.all().len()
     }
@@ -388,3 +353,7 @@ impl Drop for Store {
         }
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `FeedEvent`")]
+pub use FeedEvent as News;

@@ -10,87 +10,75 @@ use tidewire_table::{Batch, TableName};
 use super::Store;
 use crate::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
-use crate::engine::write::Whose;
-use crate::index::remote::Lend;
-use crate::replication::Agree;
-use crate::replication::command::{Change, Key, Told};
+use crate::engine::write::Origin;
+use crate::index::remote::RemoteVolumes;
+use crate::replication::Replicator;
+use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
 use crate::replication::samples::Samples;
-use crate::rows::batch::bytes;
-use crate::rows::shipping::{OnPacked, Parcel};
+use crate::rows::batch::to_bytes;
+use crate::rows::shipping::{OnPacked, ShippedFile};
 
 impl Store {
-    /// Has others agree on all rows and changes from now on, before the store takes them in. `None` ends that.
-    pub fn agree(&self, others: Option<Arc<dyn Agree>>) {
-        let lender = others.clone().map(|others| Arc::new(others) as Arc<dyn Lend>);
-        self.shared.state.lock().tables.borrowed.lend_from(lender);
-        self.shared.is_replica.store(others.is_some(), Ordering::Release);
-        *self.others.write() = others;
+    /// Sends every later write through the replicator before it is applied. `None` turns replication off.
+    pub fn set_replicator(&self, replicator: Option<Arc<dyn Replicator>>) {
+        let source =
+            replicator.clone().map(|replicator| Arc::new(replicator) as Arc<dyn RemoteVolumes>);
+        self.shared.state.lock().tables.borrowed.set_source(source);
+        self.shared.is_replica.store(replicator.is_some(), Ordering::Release);
+        *self.replicator.write() = replicator;
     }
 
-    /// Whether others have to agree on what is written.
-    pub fn is_agreed(&self) -> bool {
-        self.others.read().is_some()
+    pub fn is_replicated(&self) -> bool {
+        self.replicator.read().is_some()
     }
 
-    /// Those that have to agree on what is written, if there are others.
-    pub fn others(&self) -> Option<Arc<dyn Agree>> {
-        self.others.read().clone()
+    pub fn replicator(&self) -> Option<Arc<dyn Replicator>> {
+        self.replicator.read().clone()
     }
 
-    /// Writes rows that have a key, where others agree on them: they know the keys of all. Returns `None` where this
-    /// store is alone.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
-    pub fn write_once(&self, batch: &mut Batch, key: Key) -> Result<Option<Told>, StoreError> {
-        let Some(others) = self.others() else { return Ok(None) };
+    /// Replicates a batch unless one with this idempotency key was written before. Without replication it returns `None` and writes
+    /// nothing.
+    pub fn write_once(
+        &self,
+        batch: &mut Batch,
+        key: IdempotencyKey,
+    ) -> Result<Option<WriteOutcome>, StoreError> {
+        let Some(replicator) = self.replicator() else { return Ok(None) };
         self.refusal().map_or(Ok(()), Err)?;
-        let batch = self.let_in(std::mem::replace(batch, self.batch()))?;
-        match bytes(batch)? {
-            Some(batch) => others.rows(batch, Some(key)).map(Some),
-            None => Ok(Some(Told::Written)),
+        let batch = self.run_write_hook(std::mem::replace(batch, self.batch()))?;
+        match to_bytes(batch)? {
+            Some(batch) => replicator.rows(batch, Some(key)).map(Some),
+            None => Ok(Some(WriteOutcome::Written)),
         }
     }
 
-    /// Takes in rows that all have agreed on, and returns their journal seq.
+    /// Applies a committed batch and returns its journal seq.
     ///
     /// # Errors
-    /// As [`Store::write`], and if the bytes are no batch.
-    pub fn take_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
+    /// As [`Store::write`], and if the bytes are not a batch.
+    pub fn apply_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
         self.shared.write_bytes(batch)
     }
 
-    /// Takes in rows that follow from what all have agreed on.
-    ///
-    /// # Errors
-    /// As [`Store::write`].
-    pub fn take_batch(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.shared.write_of(Whose::All, batch)
+    /// Applies rows that every replica derives from committed entries.
+    pub fn apply_batch(&self, batch: Batch) -> Result<u64, StoreError> {
+        self.shared.write_from(Origin::Replicated, batch)
     }
 
-    /// Takes in rows that this store has to keep, while others do not need them.
-    ///
-    /// # Errors
-    /// As [`Store::write`].
-    pub fn take_own(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.shared.write_of(Whose::Kept, batch)
+    /// Applies rows that only this replica has. They may use the disk's reserve.
+    pub fn apply_local(&self, batch: Batch) -> Result<u64, StoreError> {
+        self.shared.write_from(Origin::Local, batch)
     }
 
-    /// Takes in a sample that all have agreed on.
-    ///
-    /// # Errors
-    /// As [`Store::append`].
-    pub fn take_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
+    /// Applies a committed sample.
+    pub fn apply_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
         self.shared.append(topic, sample, true)
     }
 
-    /// Carries out a change that all have agreed on.
-    ///
-    /// # Errors
-    /// The disk refuses.
-    pub fn take_change(&self, change: Change) -> Result<(), StoreError> {
+    /// Applies a committed change.
+    pub fn apply_change(&self, change: Change) -> Result<(), StoreError> {
         let shared = &self.shared;
-        // IMPORTANT: first, so that no copy of a volume that is made meanwhile counts.
+        // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
         shared.changed.fetch_add(1, Ordering::AcqRel);
         match change {
             Change::CreateDatabase { name } => shared.create_database(&name),
@@ -106,7 +94,7 @@ impl Store {
             Change::Delete { table, series, first, last } => {
                 let name = TableName::from(table);
                 let Some(table) = shared.registry.find(&name) else { return Ok(()) };
-                // Series have numbers once the files that name them are open.
+                // Series get their ids when the files that name them are opened.
                 for file in shared.files().iter().filter(|file| file.touches(first, last)) {
                     file.open(&shared.registry, &shared.cache)?;
                 }
@@ -117,79 +105,76 @@ impl Store {
                 let series: Vec<u32> = series.iter().filter_map(own).collect();
                 shared.delete(&name, &series, &(first..=last))
             }
-            Change::Topic { meta } => self.take_topic(&meta),
+            Change::Topic { meta } => self.apply_topic(&meta),
         }
     }
 
-    /// Rows as others understand them; `None` if there are none.
+    /// Runs the write hook and encodes a batch for replication. `None` if it has no rows.
     ///
     /// # Errors
-    /// There are too many for one batch.
+    /// The batch is too large.
     pub fn pack(&self, batch: Batch) -> Result<Option<Vec<u8>>, StoreError> {
-        bytes(self.let_in(batch)?)
+        to_bytes(self.run_write_hook(batch)?)
     }
 
-    /// Makes everything so far visible to those who read the recording's files. Where nobody has to agree, that is
-    /// so once a writer has been answered.
-    ///
-    /// # Errors
-    /// The disk refuses.
-    pub fn show(&self) -> Result<(), StoreError> {
-        if !self.is_agreed() {
+    /// Makes all applied writes visible to readers of the recording's files. Without replication, acknowledged writes are visible
+    /// already.
+    pub fn sync_for_readers(&self) -> Result<(), StoreError> {
+        if !self.is_replicated() {
             return Ok(());
         }
         match self.sync() {
-            // Older rows are better than no answer.
+            // A stale result is better than none.
             Err(error @ StoreError::DiskFull { .. }) => {
-                tracing::warn!(%error, "answers may lack the newest rows");
+                tracing::warn!(%error, "query results may lack the newest rows");
                 Ok(())
             }
-            shown => shown.map(drop),
+            synced => synced.map(drop),
         }
     }
 
-    /// Has somebody told whenever rows of tables have gone to files, on the thread that writes them.
-    pub fn on_packed(&self, told: Option<OnPacked>) {
-        self.shared.share.subscribe(told);
+    /// Sets a callback that the flush thread calls after each flush of rows.
+    pub fn on_packed(&self, callback: Option<OnPacked>) {
+        self.shared.shipping.subscribe(callback);
     }
 
-    /// Waits longer before it makes files of its rows: others are about to bring them.
+    /// Delays flushes, because another replica will ship its files.
     pub fn expect_packed(&self, expected: bool) {
         self.shared.state.lock().tables.waits = expected;
     }
 
-    /// Takes files that another recording has made of the rows up to a journal seq of this one. They must have all that came
-    /// after the seq `after`, or everything that is in no file here. `false` if they do not fit, or are not needed.
+    /// Installs files that another replica has flushed, with the rows up to this store's seq `through`. They must have all rows
+    /// after the seq `after`, or with `None` all rows that are in no file here. Returns `false` if they do not match the memtable
+    /// or are not needed.
     ///
     /// # Errors
-    /// The disk refuses, or a file is damaged.
+    /// The disk fails, or a file is damaged.
     pub fn take_packed(
         &self,
         after: Option<u64>,
         through: u64,
-        files: Vec<Parcel>,
+        files: Vec<ShippedFile>,
     ) -> Result<bool, StoreError> {
         self.shared.take_packed(after, through, files)
     }
 
-    /// Rows in files that [others have made](Self::take_packed), since the store was opened.
+    /// Rows in [shipped files](Self::take_packed) since the store was opened.
     pub fn taken_rows(&self) -> u64 {
-        self.shared.share.received()
+        self.shared.shipping.received()
     }
 
-    /// Takes in what all have agreed on of a topic, unless this store knows its type's description and the other one
-    /// did not.
-    fn take_topic(&self, meta: &TopicMeta) -> Result<(), StoreError> {
+    /// Registers a committed topic. One without a descriptor does not replace a known one.
+    fn apply_topic(&self, meta: &TopicMeta) -> Result<(), StoreError> {
         if meta.descriptor.is_none() {
             return self.shared.topic_of(meta, None).map(drop);
         }
         self.shared.register(meta).map(drop)
     }
 
-    /// The samples in what another store, or this one, has packed, each with its topic here.
+    /// Decodes [`Samples`] from any replica, and maps their topics to local ids.
     ///
     /// # Errors
-    /// The bytes are no samples, or the disk refuses a topic.
+    /// The bytes are malformed, or a topic cannot be registered.
     pub fn unpack(&self, packed: Bytes) -> Result<Vec<(TopicId, Sample)>, StoreError> {
         self.shared.unpack(packed)
     }

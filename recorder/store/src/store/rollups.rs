@@ -1,4 +1,4 @@
-//! What the store does for the thread that builds rollups.
+//! The interface for the thread that builds rollups.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;
@@ -7,25 +7,22 @@ use std::sync::atomic::Ordering;
 use tidewire_table::{Batch, TableName};
 
 use super::Store;
-use crate::catalog::retention::Keep;
+use crate::catalog::retention::Retention;
 use crate::index::marks::{AllMarks, Marks, Rolled, add, rollup_table};
 use crate::index::ranges::Ranges;
 use crate::index::rollup::{ROWS, Rollup};
 use crate::rollups::coverage::configured;
 use crate::rollups::{Basis, Built};
-use crate::rows::batch::bytes;
+use crate::rows::batch::to_bytes;
 use crate::{StoreError, StoreReader};
 
 impl Store {
-    /// Sets which rollups there are, as patterns and lengths of windows in ns, and with them what is kept. From then on no row expires
-    /// before it is in its rollups. Other rollups are not updated any more.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Sets the rollups, as patterns and window lengths in ns, together with the retention. From then on no row expires before it
+    /// is in its rollups. Other rollups are no longer updated.
     pub fn configure_rollups(
         &self,
         wanted: &[(String, i64)],
-        keep: Option<Keep>,
+        retention: Option<Retention>,
     ) -> Result<(), StoreError> {
         let _rewrite = self.shared.rewrite.foreground();
         // Before retention is set: after a refusal no rollup would hold rows back.
@@ -33,15 +30,15 @@ impl Store {
         for (_, every) in wanted.iter().filter(|it| known.iter().all(|own| own.every != it.1)) {
             self.require_free(&Rollup::new("", *every).policy())?;
         }
-        if let Some(keep) = keep {
-            self.keep(keep);
+        if let Some(retention) = retention {
+            self.set_retention(retention);
         }
         // IMPORTANT: first. The old entries say where rows may have expired.
         self.mark(true)?;
         let (before, last_seq) = (self.rollups(), self.last_seq());
         let entry = |(tables, every): &(String, i64)| {
             let known = before.iter().find(|it| it.tables == *tables && it.every == *every);
-            // One that is ahead of the journal is of other files.
+            // An entry that is ahead of the journal belongs to other files.
             match known.filter(|known| known.through <= last_seq) {
                 Some(known) => Rollup { fixed: i64::MIN, ..known.clone() },
                 None => Rollup::new(&**tables, *every),
@@ -71,14 +68,11 @@ impl Store {
         Ok(())
     }
 
-    /// Gives marks to the tables and topics that have just begun to match a rollup. Those that match no more have to be built again
-    /// if they ever do.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Gives marks to the tables and topics that have begun to match a rollup. Those that no longer match are marked dirty, in case
+    /// they match again.
     pub fn mark_sources(&self) -> Result<(), StoreError> {
         // In a cluster, a rollup that has appeared since the start is another recorder's of the same rows.
-        self.mark(!self.is_agreed())
+        self.mark(!self.is_replicated())
     }
 
     /// With `adopts`, a rollup that exists without marks may stand for expired rows.
@@ -87,9 +81,9 @@ impl Store {
         if tables.rollups.is_empty() && tables.marks.is_empty() {
             return Ok(());
         }
-        let (topics, keep) = (shared.topic_names(), shared.state.lock().tables.keep.clone());
+        let (topics, retention) = (shared.topic_names(), shared.state.lock().tables.keep.clone());
         let topics: HashSet<TableName> = topics.into_iter().map(TableName::new).collect();
-        let reader = LazyCell::new(|| StoreReader::open_among(self.dir(), self.others()));
+        let reader = LazyCell::new(|| StoreReader::open_among(self.dir(), self.replicator()));
         let rows =
             tables.catalog.tables.iter().filter(|it| !Rollup::is_one(it) && !topics.contains(it));
         let mut changes = Vec::new();
@@ -110,12 +104,12 @@ impl Store {
                     let (first, age) = match is_topic {
                         true => (
                             reader.as_ref().ok().and_then(|it| it.first_time(&title)),
-                            keep.age(&title),
+                            retention.age(&title),
                         ),
-                        false => (tables.first_time(source), shared.age(&keep, source)),
+                        false => (tables.first_time(source), shared.age(&retention, source)),
                     };
                     // A limit on size may have cut the first window.
-                    let may_be_cut = keep.max_bytes.is_some() || keep.min_free.is_some();
+                    let may_be_cut = retention.max_bytes.is_some() || retention.min_free.is_some();
                     let first = first.map(|it| {
                         if may_be_cut { it.saturating_add(1) } else { rollup.window(it) }
                     });
@@ -146,7 +140,7 @@ impl Store {
         }
         shared.update_marks(|all| {
             let mut next = all.values().map(|rolled| rolled.number + 1).max().unwrap_or(0);
-            // Those that are adopted first: they tell the others what has expired.
+            // Adopted rollups first: the others learn from them what has expired.
             changes.sort_by_key(|(.., adopted)| adopted.is_none());
             for (source, is_topic, every, adopted) in changes {
                 let rolled = all.entry(source.clone()).or_insert_with(|| {
@@ -167,33 +161,27 @@ impl Store {
     }
 
     /// The state now, for [`Self::write_rollups`]. Snapshots that are taken afterwards have all rows up to it.
-    ///
-    /// # Errors
-    /// The disk refuses.
     pub fn rollup_basis(&self) -> Result<Basis, StoreError> {
-        let entry = self.others().map_or(0, |others| others.reached());
+        let entry = self.replicator().map_or(0, |replicator| replicator.reached());
         let deletions = self.between_deletions(|| self.shared.deletions.load(Ordering::Acquire));
         self.sync().map(|_| Basis { deletions, entry })
     }
 
     /// Writes rows of rollups, on disk when this returns. `false` if rows were deleted since `basis`, or another recorder of the
     /// cluster has written rollups: then they have to be computed again.
-    ///
-    /// # Errors
-    /// As [`Store::write`].
     pub fn write_rollups(&self, batch: Batch, basis: &mut Basis) -> Result<bool, StoreError> {
         let deleting = self.shared.deleting.lock();
         if self.shared.deletions.load(Ordering::Acquire) != basis.deletions {
             return Ok(false);
         }
-        match self.others() {
+        match self.replicator() {
             None => drop(self.shared.write(batch)?),
-            Some(others) => {
+            Some(replicator) => {
                 // IMPORTANT: the log may have a deletion before these rows.
                 drop(deleting);
-                let Some(batch) = bytes(batch)? else { return Ok(true) };
+                let Some(batch) = to_bytes(batch)? else { return Ok(true) };
                 self.refusal().map_or(Ok(()), Err)?;
-                match others.rollups(batch, basis.entry)? {
+                match replicator.rollups(batch, basis.entry)? {
                     Some(entry) => basis.entry = entry,
                     None => return Ok(false),
                 }
@@ -203,9 +191,6 @@ impl Store {
     }
 
     /// Clears the marks of windows that were built, and keeps the others dirty.
-    ///
-    /// # Errors
-    /// The disk refuses.
     pub fn finish_rollups(&self, built: &[(TableName, Built)]) -> Result<(), StoreError> {
         let after = |all: &AllMarks, (source, built): &(TableName, Built)| {
             let rolled = all.get(source)?;
@@ -231,15 +216,12 @@ impl Store {
         })
     }
 
-    /// How far the recording's rollups have come.
+    /// The configured rollups and their progress.
     pub fn rollups(&self) -> Vec<Rollup> {
         self.shared.state.lock().tables.rollups.to_vec()
     }
 
-    /// Says how far they have come, on disk when this returns. What it says of them has to be there by then.
-    ///
-    /// # Errors
-    /// The disk refuses.
+    /// Records the progress of the rollups durably. Their rows must be durable already.
     pub fn set_rollups(&self, rollups: Vec<Rollup>) -> Result<(), StoreError> {
         Rollup::write(&rollups, self.dir(), &*self.shared.options.files)?;
         self.shared.state.lock().tables.rollups = rollups.into();

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use super::Store;
 use crate::StoreError;
 use crate::index::Entry;
-use crate::index::remote_file::{Item, Loans};
+use crate::index::remote_file::{Item, RemoteFiles};
 use crate::index::volumes::{Content, VolumeState};
 use crate::replication::volumes::local::Present;
 
@@ -15,7 +15,7 @@ impl Store {
         self.shared.volumes()
     }
 
-    /// Where the next volume has so many bytes if it ends there, at latest at a time. `None` if there is less.
+    /// The end time at which the next volume would have `enough` bytes. `None` if there are fewer before `latest`.
     pub fn next_volume(&self, latest: i64, enough: u64) -> Option<i64> {
         let index = self.shared.index.lock();
         let volumes = self.shared.state.lock().tables.volumes.clone();
@@ -40,80 +40,71 @@ impl Store {
         parts.any(|entry| entry.min < time && volumes.of_file(entry).is_none())
     }
 
-    /// Counts changes of rows and samples that were there already. What was copied while it grew may lack one.
+    /// Counts changes to stored rows and samples. A copy that was made while it grew may lack one.
     pub fn changed(&self) -> u64 {
         self.shared.changed.load(Ordering::Acquire)
     }
 
-    /// Lets go of a volume that others keep. `false` if it is not ready.
-    ///
-    /// # Errors
-    /// The disk refuses. It may be tried again.
-    pub fn give_away(&self, id: u64) -> Result<bool, StoreError> {
-        self.shared.give(id, None)
+    /// Removes the local files of a volume that is stored elsewhere. Returns `false` if it is not ready. It may be retried after an
+    /// error.
+    pub fn offload_volume(&self, id: u64) -> Result<bool, StoreError> {
+        self.shared.offload(id, None)
     }
 
-    /// The same for a volume that somebody has as it was when it was opened, with this content. `false` if its files have changed
+    /// Offloads a volume whose remote copy was made from `known` and has this content. Returns `false` if its files have changed
     /// since.
-    ///
-    /// # Errors
-    /// As for [`Self::give_away`].
-    pub fn give_away_as(&self, known: &Present, content: Content) -> Result<bool, StoreError> {
-        self.shared.give(known.volume.id, Some((known, content)))
+    pub fn offload_volume_as(&self, known: &Present, content: Content) -> Result<bool, StoreError> {
+        self.shared.offload(known.volume.id, Some((known, content)))
     }
 
-    /// Gives up a volume that nobody has any more: questions no longer ask for it.
-    ///
-    /// # Errors
-    /// The disk refuses. It may be tried again.
-    pub fn give_up(&self, id: u64) -> Result<(), StoreError> {
+    /// Declares an offloaded volume lost, so that queries no longer need it. It may be retried after an error.
+    pub fn discard_volume(&self, id: u64) -> Result<(), StoreError> {
         let _rewrite = self.shared.rewrite.foreground();
-        self.shared.set_away(id, Content::default())
+        self.shared.set_offloaded_content(id, Content::default())
     }
 
-    /// Lets somebody remove what nobody wants any more from a volume that is not here. `remove` says what it has then.
-    ///
-    /// # Errors
-    /// The disk refuses, or whatever `remove` says.
-    pub fn thin_out<E: From<StoreError>>(
+    /// Runs `remove`, which deletes expired data from an offloaded volume and returns the remaining content.
+    pub fn prune_volume<E: From<StoreError>>(
         &self,
         id: u64,
         remove: impl FnOnce() -> Result<Content, E>,
     ) -> Result<(), E> {
         let _rewrite = self.shared.rewrite.foreground();
-        Ok(self.shared.set_away(id, remove()?)?)
+        Ok(self.shared.set_offloaded_content(id, remove()?)?)
     }
 
-    /// Puts everything before `until` that is in no volume yet into a new one. Nothing happens if the number is known,
-    /// or if the last volume goes as far. The files follow in the background: see [`Self::volumes`].
-    ///
-    /// # Errors
-    /// The disk refuses. It may be tried again.
+    /// Puts all data before `until` that is in no volume yet into a new one. Nothing happens if the id is known, or if the last
+    /// volume reaches as far. The files follow in the background: see [`Self::volumes`]. It may be retried after an error.
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
         self.shared.begin_volume(id, until)
     }
 
-    /// The files of a volume, each open, if they are here and have nothing else. They can be read as long as they are open.
+    /// Opens the files of a ready volume for a peer. They stay readable while they are open.
     ///
     /// # Errors
     /// A file cannot be opened.
-    pub fn lend(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
-        self.shared.lend(id)
+    pub fn serve_volume(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
+        self.shared.serve_volume(id)
     }
 
-    /// Makes own files of those that others lend, so that the volume is here. `changed` is what [`Self::changed`] said
-    /// before they were asked for. `false` if something has changed since: then they have to be asked again.
+    /// Copies the remote files of a volume, so that it is local again. `changed` is the value of [`Self::changed`] from before they
+    /// were requested. Returns `false` if data has changed since: then request them again.
     ///
     /// # Errors
-    /// The disk refuses, or a lender does not answer any more.
-    pub fn take_back(&self, id: u64, loans: &Loans, changed: u64) -> Result<bool, StoreError> {
-        self.shared.take_back(id, loans, changed)
+    /// The disk fails, or the holder stops responding.
+    pub fn restore_volume(
+        &self,
+        id: u64,
+        remote_files: &RemoteFiles,
+        changed: u64,
+    ) -> Result<bool, StoreError> {
+        self.shared.restore_volume(id, remote_files, changed)
     }
 
-    /// Opens a volume that is here, and whose files have nothing else. `None` if there is none, or not yet.
+    /// Opens a local volume. `None` if it does not exist or is not ready.
     ///
     /// # Errors
-    /// A file cannot be read or is damaged.
+    /// A file is unreadable or damaged.
     pub fn open_volume(&self, id: u64) -> Result<Option<Present>, StoreError> {
         self.shared.open_volume(id)
     }

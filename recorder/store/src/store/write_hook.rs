@@ -1,4 +1,4 @@
-//! Somebody who looks at rows and samples before a store takes them in.
+//! Hooks that check rows and samples before the store accepts them.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -12,89 +12,86 @@ use super::Store;
 use crate::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 
-/// Looks at the rows of some tables before they are taken in, and may change them. It may look at samples of topics, too.
+/// Checks and may rewrite the rows of some tables before they are written. It can also filter the samples of topics.
 ///
-/// It sees what [`Store::write`] and [`Store::append`] are given. Where others have to agree on that, they see it
-/// afterwards.
-pub trait Gate: Debug + Send + Sync {
-    /// Whether it looks at the rows of a table. The answer never changes.
+/// It sees the input of [`Store::write`] and [`Store::append`], before replication.
+pub trait WriteHook: Debug + Send + Sync {
+    /// Whether the hook wants the rows of a table. The result must never change.
     fn watches(&self, table: &TableName) -> bool;
 
-    /// Puts what is to be written of some rows into a batch. Series and columns have numbers of their own in `rows`.
+    /// Adds to `batch` what is to be written in place of `rows`, which have their own series and column ids.
     ///
     /// # Errors
-    /// The rows cannot be looked at now: nothing of the batch is written.
+    /// The rows cannot be checked now. Nothing of the batch is written then.
     fn pass(&self, rows: Vec<Rows>, store: &Store, batch: &mut Batch) -> Result<(), StoreError>;
 
-    /// Who looks at the samples of a topic, if anybody does. It is asked when the topic is registered.
+    /// The inspector for a topic's samples, if it needs one. It is called when the topic is registered.
     fn topic(&self, topic: &TopicMeta) -> Option<Box<dyn Inspect>> {
         let _ = topic;
         None
     }
 }
 
-/// Looks at the samples of one topic before they are taken in. It cannot change them.
+/// Filters the samples of one topic. It cannot change them.
 pub trait Inspect: Debug + Send {
-    /// Whether a sample is to be taken in. What there is to tell of it goes into a batch of rows.
-    fn passes(&mut self, sample: &Sample, told: &mut Batch) -> bool;
+    /// Whether to accept a sample. Findings about it go into `findings` as rows.
+    fn passes(&mut self, sample: &Sample, findings: &mut Batch) -> bool;
 }
 
 /// The write hook of a store, and its inspector for each topic.
 #[derive(Debug, Default)]
 pub struct Hooks {
-    gate: OnceLock<Arc<dyn Gate>>,
+    hook: OnceLock<Arc<dyn WriteHook>>,
     inspectors: RwLock<HashMap<TopicId, SharedInspector>>,
 }
 
 type SharedInspector = Arc<Mutex<Box<dyn Inspect>>>;
 
 impl Store {
-    /// Has somebody look at rows from now on. Batches that were begun before are not looked at. It cannot be changed
-    /// while the store is open: the first call counts.
-    pub fn guard(&self, gate: Arc<dyn Gate>) {
-        if self.hooks.gate.set(gate.clone()).is_ok() {
-            self.shared.registry.watch(move |table| gate.watches(table));
+    /// Sets the write hook. Batches that were begun before bypass it. Only the first call counts.
+    pub fn set_write_hook(&self, hook: Arc<dyn WriteHook>) {
+        if self.hooks.hook.set(hook.clone()).is_ok() {
+            self.shared.registry.watch(move |table| hook.watches(table));
         }
     }
 
-    /// Has the samples of a topic looked at from now on, if somebody wants that.
-    pub(crate) fn watch(&self, id: TopicId, topic: &TopicMeta) {
-        let Some(gate) = self.hooks.gate.get() else { return };
+    /// Creates the inspector of a topic, if the hook wants one.
+    pub(crate) fn add_inspector(&self, id: TopicId, topic: &TopicMeta) {
+        let Some(hook) = self.hooks.hook.get() else { return };
         if self.hooks.inspectors.read().contains_key(&id) {
             return;
         }
-        if let Some(inspector) = gate.topic(topic) {
+        if let Some(inspector) = hook.topic(topic) {
             self.hooks.inspectors.write().insert(id, Arc::new(Mutex::new(inspector)));
         }
     }
 
-    /// Whether a sample is to be taken in. `told` becomes a batch if somebody looks at its topic, with what there is to tell
-    /// of the sample.
+    /// Whether the write hook accepts a sample. If the topic has an inspector, `findings` becomes a batch with its rows.
     ///
     /// # Errors
-    /// The disk takes nothing now: the sample was not looked at.
+    /// The disk refuses writes now. The sample was not inspected.
     pub fn inspect(
         &self,
         topic: TopicId,
         sample: &Sample,
-        told: &mut Option<Batch>,
+        findings: &mut Option<Batch>,
     ) -> Result<bool, StoreError> {
         let inspector = self.hooks.inspectors.read().get(&topic).cloned();
         let Some(inspector) = inspector else { return Ok(true) };
         self.refusal().map_or(Ok(()), Err)?;
-        let passes = inspector.lock().passes(sample, told.get_or_insert_with(|| self.batch()));
+        let passes = inspector.lock().passes(sample, findings.get_or_insert_with(|| self.batch()));
         Ok(passes)
     }
 
-    /// Has rows looked at, as [`Store::write`] does, unless they were already.
+    /// Passes a batch through the write hook, as [`Store::write`] does, unless that has happened already.
     ///
     /// # Errors
-    /// They cannot be looked at now.
-    pub fn let_in(&self, mut batch: Batch) -> Result<Batch, StoreError> {
-        if let Some(gate) = self.hooks.gate.get() {
+    /// The hook fails.
+    pub fn run_write_hook(&self, mut batch: Batch) -> Result<Batch, StoreError> {
+        if let Some(hook) = self.hooks.hook.get() {
             let rows = batch.release();
             if !rows.is_empty() {
-                gate.pass(rows, self, &mut batch)?;
+                hook.pass(rows, self, &mut batch)?;
             }
         }
         Ok(batch)

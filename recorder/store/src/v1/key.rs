@@ -24,18 +24,16 @@ pub const WATERMARK: u8 = b'W';
 /// Bytes of a block key.
 pub const BLOCK_KEY: usize = 21;
 
-/// Place of a block in its shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockKey {
     pub series: u32,
     /// Smallest source time in the block.
     pub start: i64,
-    /// Journal seq of its first sample: tells blocks of equal start apart.
+    /// The journal seq of its first sample, which distinguishes blocks with equal start.
     pub seq: u64,
 }
 
 impl BlockKey {
-    /// The key under `INDEX` or `BLOCK`.
     pub fn bytes(&self, tag: u8) -> [u8; BLOCK_KEY] {
         let mut out = [0; BLOCK_KEY];
         out[0] = tag;
@@ -45,7 +43,6 @@ impl BlockKey {
         out
     }
 
-    /// Reads a key back.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         if bytes.len() != BLOCK_KEY {
             return None;
@@ -58,13 +55,11 @@ impl BlockKey {
     }
 }
 
-/// The series in any key.
 pub fn series_of(key: &[u8]) -> Option<u32> {
     Some(u32::from_be_bytes(key.get(1..5)?.try_into().ok()?))
 }
 
-/// How far a series is sealed into a shard, and what the shard holds of it. Changes in the same
-/// transaction as the blocks it speaks of.
+/// How far a series is in a shard, with its totals. It changes in the same transaction as the blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
     /// Every sample of the series and period with a journal seq up to this one is in a block.

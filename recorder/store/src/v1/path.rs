@@ -11,7 +11,6 @@ use crate::base::time::{format_utc, parse_utc};
 use crate::index::lmdb::DATA;
 use crate::manifest::Manifest;
 
-/// Folder of the shards inside a recording.
 pub const SHARDS: &str = "shards";
 
 /// Identifies a shard inside its recording.
@@ -19,12 +18,10 @@ pub const SHARDS: &str = "shards";
 pub struct ShardKey {
     /// Source time divided by the period, rounded down.
     pub period: i64,
-    /// Folder name of the partition.
     pub partition: Arc<str>,
 }
 
 impl ShardKey {
-    /// The shard's folder.
     pub fn dir(&self, recording: &Path, period_ns: i64) -> PathBuf {
         let seconds = i128::from(self.period) * i128::from(period_ns) / 1_000_000_000;
         recording.join(SHARDS).join(format_utc(seconds as i64)).join(&*self.partition)
@@ -38,8 +35,8 @@ pub fn period_of(source_time: i64, period_ns: i64) -> i64 {
 
 /// All shards of a recording in (period, partition) order.
 ///
-/// `growing`: it has a journal. Then a shard without a byte is one that is being made, or whose
-/// writer died before it put anything there; else its bytes are lost, and it is listed.
+/// `growing` means that it has a journal. An empty shard is then skipped: its writer is creating it, or crashed doing so. Otherwise
+/// its contents are lost, and it is listed.
 pub fn list(recording: &Path, period_ns: i64, growing: bool) -> Result<Vec<ShardKey>, StoreError> {
     let mut keys = Vec::new();
     for period_dir in folders(&recording.join(SHARDS))? {
@@ -51,7 +48,7 @@ pub fn list(recording: &Path, period_ns: i64, growing: bool) -> Result<Vec<Shard
                 Ok(data) if growing && data.len() == 0 => continue,
                 // A shard that is just being made has a folder but no data yet.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => continue,
-                // What else is wrong is told when it is read.
+                // Other errors are reported when it is read.
                 _ => {}
             }
             if let Some(partition) = shard.file_name().and_then(|n| n.to_str()) {
@@ -80,7 +77,7 @@ fn folders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(folders)
 }
 
-/// Nanoseconds of a shard's period.
+/// The period of a shard of format 1, in ns.
 pub fn period_ns(manifest: &Manifest) -> i64 {
     i64::try_from(manifest.period_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000)
 }

@@ -1,4 +1,4 @@
-//! Writing a shard anew with some of its blocks. Nothing else writes shards any more.
+//! Reads and rewrites whole shards.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -9,20 +9,20 @@ use crate::StoreError;
 use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};
-use crate::index::lmdb::write::ShardWriter;
+use crate::index::lmdb::write::EnvWriter;
 use crate::samples::block::header::BlockHeader;
 
-/// What a shard has.
+/// The contents of a shard.
 #[derive(Default)]
 pub struct Content {
     pub blocks: BTreeMap<BlockKey, (BlockHeader, Vec<u8>)>,
-    /// What it says of each series.
+    /// The name record of each series.
     pub names: BTreeMap<u32, Vec<u8>>,
 }
 
 impl Content {
-    /// Puts it in the place of the shard in a folder, at once. One without blocks goes with its folder. The watermarks
-    /// speak of the blocks that are there, so that the journal gives back what it still has of the others.
+    /// Replaces the shard in a folder atomically, or removes the folder if there are no blocks. The watermarks cover only the
+    /// remaining blocks, so that recovery replays what the journal still has of the others.
     pub fn put(&self, recording: &Path, dir: &Path) -> Result<(), StoreError> {
         if self.blocks.is_empty() {
             let gone = fs::remove_dir_all(dir);
@@ -31,8 +31,8 @@ impl Content {
         }
         let new = recording.join("shard.new");
         let _ = fs::remove_dir_all(&new);
-        ShardWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
-        let mut writer = ShardWriter::open(&new, 1 << 24)?;
+        EnvWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
+        let mut writer = EnvWriter::open(&new, 1 << 24)?;
         self.write(&mut writer)?;
         writer.close();
         let path = dir.join(DATA);
@@ -44,7 +44,7 @@ impl Content {
         put().map_err(StoreError::io(&path, "write"))
     }
 
-    fn write(&self, writer: &mut ShardWriter) -> Result<(), StoreError> {
+    fn write(&self, writer: &mut EnvWriter) -> Result<(), StoreError> {
         let mut marks: BTreeMap<u32, Watermark> = BTreeMap::new();
         for (key, (header, _)) in &self.blocks {
             marks.entry(key.series).or_default().add(header);
@@ -80,7 +80,7 @@ impl View<'_> {
     }
 }
 
-/// All that a whole shard has.
+/// Reads an undamaged shard.
 pub fn content(dir: &Path) -> Result<Content, StoreError> {
     read(dir, |view| {
         let mut content = Content::default();

@@ -11,7 +11,7 @@ use crate::StoreError;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{check, read};
 
-/// Watermarks of the shards that the journal of a recording of format 1 speaks of.
+/// Reads the watermarks of shards on demand.
 pub struct Marks<'a> {
     dir: &'a Path,
     period_ns: i64,
@@ -28,7 +28,7 @@ impl<'a> Marks<'a> {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let dir = new.key().dir(self.dir, self.period_ns);
-                // A file without a byte is of a writer that died before it put anything there.
+                // An empty file is from a writer that crashed before its first write.
                 let begun = fs::metadata(dir.join(DATA)).is_ok_and(|meta| meta.len() > 0);
                 new.insert(if begun { watermarks(&dir)? } else { HashMap::new() })
             }
@@ -37,13 +37,13 @@ impl<'a> Marks<'a> {
     }
 }
 
-/// The watermarks of a shard that is whole.
+/// Checks a shard and reads its watermarks.
 fn watermarks(shard: &Path) -> Result<HashMap<u32, Watermark>, StoreError> {
     check(shard)?;
     read(shard, |view| view.marks())
 }
 
-/// The highest number of a series in the shards.
+/// The highest series id in the shards.
 pub fn last_series(dir: &Path, period_ns: i64) -> Result<Option<u32>, StoreError> {
     let mut last = None;
     for shard in path::list(dir, period_ns, true)? {

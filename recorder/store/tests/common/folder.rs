@@ -51,7 +51,7 @@ pub fn readable(dir: &Path) -> (u64, u64) {
         let view = tables.view_past_damage(name, &ALL, &mut |_| {});
         let Ok(Some(view)) = view else { continue };
         let fields: Vec<usize> = (0..view.fields().len()).collect();
-        // One that is damaged ends the answer: then as many as came before.
+        // A damaged file ends the scan: count the values before it.
         let _ = view.read(&Want::new(&view.series_in(&ALL), &fields), &mut |_, piece| {
             for cells in piece.cells.iter().flatten() {
                 values += piece.rows.clone().filter(|row| cells.get(*row).is_some()).count() as u64;

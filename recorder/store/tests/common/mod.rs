@@ -1,4 +1,4 @@
-//! What the store's tests share: samples that can be told apart, fast options, and reading all.
+//! Shared by the store's tests: distinguishable samples, fast options, and full reads.
 #![allow(dead_code)]
 
 pub mod folder;

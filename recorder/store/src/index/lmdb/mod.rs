@@ -4,5 +4,5 @@ pub mod pages;
 pub mod read;
 pub mod write;
 
-/// LMDB's data file inside a shard.
+/// LMDB's data file in the folder of an environment.
 pub const DATA: &str = "data.mdb";

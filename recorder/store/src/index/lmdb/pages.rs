@@ -1,8 +1,7 @@
-//! LMDB's file format, read without LMDB (LMDB 0.9, data version 1, 64-bit little-endian).
+//! A reader of LMDB's file format that does not use LMDB (LMDB 0.9, data version 1, 64-bit little-endian).
 //!
-//! LMDB maps the file and trusts what stands in its pages: a truncated one kills the process with
-//! SIGBUS. Its readers also write to a lock file, which a reader of somebody else's recording or of
-//! a read-only folder may not do. So here pages are read with plain reads and checked one by one.
+//! LMDB maps the file and trusts its pages: a truncated file kills the process with SIGBUS. Its readers also write to a lock file,
+//! which is impossible in another user's recording or a read-only folder. So this module uses plain reads and checks each page.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -13,10 +12,10 @@ use std::time::Duration;
 
 use crate::journal::record::{u32_at, u64_at};
 
-/// Sees key, value and offset of an entry.
+/// Gets the key, value and offset of an entry.
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64);
 
-/// Tells by its key whether a large value is wanted.
+/// Decides by its key whether to read a large value.
 type Wanted<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 const MAGIC: u32 = 0xBEEF_C0DE;
@@ -37,7 +36,6 @@ const MAX_DEPTH: usize = 24;
 /// The newest commit an LMDB file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
-    /// Number of the commit.
     pub txn: u64,
     pub page_size: usize,
     /// Highest page number in use.
@@ -47,7 +45,7 @@ pub struct Meta {
     root: u64,
 }
 
-/// Something in an LMDB file that cannot be.
+/// An invalid page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadPage {
     /// Byte offset of the page.
@@ -77,7 +75,6 @@ pub struct PageFile {
     file: File,
     len: u64,
     pub meta: Meta,
-    /// Where the commit's meta page lies.
     meta_at: u64,
 }
 
@@ -109,7 +106,6 @@ struct Node<'a> {
     flags: u16,
     key: &'a [u8],
     rest: &'a [u8],
-    /// Its place in the page.
     at: usize,
 }
 
@@ -122,12 +118,12 @@ pub fn read_meta(path: &Path) -> Result<Meta, PageError> {
 #[derive(Default)]
 struct Walked {
     pages: HashSet<u64>,
-    /// What cannot be read, if the rest is wanted all the same.
+    /// The unreadable pages, if the walk continues past damage.
     lost: Option<Vec<BadPage>>,
 }
 
 impl Walked {
-    /// Goes on after damage, if the rest is wanted all the same.
+    /// Records damage instead of failing, if the walk continues past it.
     fn pass(&mut self, result: Result<(), PageError>) -> Result<(), PageError> {
         match (result, &mut self.lost) {
             (Err(PageError::Bad(page)), Some(lost)) => {
@@ -140,14 +136,14 @@ impl Walked {
 }
 
 /// LMDB makes a file with one write of two pages; a reader may come between them.
-const ATTEMPTS: u32 = 4;
+const MAX_ATTEMPTS: u32 = 4;
 
 impl PageFile {
     pub fn open(path: &Path) -> Result<Self, PageError> {
         let mut attempt = 1;
         loop {
             match Self::try_open(path) {
-                Err(PageError::Bad(_)) if attempt < ATTEMPTS => {
+                Err(PageError::Bad(_)) if attempt < MAX_ATTEMPTS => {
                     std::thread::sleep(Duration::from_millis(attempt.into()));
                     attempt += 1;
                 }
@@ -158,7 +154,7 @@ impl PageFile {
 
     fn try_open(path: &Path) -> Result<Self, PageError> {
         let file = File::open(path)?;
-        // LMDB writes its two meta pages in turn and opens no file in which either has no sense.
+        // LMDB alternates between its two meta pages, and refuses a file in which either is invalid.
         let first = match meta_at(&file, 0)? {
             Ok(meta) => meta,
             Err(what) => return bad(0, what),
@@ -172,16 +168,15 @@ impl PageFile {
             Ok(_) => (first, 0),
             Err(what) => return bad(page_size, what),
         };
-        // Asked last: a writer makes the file longer before a meta page speaks of the new pages.
+        // Read the length last: a writer extends the file before a meta page refers to the new pages.
         let len = file.metadata()?.len();
         Ok(Self { file, len, meta, meta_at })
     }
 
-    /// Whether everything read so far is of the commit that was opened.
+    /// Whether everything read so far belongs to the commit that was opened.
     ///
-    /// A writer that knows of no reader reuses the pages which commit N+1 freed from commit N+3 on,
-    /// and commit N+2 writes over the meta page of commit N. So while that one stands, all pages of
-    /// commit N do.
+    /// A writer that knows of no reader reuses the pages which commit N+1 freed from commit N+3 on, and commit N+2 overwrites the
+    /// meta page of commit N. So while that page is intact, all pages of commit N are.
     pub fn is_current(&self) -> io::Result<bool> {
         Ok(meta_at(&self.file, self.meta_at)?.is_ok_and(|meta| meta == self.meta))
     }
@@ -215,7 +210,7 @@ impl PageFile {
         let whole = Self::try_open(path);
         let Err(PageError::Bad(_)) = &whole else { return whole };
         let file = File::open(path)?;
-        // Without the first page nobody knows how long they are.
+        // Without the first page, the page size is unknown.
         for meta_at in [0, 4096, 16384, 65536] {
             if let Ok(meta) = self::meta_at(&file, meta_at)?
                 && [0, meta.page_size as u64].contains(&meta_at)
@@ -391,7 +386,7 @@ fn meta_at(file: &File, offset: u64) -> io::Result<Result<Meta, String>> {
     let (free, main) = (24, 72);
     let page_size = u32_at(meta, free) as usize;
     if !page_size.is_power_of_two() || !(512..=65536).contains(&page_size) {
-        return Ok(Err(format!("a page size of {page_size} bytes cannot be")));
+        return Ok(Err(format!("a page size of {page_size} bytes is invalid")));
     }
     Ok(Ok(Meta {
         txn: u64_at(meta, 128),

@@ -1,5 +1,4 @@
-//! Reading a shard with plain reads: no lock, no map, nothing written, whoever owns the folder and
-//! whoever writes it meanwhile.
+//! Reads an LMDB environment with plain reads. It needs no lock, no memory map and no write access, and works beside a writer.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,23 +7,23 @@ use super::DATA;
 use super::pages::{PageError, PageFile};
 use crate::StoreError;
 
-/// More attempts than the quickest writer can spoil.
-const ATTEMPTS: u32 = 1000;
+/// More than the fastest writer can invalidate.
+const MAX_ATTEMPTS: u32 = 1000;
 
-/// One commit of a shard.
+/// One commit of an environment.
 pub struct View<'a> {
     file: &'a PageFile,
     pub path: &'a Path,
 }
 
-/// Runs `work` on the newest commit of the shard in `dir`, and again on a newer one where the
-/// writer has begun to reuse pages meanwhile: what the first attempt found counts for nothing then.
+/// Runs `work` on the newest commit of the environment in `dir`. If the writer has begun to reuse its pages meanwhile, it discards
+/// the result and retries on a newer commit.
 pub fn read<R>(
     dir: &Path,
     work: impl Fn(&View<'_>) -> Result<R, StoreError>,
 ) -> Result<R, StoreError> {
     let path = dir.join(DATA);
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let file = PageFile::open(&path).map_err(|e| failed(&path, e))?;
         let result = work(&View { file: &file, path: &path });
         if file.is_current().map_err(StoreError::io(&path, "read"))? {
@@ -34,10 +33,10 @@ pub fn read<R>(
     Err(StoreError::io(&path, "keep up with the writer of")(io::ErrorKind::ResourceBusy.into()))
 }
 
-/// Walks both trees of a shard: every page lies inside the file and has the shape of its kind.
+/// Checks that every page of both trees is inside the file and well-formed.
 ///
-/// A busy writer reuses pages sooner than a large shard is walked. Then what looks wrong counts for
-/// nothing and is not looked for again: the writer has checked the shard when it opened it.
+/// A busy writer reuses pages faster than a large file is walked. Errors are then ignored without a retry: the writer checked the
+/// file when it opened it.
 pub fn check(dir: &Path) -> Result<(), StoreError> {
     let path = dir.join(DATA);
     let file = PageFile::open(&path).map_err(|e| failed(&path, e))?;
@@ -49,7 +48,6 @@ pub fn check(dir: &Path) -> Result<(), StoreError> {
 }
 
 impl View<'_> {
-    /// Number of the commit.
     pub fn txn(&self) -> u64 {
         self.file.meta.txn
     }

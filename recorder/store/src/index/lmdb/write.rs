@@ -1,4 +1,4 @@
-//! Writing shards through LMDB: one environment each, held by the sealing thread alone.
+//! Writes an LMDB environment: the index, or the replacement for a shard of format 1.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -14,9 +14,9 @@ use crate::files::{Files, OsFiles, sync_names};
 
 type Database = heed::Database<'static, Bytes, Bytes>;
 
-/// A shard's LMDB environment, open for writing.
-pub struct ShardWriter {
-    /// `None` after LMDB gave it up, until the next write.
+/// An LMDB environment that is open for writing.
+pub struct EnvWriter {
+    /// `None` after a fatal LMDB error, until the next write.
     open: Option<(Env<WithoutTls>, Database)>,
     map_bytes: usize,
     dir: PathBuf,
@@ -25,25 +25,23 @@ pub struct ShardWriter {
 /// Readers of other programs that may hold a transaction at the same time; ours hold none.
 const MAX_READERS: u32 = 510;
 
-impl ShardWriter {
-    /// Makes the shard's folder and an empty data file, and their names durable up to `recording`:
-    /// LMDB syncs what is in its file alone.
+impl EnvWriter {
+    /// Creates the folder and an empty data file, and syncs their names up to `recording`. LMDB syncs only the contents.
     pub fn make(files: &dyn Files, recording: &Path, dir: &Path) -> io::Result<()> {
         fs::create_dir_all(dir)?;
-        // Who may read it is for the user's umask to say, as with all other files of a recording.
+        // Created here so that the user's umask sets its permissions, as for all other files of a recording.
         OpenOptions::new().append(true).create(true).open(dir.join(DATA))?;
         sync_names(files, recording, &dir.join(DATA))
     }
 
-    /// Opens the environment in `dir`. LMDB makes an empty file its own; any other is looked at
-    /// before it is mapped.
+    /// Opens the environment in `dir`. LMDB initialises an empty file. Any other is checked before it is mapped.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, StoreError> {
         let data = dir.join(DATA);
         if fs::metadata(&data).map_err(StoreError::io(&data, "open"))?.len() > 0 {
             read::check(dir)?;
         }
         let opened = open_env(dir, map_bytes);
-        let open = Some(opened.map_err(StoreError::shard(dir, "cannot open the shard"))?);
+        let open = Some(opened.map_err(StoreError::lmdb(dir, "cannot open the LMDB environment"))?);
         Ok(Self { open, map_bytes, dir: dir.to_owned() })
     }
 
@@ -61,7 +59,7 @@ impl ShardWriter {
             }
         };
         let written = self.write_to(&env, db, &mut work);
-        // After a failed write of a meta page LMDB refuses all others, until it is opened anew.
+        // After a failed write of a meta page, LMDB refuses all writes until it is reopened.
         if matches!(
             &written,
             Err(StoreError::Shard { source: heed::Error::Mdb(MdbError::Panic), .. })
@@ -87,8 +85,8 @@ impl ShardWriter {
         db: Database,
         work: &mut dyn FnMut(&mut RwTxn<'_>, Database) -> heed::Result<()>,
     ) -> Result<(), StoreError> {
-        // A reader that was killed inside a transaction holds on to every page freed since, and the
-        // file grows. LMDB itself looks for such readers only when it has no room for another.
+        // A reader that was killed inside a transaction pins every page freed since, and the file grows. LMDB itself clears such
+        // readers only when its reader table is full.
         env.clear_stale_readers().map_err(self.failed("cannot clear its readers"))?;
         loop {
             let result = env.write_txn().and_then(|mut txn| {
@@ -109,17 +107,17 @@ impl ShardWriter {
     }
 
     fn failed(&self, doing: &'static str) -> impl FnOnce(heed::Error) -> StoreError + use<> {
-        StoreError::shard(&self.dir, doing)
+        StoreError::lmdb(&self.dir, doing)
     }
 }
 
-/// Writes an environment that nobody has open anew without its free pages, and puts that in its place at once.
+/// Rewrites a closed environment without its free pages, and replaces it atomically.
 pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
     let (path, new) = (dir.join(DATA), recording.join("shard.new"));
     let file = PageFile::open(&path).map_err(|error| read::failed(&path, error))?;
     let _ = fs::remove_dir_all(&new);
-    ShardWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
-    let mut writer = ShardWriter::open(&new, 1 << 24)?;
+    EnvWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
+    let mut writer = EnvWriter::open(&new, 1 << 24)?;
     let mut walked = Ok(());
     writer.write(|txn, db| {
         let mut put = Ok(());
@@ -141,7 +139,7 @@ pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
         fs::remove_dir_all(&new)
     };
     put().map_err(StoreError::io(&path, "write"))?;
-    // Whoever opens it next makes another.
+    // The next opening creates a new one.
     let lock = dir.join("lock.mdb");
     match fs::remove_file(&lock) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -151,15 +149,15 @@ pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// LMDB makes its lock file sparse, maps it and writes to it: on a full disk that is a SIGBUS. So its
-/// blocks are taken first, where running out of them is an error.
+/// LMDB makes its lock file sparse, maps it and writes to it: on a full disk that is a SIGBUS. So its blocks are allocated first,
+/// where a full disk is an error.
 fn reserve_lock(dir: &Path) -> io::Result<()> {
     let path = dir.join("lock.mdb");
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
     // A header of three cache lines, and one line per reader but the first.
     let bytes = u64::from(MAX_READERS + 2) * 64;
     match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
-        // Not every file system can take blocks beforehand.
+        // Not every file system supports preallocation.
         Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
         other => Ok(other?),
     }
@@ -169,10 +167,9 @@ fn open_env(dir: &Path, map_bytes: usize) -> heed::Result<(Env<WithoutTls>, Data
     reserve_lock(dir)?;
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.map_size(map_bytes.next_multiple_of(64 << 10)).max_readers(MAX_READERS);
-    // SAFETY: the map stays valid because nothing but LMDB changes a shard's file while it is open
-    // (retention removes whole folders, which keeps the inode), the recording's writer lock and
-    // LMDB's own keep two writers apart, and `check` has seen that every page the trees reach lies
-    // inside the file.
+    // SAFETY: the map stays valid because nothing but LMDB changes the file while it is open (retention removes whole folders,
+    // which keeps the inode), the recording's writer lock and LMDB's own keep two writers apart, and `check` has seen that every
+    // page the trees reach lies inside the file.
     let env = unsafe { options.open(dir) }?;
     let txn = env.read_txn()?;
     let opened = env.open_databases_and_commit(txn, |opener, txn| {
@@ -189,10 +186,10 @@ fn open_env(dir: &Path, map_bytes: usize) -> heed::Result<(Env<WithoutTls>, Data
 mod tests {
     use super::*;
 
-    fn open(recording: &Path, map_bytes: usize) -> Result<ShardWriter, StoreError> {
+    fn open(recording: &Path, map_bytes: usize) -> Result<EnvWriter, StoreError> {
         let dir = recording.join("shards/p/x");
-        ShardWriter::make(&OsFiles, recording, &dir).unwrap();
-        ShardWriter::open(&dir, map_bytes)
+        EnvWriter::make(&OsFiles, recording, &dir).unwrap();
+        EnvWriter::open(&dir, map_bytes)
     }
 
     fn len(recording: &Path, key: u8) -> Option<usize> {
@@ -203,18 +200,18 @@ mod tests {
     #[test]
     fn a_full_map_grows() {
         let dir = tempfile::tempdir().unwrap();
-        let mut shard = open(dir.path(), 256 << 10).unwrap();
+        let mut writer = open(dir.path(), 256 << 10).unwrap();
         let value = vec![7u8; 100_000];
         for i in 0..20u8 {
-            shard.write(|txn, db| db.put(txn, &[i], &value)).unwrap();
+            writer.write(|txn, db| db.put(txn, &[i], &value)).unwrap();
             assert_eq!(len(dir.path(), i), Some(100_000));
         }
-        // As after LMDB has refused.
-        let (env, _) = shard.open.take().unwrap();
+        // As after a fatal LMDB error.
+        let (env, _) = writer.open.take().unwrap();
         env.prepare_for_closing().wait();
-        shard.write(|txn, db| db.put(txn, &[20], &value)).unwrap();
+        writer.write(|txn, db| db.put(txn, &[20], &value)).unwrap();
         assert_eq!(len(dir.path(), 20), Some(100_000));
-        drop(shard);
+        drop(writer);
         open(dir.path(), 256 << 10).unwrap();
         assert_eq!((len(dir.path(), 0), len(dir.path(), 20)), (Some(100_000), Some(100_000)));
     }
@@ -222,9 +219,9 @@ mod tests {
     #[test]
     fn a_truncated_file_is_an_error_and_not_a_signal() {
         let dir = tempfile::tempdir().unwrap();
-        let mut shard = open(dir.path(), 1 << 20).unwrap();
-        shard.write(|txn, db| (0..50u8).try_for_each(|i| db.put(txn, &[i], &[i; 5000]))).unwrap();
-        drop(shard);
+        let mut writer = open(dir.path(), 1 << 20).unwrap();
+        writer.write(|txn, db| (0..50u8).try_for_each(|i| db.put(txn, &[i], &[i; 5000]))).unwrap();
+        drop(writer);
         let path = dir.path().join("shards/p/x").join(DATA);
         let whole = fs::read(&path).unwrap();
         for len in (1..whole.len()).step_by(4096).chain([100, whole.len() - 1]) {

@@ -1,10 +1,10 @@
-//! Everything that the store does by itself to take less room, now and to the end.
+//! Offline compaction of a whole recording.
 
 use std::fs;
 use std::path::Path;
 
-use super::Merger;
-use super::picker::Worth;
+use super::Compactor;
+use super::picker::Threshold;
 use crate::base::layout::{INDEX, disk_bytes};
 use crate::engine::Engine;
 use crate::engine::shared::Shared;
@@ -15,21 +15,18 @@ use crate::manifest::Manifest;
 use crate::v1::path::{self, period_ns};
 use crate::{StoreError, StoreOptions};
 
-/// What a recording takes before and after it was made smaller.
+/// The size of a recording before and after a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compacted {
-    /// Bytes on disk before.
     pub before: u64,
-    /// Bytes on disk now.
     pub after: u64,
-    /// Files of blocks before, those that only the journal had included.
+    /// Data files after the journal was flushed.
     pub files_before: usize,
-    /// Files of blocks now.
     pub files_after: usize,
 }
 
-/// Makes a recording that nobody writes as small as it gets: the journal goes into files, small and late files are joined,
-/// and LMDB's free pages go. `progress` hears how many files there are still.
+/// Compacts a closed recording fully: flushes the journal, merges small and late files, and drops LMDB's free pages. `progress`
+/// gets the current number of files.
 ///
 /// ```
 /// use tidewire_store::{Store, StoreOptions, TableName, Value};
@@ -53,7 +50,7 @@ pub struct Compacted {
 /// ```
 ///
 /// # Errors
-/// [`StoreError::Locked`] while somebody writes it, and as for [`Store::open`].
+/// [`StoreError::Locked`] while a writer has it open, and as for [`Store::open`](crate::Store::open).
 pub fn compact(
     dir: impl AsRef<Path>,
     mut progress: impl FnMut(usize),
@@ -62,11 +59,17 @@ pub fn compact(
     let manifest = Manifest::read(dir)?;
     let lock = WriterLock::take(dir)?;
     let before = disk_bytes(dir);
-    let engine =
-        Engine::start(dir.to_owned(), StoreOptions::default(), true, lock, None, Merger::run_on)?;
+    let engine = Engine::start(
+        dir.to_owned(),
+        StoreOptions::default(),
+        true,
+        lock,
+        None,
+        Compactor::run_on,
+    )?;
     engine.shared.seal_all()?;
     let files_before = engine.shared.files_listed();
-    engine.shared.join_all(&mut progress)?;
+    engine.shared.compact_all(&mut progress)?;
     let files_after = engine.shared.files_listed();
     let lock = engine.close_locked()?;
     let period_ns = period_ns(&manifest);
@@ -85,25 +88,25 @@ impl Shared {
         self.index.lock().listing.parts.len()
     }
 
-    /// Joins files until there is nothing left to join.
-    fn join_all(
+    /// Compacts until no files can be merged.
+    fn compact_all(
         self: &std::sync::Arc<Self>,
         progress: &mut dyn FnMut(usize),
     ) -> Result<(), StoreError> {
-        let mut merger = Merger::new(self.clone());
-        // Files of one size first: so each row is written again a few times only.
-        for worth in [Worth::ALIKE, Worth::ANY] {
-            merger.worth = worth;
+        let mut compactor = Compactor::new(self.clone());
+        // Files of similar size first, so that each row is rewritten only a few times.
+        for threshold in [Threshold::SIMILAR_PAIR, Threshold::ANY_PAIR] {
+            compactor.threshold = threshold;
             loop {
                 let work = self.rewrite.background();
-                let joined = match merger.join() {
-                    // The others are joined all the same: this one stays apart from now on.
+                let merged = match compactor.compact_step() {
+                    // The damaged file is excluded from now on. Continue with the others.
                     Err(StoreError::Damaged { .. }) => true,
-                    joined => joined?,
+                    merged => merged?,
                 };
                 drop(work);
                 progress(self.files_listed());
-                if !joined {
+                if !merged {
                     break;
                 }
             }

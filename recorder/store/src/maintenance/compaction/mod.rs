@@ -1,4 +1,4 @@
-//! The thread that joins small files, and lets go of what nobody wants any more.
+//! Compaction, and the maintenance thread that runs it together with retention.
 
 pub mod full;
 pub mod picker;
@@ -9,112 +9,113 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::retention::Memo;
+use super::retention::RetentionMemo;
 use crate::StoreError;
 use crate::engine::shared::Shared;
 use crate::index::volumes::Volumes;
 use crate::index::{Entry, Kind};
-use crate::rows::file::File;
+use crate::rows::file::RowFile;
 use crate::rows::state::TableState;
 use crate::samples::file::SampleFile;
-use crate::samples::merge::join;
-use picker::{Candidate, FULL, Worth, choose, worth_it};
+use crate::samples::merge::merge_blocks;
+use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
 
-/// How often files and ages are looked at without a reason.
-const TICK: Duration = Duration::from_secs(10);
+/// How often an idle thread checks for work.
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Bytes of a file of samples that others are joined to: they are in memory for a moment.
-const SAMPLES: u64 = 128 << 20;
+/// The limit for a merged sample file, which is built in memory.
+const MAX_SAMPLE_FILE_BYTES: u64 = 128 << 20;
 
-pub struct Merger {
+pub struct Compactor {
     shared: Arc<Shared>,
-    /// Numbers of files that cannot be joined, since one of them is damaged.
-    apart: HashSet<u64>,
-    pub worth: Worth,
+    /// Files that are not compacted, because one of them is damaged.
+    excluded: HashSet<u64>,
+    pub threshold: Threshold,
 }
 
-impl Merger {
+impl Compactor {
     pub fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, apart: HashSet::new(), worth: Worth::USUAL }
+        Self { shared, excluded: HashSet::new(), threshold: Threshold::BACKGROUND }
     }
 
     /// The body of the maintenance thread.
     pub fn run_on(shared: Arc<Shared>) {
         let mut this = Self::new(shared.clone());
-        let mut memo = Memo::default();
-        while !this.ending() && shared.clock.is_none() {
+        let mut memo = RetentionMemo::default();
+        while !this.is_stopping() && shared.clock.is_none() {
             let work = shared.rewrite.background();
-            let merged = this.join().unwrap_or_else(|error| {
-                tracing::error!(%error, "small files stay apart for now");
+            let merged = this.compact_step().unwrap_or_else(|error| {
+                tracing::error!(%error, "compaction failed and will be retried");
                 false
             });
             if let Err(error) = shared.expire(&mut memo) {
-                tracing::error!(%error, "old files stay for now");
+                tracing::error!(%error, "retention failed and will be retried");
             }
             drop(work);
             if !merged {
                 let mut state = shared.state.lock();
                 if !state.closing {
-                    shared.merge.wait_for(&mut state, TICK);
+                    shared.maintenance.wait_for(&mut state, IDLE_INTERVAL);
                 }
             }
         }
     }
 
-    /// Joins files until none are worth it, and removes the expired ones.
+    /// Compacts until no files are worth merging, then applies retention.
     pub fn maintain(mut self) -> Result<(), StoreError> {
         let shared = self.shared.clone();
         let _work = shared.rewrite.background();
-        while self.join()? {}
-        shared.expire(&mut Memo::default())
+        while self.compact_step()? {}
+        shared.expire(&mut RetentionMemo::default())
     }
 
-    /// Joins some files of each kind, if any are worth it. The caller sees to it that nobody else changes files meanwhile.
-    pub fn join(&mut self) -> Result<bool, StoreError> {
-        let cut = self.cut()?;
-        let merged = self.merge()?;
-        Ok(self.merge_samples()? || merged || cut)
+    /// Splits one file and merges one set of each kind, if needed. The caller holds the rewrite lock.
+    pub fn compact_step(&mut self) -> Result<bool, StoreError> {
+        let split = self.split()?;
+        let merged = self.compact_rows()?;
+        Ok(self.compact_samples()? || merged || split)
     }
 
-    fn ending(&self) -> bool {
+    fn is_stopping(&self) -> bool {
         self.shared.is_abandoned() || self.shared.state.lock().closing
     }
 
-    /// What is known of a file. One that stays apart counts as full.
+    /// The entry as the picker sees it: an excluded file counts as full.
     fn entry(&self, volumes: &Volumes, entry: Entry) -> Entry {
-        // One that reaches beyond its volume is cut first.
-        let is_apart = self.apart.contains(&entry.number) || volumes.cut(&entry).is_some();
-        let rows = if is_apart { FULL } else { entry.rows };
+        // A file that spans two volumes has to be split first.
+        let is_excluded =
+            self.excluded.contains(&entry.number) || volumes.split_time(&entry).is_some();
+        let rows = if is_excluded { MAX_FILE_ROWS } else { entry.rows };
         Entry { rows, ..entry }
     }
 
-    /// Leaves damaged files alone from now on: they are in nobody's way.
-    fn keep_apart<T>(
+    /// Excludes the files from now on if one of them is damaged, so that they block no others.
+    fn exclude_damaged<T>(
         &mut self,
         files: impl Iterator<Item = u64>,
         result: Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         if matches!(result, Err(StoreError::Damaged { .. })) {
-            self.apart.extend(files);
+            self.excluded.extend(files);
         }
         result
     }
 
-    /// Cuts a file that reaches beyond its volume, if there is one.
-    fn cut(&mut self) -> Result<bool, StoreError> {
-        let Some((entry, time)) = self.shared.next_cut(&self.apart) else { return Ok(false) };
-        let cut = self.shared.cut_at(entry, time);
-        self.keep_apart([entry.number].into_iter(), cut).map(|()| true)
+    /// Splits a file that spans two volumes, if there is one.
+    fn split(&mut self) -> Result<bool, StoreError> {
+        let Some((entry, time)) = self.shared.next_split(&self.excluded) else { return Ok(false) };
+        let split = self.shared.split_at(entry, time);
+        self.exclude_damaged([entry.number].into_iter(), split).map(|()| true)
     }
 
-    /// Joins some files, if any are worth it.
-    fn merge(&mut self) -> Result<bool, StoreError> {
+    /// Merges one set of row files, if any is worth it.
+    fn compact_rows(&mut self) -> Result<bool, StoreError> {
         let shared = self.shared.clone();
         let TableState { parts, volumes, .. } = shared.state.lock().tables.clone();
-        let own = |file: &Arc<File>| self.entry(&volumes, file.entry);
+        let own = |file: &Arc<RowFile>| self.entry(&volumes, file.entry);
         let entries: Vec<Entry> = parts.files.iter().map(own).collect();
         let (mut near, mut files) = (Vec::new(), Vec::new());
-        for at in worth_it(&entries, &volumes, u64::MAX, self.worth) {
+        for at in shortlist(&entries, &volumes, u64::MAX, self.threshold) {
             let file = parts.files[at].clone();
             let candidate = match file.open(&shared.registry, &shared.cache) {
                 Ok(part) => {
@@ -123,22 +124,22 @@ impl Merger {
                     Candidate::new(&volumes, entries[at], age, Some(tables))
                 }
                 Err(_) => {
-                    self.apart.insert(file.entry.number);
+                    self.excluded.insert(file.entry.number);
                     Candidate::new(&volumes, self.entry(&volumes, file.entry), None, None)
                 }
             };
             files.push(candidate);
             near.push(file);
         }
-        let Some(chosen) = choose(&files, u64::MAX, self.worth) else { return Ok(false) };
-        let chosen: Vec<Arc<File>> = chosen.into_iter().map(|at| near[at].clone()).collect();
-        let joined =
-            shared.rewrite(&chosen, |_| None, &|| self.ending() || shared.rewrite.has_waiters());
-        self.keep_apart(chosen.iter().map(|file| file.entry.number), joined)
+        let Some(chosen) = pick(&files, u64::MAX, self.threshold) else { return Ok(false) };
+        let chosen: Vec<Arc<RowFile>> = chosen.into_iter().map(|at| near[at].clone()).collect();
+        let merged = shared
+            .rewrite(&chosen, |_| None, &|| self.is_stopping() || shared.rewrite.has_waiters());
+        self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)
     }
 
-    /// The same for files of samples.
-    fn merge_samples(&mut self) -> Result<bool, StoreError> {
+    /// Merges one set of sample files, if any is worth it.
+    fn compact_samples(&mut self) -> Result<bool, StoreError> {
         let shared = self.shared.clone();
         let listed = shared.index.lock().listing.parts.clone();
         let listed: Vec<Entry> =
@@ -146,26 +147,28 @@ impl Merger {
         let volumes = shared.state.lock().tables.volumes.clone();
         let known: Vec<Entry> = listed.iter().map(|entry| self.entry(&volumes, *entry)).collect();
         let mut files = Vec::new();
-        for at in worth_it(&known, &volumes, SAMPLES, self.worth) {
+        for at in shortlist(&known, &volumes, MAX_SAMPLE_FILE_BYTES, self.threshold) {
             match SampleFile::open(&shared.dir, listed[at], false) {
                 Ok(file) => files.push(file),
-                Err(_) => drop(self.apart.insert(listed[at].number)),
+                Err(_) => drop(self.excluded.insert(listed[at].number)),
             }
         }
         let candidate = |file: &Arc<SampleFile>| {
             let (entry, age) = (self.entry(&volumes, file.entry), shared.age_of_samples(file));
-            // Samples never take the place of others.
+            // Samples never overwrite each other.
             Candidate::new(&volumes, entry, age, Some(Vec::new()))
         };
         let candidates: Vec<Candidate> = files.iter().map(candidate).collect();
-        let Some(chosen) = choose(&candidates, SAMPLES, self.worth) else { return Ok(false) };
+        let Some(chosen) = pick(&candidates, MAX_SAMPLE_FILE_BYTES, self.threshold) else {
+            return Ok(false);
+        };
         let chosen: Vec<Arc<SampleFile>> = chosen.into_iter().map(|at| files[at].clone()).collect();
         let plan = |series: u32| shared.plan_of(series);
         let enough = shared.options.block_bytes;
-        let interrupted = || self.ending() || shared.rewrite.has_waiters();
-        let joined = join(&chosen, enough, plan, &interrupted);
-        let joined = self.keep_apart(chosen.iter().map(|file| file.entry.number), joined)?;
-        let Some(blocks) = joined else { return Ok(false) };
+        let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
+        let merged = merge_blocks(&chosen, enough, plan, &interrupted);
+        let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
+        let Some(blocks) = merged else { return Ok(false) };
         let blocks: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
         let old: Vec<Entry> = chosen.iter().map(|file| file.entry).collect();
         let numbers: Vec<u64> = old.iter().map(|entry| entry.number).collect();

@@ -5,42 +5,41 @@ use std::time::Duration;
 use crate::base::time::DAY;
 use crate::index::Entry;
 use crate::index::volumes::Volumes;
-use crate::rows::windows::longest;
+use crate::rows::windows::max_days;
 
-/// Which files are worth writing their rows again.
+/// When files are worth merging.
 #[derive(Clone, Copy, Debug)]
-pub struct Worth {
-    /// So many at least.
+pub struct Threshold {
+    /// The minimum number of files.
     count: usize,
-    /// Only if the largest has no more than all others.
-    alike: bool,
+    /// Only if the largest is no larger than all others together.
+    similar_size: bool,
 }
 
-impl Worth {
-    /// What is done in the background.
-    pub const USUAL: Self = Self { count: 4, alike: true };
-    /// As soon as two are about as large.
-    pub const ALIKE: Self = Self { count: 2, alike: true };
-    /// A small one beside a large one, too.
-    pub const ANY: Self = Self { count: 2, alike: false };
+impl Threshold {
+    pub const BACKGROUND: Self = Self { count: 4, similar_size: true };
+    /// Two files of similar size.
+    pub const SIMILAR_PAIR: Self = Self { count: 2, similar_size: true };
+    /// Any two files.
+    pub const ANY_PAIR: Self = Self { count: 2, similar_size: false };
 }
 
-/// More at a time take no less time in all.
-const MOST: usize = 32;
+/// Merging more files at once saves no time.
+const MAX_INPUT_FILES: usize = 32;
 
-/// Rows of a file that is never written again.
-pub const FULL: u64 = 1 << 25;
+/// A file with this many rows is never compacted.
+pub const MAX_FILE_ROWS: u64 = 1 << 25;
 
-/// Up to here a file may span many days.
-const FEW: u64 = 1 << 18;
+/// A file with up to this many rows may span many days.
+const MAX_SPARSE_ROWS: u64 = 1 << 18;
 
-/// A file that may be joined with others.
+/// A file that may be compacted.
 pub struct Candidate {
     entry: Entry,
     /// Its volume, if it is in one.
     volume: Option<u64>,
     age: Option<Duration>,
-    /// `None` if nobody knows: it may have any.
+    /// `None` if unknown: it may have any table.
     tables: Option<Vec<u32>>,
 }
 
@@ -55,12 +54,16 @@ impl Candidate {
     }
 }
 
-/// The places of files that have to be looked into, since some of them may be joined; none if no
-/// others than the index are needed to know that there is nothing to do.
-pub fn worth_it(entries: &[Entry], volumes: &Volumes, limit: u64, worth: Worth) -> Vec<usize> {
+/// The positions of the files that have to be opened to pick a compaction. Empty if the index alone shows that there is none.
+pub fn shortlist(
+    entries: &[Entry],
+    volumes: &Volumes,
+    limit: u64,
+    threshold: Threshold,
+) -> Vec<usize> {
     let alike = |entry: &Entry| Candidate::new(volumes, *entry, None, Some(Vec::new()));
     let files: Vec<Candidate> = entries.iter().map(alike).collect();
-    let Some(chosen) = choose(&files, limit, worth) else { return Vec::new() };
+    let Some(chosen) = pick(&files, limit, threshold) else { return Vec::new() };
     let first = chosen.iter().map(|at| entries[*at].min).min().unwrap_or(i64::MIN);
     let last = chosen.iter().map(|at| entries[*at].max).max().unwrap_or(i64::MAX);
     let near = |entry: &Entry| {
@@ -69,12 +72,11 @@ pub fn worth_it(entries: &[Entry], volumes: &Volumes, limit: u64, worth: Worth) 
     (0..entries.len()).filter(|at| near(&entries[*at])).collect()
 }
 
-/// Which files to join, by their places: several of about one size that lie close in time. A row is
-/// written again only when its file grows several times over, so the work grows with the logarithm
-/// of the rows.
-pub fn choose(files: &[Candidate], limit: u64, worth: Worth) -> Option<Vec<usize>> {
-    let small = (0..files.len()).filter(|at| files[*at].entry.rows < FULL);
-    // Files that came one after the other; or, where old data comes beside new, those of one time.
+/// Picks several files of similar size that are close in time, and returns their positions. A row is rewritten only when its file
+/// grows severalfold, so write amplification is logarithmic.
+pub fn pick(files: &[Candidate], limit: u64, threshold: Threshold) -> Option<Vec<usize>> {
+    let small = (0..files.len()).filter(|at| files[*at].entry.rows < MAX_FILE_ROWS);
+    // Try neighbours by seq, and by time for backfill that arrives beside new data.
     let (mut by_seq, mut by_time): (Vec<usize>, Vec<usize>) = small.map(|at| (at, at)).unzip();
     let kind = |at: &usize| (files[*at].age, files[*at].volume);
     by_seq.sort_by_key(|at| (kind(at), files[*at].entry.seq, files[*at].entry.number));
@@ -85,21 +87,28 @@ pub fn choose(files: &[Candidate], limit: u64, worth: Worth) -> Option<Vec<usize
             let (age, volume) = kind(&order[from]);
             let (mut rows, mut bytes, mut largest) = (0, 0, 0);
             let (mut first, mut last) = (i64::MAX, i64::MIN);
-            for to in from..order.len().min(from + MOST) {
+            for to in from..order.len().min(from + MAX_INPUT_FILES) {
                 let entry = &files[order[to]].entry;
                 (first, last) = (first.min(entry.min), last.max(entry.max));
                 (rows, bytes) = (rows + entry.rows, bytes + entry.bytes);
                 largest = entry.bytes.max(largest);
                 let days = (i128::from(last) - i128::from(first)) / i128::from(DAY);
-                let short = days < 1 || (rows <= FEW && days < i128::from(longest(age)));
-                if kind(&order[to]) != (age, volume) || rows > FULL || !short || bytes > limit {
+                let short =
+                    days < 1 || (rows <= MAX_SPARSE_ROWS && days < i128::from(max_days(age)));
+                if kind(&order[to]) != (age, volume)
+                    || rows > MAX_FILE_ROWS
+                    || !short
+                    || bytes > limit
+                {
                     break;
                 }
                 let (count, members) = (to - from + 1, &order[from..=to]);
-                let better = best.as_ref().is_none_or(|(most, least, _)| {
-                    (count, std::cmp::Reverse(bytes)) > (*most, std::cmp::Reverse(*least))
+                let better = best.as_ref().is_none_or(|(best_count, best_bytes, _)| {
+                    (count, std::cmp::Reverse(bytes))
+                        > (*best_count, std::cmp::Reverse(*best_bytes))
                 });
-                let worth_it = count >= worth.count && (!worth.alike || largest * 2 <= bytes);
+                let worth_it =
+                    count >= threshold.count && (!threshold.similar_size || largest * 2 <= bytes);
                 if worth_it && better && in_order(files, members) {
                     best = Some((count, bytes, members.to_vec()));
                 }
@@ -111,8 +120,8 @@ pub fn choose(files: &[Candidate], limit: u64, worth: Worth) -> Option<Vec<usize
     Some(members)
 }
 
-/// Whether files can become one: it counts as the newest of all with the seq of the newest of them, so none of the
-/// others may lie between them in age and share times with them.
+/// Whether merging keeps the order of overwrites. The result takes the newest seq of its inputs, so no other file may lie between
+/// them by seq and overlap them in time.
 fn in_order(files: &[Candidate], members: &[usize]) -> bool {
     let place = |file: &Candidate| (file.entry.seq, file.entry.number);
     let own = || members.iter().map(|at| &files[*at]);
@@ -144,12 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn small_neighbours_are_joined_until_a_day_is_one_file() {
+    fn small_neighbours_are_merged_until_a_day_is_one_file() {
         let mut files: Vec<Candidate> = Vec::new();
         let mut written = 0;
         for quarter in 0..96 {
             files.push(file(quarter as u64, quarter / 4..quarter / 4 + 1, 90_000));
-            while let Some(chosen) = choose(&files, u64::MAX, Worth::USUAL) {
+            while let Some(chosen) = pick(&files, u64::MAX, Threshold::BACKGROUND) {
                 let rows = chosen.iter().map(|at| files[*at].entry.rows).sum();
                 let min = chosen.iter().map(|at| files[*at].entry.min).min().unwrap();
                 let max = chosen.iter().map(|at| files[*at].entry.max).max().unwrap();
@@ -169,23 +178,23 @@ mod tests {
     #[test]
     fn a_newer_file_in_between_stays_newer() {
         let mut files: Vec<_> = (0..4).map(|number| file(number * 10, 0..1, 1000)).collect();
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
         // Full, so that it is no member, and between them in age and time.
-        files.push(file(15, 0..1, FULL));
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        files.push(file(15, 0..1, MAX_FILE_ROWS));
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
         // Written by the same flush, and with a higher number than the last member.
         files[4].entry.seq = files[3].entry.seq;
         files[4].entry.number = 31;
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
         files[4].tables = None;
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), None);
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
         files[4].tables = Some(vec![2]);
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
-        files[4] = file(15, 5..6, FULL);
-        assert_eq!(choose(&files, u64::MAX, Worth::USUAL), Some(vec![0, 1, 2, 3]));
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
+        files[4] = file(15, 5..6, MAX_FILE_ROWS);
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
         // Files far apart stay apart.
         let far: Vec<_> =
             (0..5).map(|i| file(i, i as i64 * 9000..i as i64 * 9000 + 1, 1000)).collect();
-        assert_eq!(choose(&far, u64::MAX, Worth::USUAL), None);
+        assert_eq!(pick(&far, u64::MAX, Threshold::BACKGROUND), None);
     }
 }

@@ -8,26 +8,26 @@ use tidewire_table::{Layer, Table, part};
 use crate::StoreError;
 use crate::engine::shared::Shared;
 use crate::index::Entry;
-use crate::rows::file::{File, failed};
+use crate::rows::file::{RowFile, table_error};
 
-/// The rows of a table that a new file leaves out: all, or those of some series in a range of time.
-pub enum Gone<'a> {
+/// The rows of a table that a rewrite omits: all, or those of some series in a time range.
+pub enum Omit<'a> {
     All,
     Some(part::Without<'a>),
 }
 
 impl Shared {
-    /// Puts one file in the place of several, less some rows. `false` if it was interrupted.
+    /// Replaces several files by one, without some rows. Returns `false` if it was interrupted.
     pub fn rewrite<'a>(
         &self,
-        files: &[Arc<File>],
-        gone: impl Fn(&Table) -> Option<Gone<'a>>,
+        files: &[Arc<RowFile>],
+        omit: impl Fn(&Table) -> Option<Omit<'a>>,
         interrupted: &dyn Fn() -> bool,
     ) -> Result<bool, StoreError> {
         let seq = files.iter().map(|file| file.entry.seq).max().unwrap_or_default();
         let numbers = files.iter().map(|file| file.entry.number).collect();
         let all = i64::MIN..=i64::MAX;
-        let Some(entry) = self.join_rows(files, &all, seq, numbers, gone, interrupted)? else {
+        let Some(entry) = self.merge_rows(files, &all, seq, numbers, omit, interrupted)? else {
             return Ok(false);
         };
         let old: Vec<Entry> = files.iter().map(|file| file.entry).collect();
@@ -41,15 +41,15 @@ impl Shared {
         Ok(true)
     }
 
-    /// Writes a file that has what others have in a range of time, less some rows; it is not yet listed. There is none if no
-    /// rows are left. `None` if it was interrupted.
-    pub fn join_rows<'a>(
+    /// Merges the rows of some files in a time range into an unlisted file, without some rows. Returns `None` if it was
+    /// interrupted, and `Some(None)` if no rows are left.
+    pub fn merge_rows<'a>(
         &self,
-        files: &[Arc<File>],
+        files: &[Arc<RowFile>],
         times: &RangeInclusive<i64>,
         seq: u64,
         numbers: Vec<u64>,
-        gone: impl Fn(&Table) -> Option<Gone<'a>>,
+        omit: impl Fn(&Table) -> Option<Omit<'a>>,
         interrupted: &dyn Fn() -> bool,
     ) -> Result<Option<Option<Entry>>, StoreError> {
         let mut open = Vec::with_capacity(files.len());
@@ -68,9 +68,9 @@ impl Shared {
         let mut whole = true;
         let entry = self.write_part(seq, numbers, |writer, output| {
             for (table, layers) in tables {
-                let without = match gone(&table) {
-                    Some(Gone::All) => continue,
-                    Some(Gone::Some(without)) => Some(without),
+                let without = match omit(&table) {
+                    Some(Omit::All) => continue,
+                    Some(Omit::Some(without)) => Some(without),
                     None => None,
                 };
                 let each = &mut |writer: &mut part::PartWriter| {
@@ -78,14 +78,14 @@ impl Shared {
                     if whole { output.drain(writer) } else { ControlFlow::Break(()) }
                 };
                 part::merge(writer, &table, layers, times, without.as_ref(), each)
-                    .map_err(failed)?;
+                    .map_err(table_error)?;
             }
             Ok(())
         })?;
         if !whole || self.is_abandoned() {
-            // A file that is listed nowhere.
+            // The file is not listed.
             if let Some(entry) = entry {
-                File::new(&self.dir, entry).remove();
+                RowFile::new(&self.dir, entry).remove();
             }
             return Ok(None);
         }

@@ -1,4 +1,4 @@
-//! Cutting files that reach beyond their volume in two.
+//! Splits files that span two volumes.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -6,27 +6,26 @@ use std::sync::Arc;
 use crate::StoreError;
 use crate::engine::shared::Shared;
 use crate::index::{Entry, Kind};
-use crate::rows::file::File;
+use crate::rows::file::RowFile;
 use crate::samples::block::encode::{Sealed, encode};
 use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
 use crate::samples::merge::select;
 
 impl Shared {
-    /// The next file to cut, and where; those that are damaged are left alone.
-    pub fn next_cut(&self, apart: &HashSet<u64>) -> Option<(Entry, i64)> {
+    /// The next file to split, and the time to split it at. It skips `excluded` files.
+    pub fn next_split(&self, excluded: &HashSet<u64>) -> Option<(Entry, i64)> {
         let index = self.index.lock();
         let volumes = self.state.lock().tables.volumes.clone();
-        let parts = index.listing.parts.iter().filter(|entry| !apart.contains(&entry.number));
-        parts.filter_map(|entry| Some((*entry, volumes.cut(entry)?))).next()
+        let parts = index.listing.parts.iter().filter(|entry| !excluded.contains(&entry.number));
+        parts.filter_map(|entry| Some((*entry, volumes.split_time(entry)?))).next()
     }
 
-    /// Puts two files in the place of one: what is before a time, and the rest. The caller sees to it that nobody else
-    /// changes files meanwhile.
-    pub fn cut_at(&self, entry: Entry, time: i64) -> Result<(), StoreError> {
+    /// Replaces a file by two: the data before a time, and the rest. The caller holds the rewrite lock.
+    pub fn split_at(&self, entry: Entry, time: i64) -> Result<(), StoreError> {
         let halves = match entry.kind {
-            Kind::Tables => self.cut_rows(entry, time),
-            Kind::Samples => self.cut_samples(entry, time),
+            Kind::Tables => self.split_rows(entry, time),
+            Kind::Samples => self.split_samples(entry, time),
         }?;
         self.publish(
             |listing| {
@@ -37,14 +36,14 @@ impl Shared {
         )
     }
 
-    fn cut_rows(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
+    fn split_rows(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
         let parts = self.state.lock().tables.parts.clone();
         let file = parts.files.iter().find(|file| file.entry == entry).cloned();
-        let file = file.unwrap_or_else(|| File::new(&self.dir, entry));
+        let file = file.unwrap_or_else(|| RowFile::new(&self.dir, entry));
         let mut halves = Vec::new();
         for times in [i64::MIN..=time - 1, time..=i64::MAX] {
             let (files, numbers) = (std::slice::from_ref(&file), vec![entry.number]);
-            let half = self.join_rows(files, &times, entry.seq, numbers, |_| None, &|| false);
+            let half = self.merge_rows(files, &times, entry.seq, numbers, |_| None, &|| false);
             match half {
                 Ok(Some(half)) => halves.extend(half),
                 other => {
@@ -56,7 +55,7 @@ impl Shared {
         Ok(halves)
     }
 
-    fn cut_samples(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
+    fn split_samples(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
         let file = SampleFile::open(&self.dir, entry, true)?;
         let mut halves: [Vec<(u32, Sealed)>; 2] = Default::default();
         for (at, block) in file.directory.blocks.iter().enumerate() {

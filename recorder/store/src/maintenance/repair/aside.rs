@@ -1,4 +1,4 @@
-//! The folder that keeps damaged files as they were, with a list of what was lost.
+//! The quarantine folder: keeps damaged files as they were, with a list of the losses.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -14,17 +14,16 @@ pub const ASIDE: &str = "damaged";
 /// What was lost, one object in a line. An empty line ends it.
 const LIST: &str = "lost.jsonl";
 
-pub struct Aside {
+pub struct Quarantine {
     recording: PathBuf,
     /// `None` until there is something to keep.
     dir: Option<PathBuf>,
     number: u64,
-    /// What the list has.
     noted: Vec<Damage>,
 }
 
-impl Aside {
-    /// Goes on with the folder of a repair that was interrupted, if there is one.
+impl Quarantine {
+    /// Resumes the folder of an interrupted repair, if there is one.
     pub fn open(recording: &Path) -> Result<Self, StoreError> {
         let all = recording.join(ASIDE);
         let numbers = fs::read_dir(&all).into_iter().flatten().flatten();
@@ -51,7 +50,7 @@ impl Aside {
         self.dir.as_deref()
     }
 
-    /// Keeps a file as it is now, whatever becomes of its name. One that is there already stays.
+    /// Saves the current contents of a file, unless it was saved before.
     pub fn keep(&mut self, file: &Path) -> Result<(), StoreError> {
         let number = self.number;
         let dir =
@@ -62,17 +61,20 @@ impl Aside {
         if to.exists() || !file.exists() {
             return Ok(());
         }
-        // A file of blocks never changes: another name is enough. The others are written to.
+        // A data file is immutable, so a hard link is enough. Other files are copied.
         let is_fixed = file.extension().is_some_and(|kind| kind == "twp" || kind == "tws");
         if !is_fixed || fs::hard_link(file, &to).is_err() {
-            let half = to.with_extension("tmp");
-            let copied = fs::copy(file, &half).and_then(|_| File::open(&half)?.sync_all());
-            copied.and_then(|()| fs::rename(&half, &to)).map_err(StoreError::io(&to, "write"))?;
+            let temporary = to.with_extension("tmp");
+            let copied =
+                fs::copy(file, &temporary).and_then(|_| File::open(&temporary)?.sync_all());
+            copied
+                .and_then(|()| fs::rename(&temporary, &to))
+                .map_err(StoreError::io(&to, "write"))?;
         }
         sync_names(&OsFiles, &self.recording, &to).map_err(StoreError::io(&to, "sync"))
     }
 
-    /// Notes what is lost, on disk when this returns.
+    /// Records losses durably.
     pub fn note(&mut self, damage: &[Damage]) -> Result<(), StoreError> {
         let new: Vec<&Damage> = damage.iter().filter(|it| !self.noted.contains(it)).collect();
         if new.is_empty() {
@@ -88,7 +90,7 @@ impl Aside {
         self.noted.iter().filter(|it| !now.contains(it)).cloned().collect()
     }
 
-    /// Ends the list, and says where it is.
+    /// Ends the list and returns its folder.
     pub fn finish(mut self) -> Result<PathBuf, StoreError> {
         self.write("")?;
         Ok(self.dir.unwrap_or(self.recording))

@@ -1,10 +1,10 @@
-//! The catalog: what it lacks is looked for in the files of samples and the shards, which name their series too.
+//! Repairs the catalog from the sample files and shards, which also name their series.
 
 use std::fs;
 use std::io::ErrorKind;
 
 use super::journal::{FLIPPED, Segment};
-use super::{Damage, Work, log};
+use super::{Damage, Repair, log};
 use crate::StoreError;
 use crate::catalog::series::Named;
 use crate::catalog::{self, Catalog};
@@ -18,7 +18,7 @@ use crate::samples::file::SampleFile;
 use crate::v1::key::{SERIES, WATERMARK, Watermark, series_of};
 use crate::v1::path;
 
-impl Work<'_> {
+impl Repair<'_> {
     pub fn catalog(&mut self, segments: &[Segment], listing: &Listing) -> Result<(), StoreError> {
         let path = catalog::path(self.dir);
         let (mut bytes, mut damage) = (Vec::new(), Vec::new());
@@ -55,7 +55,7 @@ impl Work<'_> {
         if damage.is_empty() {
             return Ok(());
         }
-        // Nobody else may get the numbers of series and samples that were lost with it.
+        // The series ids and seqs that were lost with it must not be reused.
         let mut last = named.iter().map(|own| own.id).max();
         let mut seq = self.catalog.reserved.max(listing.through).max(listing.sealed).max(highest);
         for segment in segments {
@@ -68,7 +68,7 @@ impl Work<'_> {
         }
         self.catalog.reserve(last);
         self.catalog.reserved = seq;
-        if self.takes_out(&path, damage)? {
+        if self.quarantine(&path, damage)? {
             let image = self.catalog.image();
             replace(&OsFiles, &path, &image).map_err(StoreError::io(&path, "write"))?;
         }
@@ -96,7 +96,7 @@ impl Work<'_> {
     }
 }
 
-/// What a shard says of a series.
+/// Decodes the name record of a series.
 fn name(id: u32, value: &[u8]) -> Option<Named> {
     let topic = u32::from_le_bytes(array_at(value.get(..4)?, 0));
     let (name, point) = std::str::from_utf8(&value[4..]).ok()?.split_once('\0')?;

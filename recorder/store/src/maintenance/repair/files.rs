@@ -1,4 +1,4 @@
-//! Files of samples and of rows: one that is damaged is written anew with all that can be read.
+//! Repairs data files: a damaged one is rewritten with everything that is readable.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -10,20 +10,19 @@ use tidewire_table::part::{Cache, Cost, Mended, Part, PartWriter, ReadAt, mend};
 
 use super::index::{Listed, whole};
 use super::journal::FLIPPED;
-use super::{Damage, Work};
+use super::{Damage, Repair};
 use crate::StoreError;
 use crate::base::layout::PARTS;
 use crate::files::{OsFiles, sync_names};
 use crate::index::{Entry, Kind};
 use crate::maintenance::verify::shard::check_rows;
-use crate::rows::file::failed;
+use crate::rows::file::table_error;
 use crate::samples::block::header::Encoding;
 use crate::samples::file::{SampleFile, image, mend as mend_samples};
 
-/// Bytes that wait in memory before they go to a file.
-const PIECE: usize = 4 << 20;
+const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
-impl Work<'_> {
+impl Repair<'_> {
     pub fn files(&mut self, index: &mut Listed) -> Result<(), StoreError> {
         for entry in index.listing.parts.clone() {
             self.file(index, entry)?;
@@ -38,7 +37,7 @@ impl Work<'_> {
             Ok(file) => Arc::new(file),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let lost = whole(&entry, Damage::new(&path, 0, "the file is missing"));
-                if self.takes_out(&path, vec![lost])? {
+                if self.quarantine(&path, vec![lost])? {
                     index.change(self.dir, |listing| listing.parts.retain(|it| *it != entry))?;
                 }
                 return Ok(());
@@ -50,9 +49,9 @@ impl Work<'_> {
         }
         let size = file.size().map_err(StoreError::io(&path, "read"))?;
         if size < entry.bytes {
-            // What tells where everything is stands at the end: no flipped bit explains that it is not there.
+            // The directory is at the end, and no flipped bit explains its absence.
             let what = format!("the file is cut short: {size} of {} bytes are there", entry.bytes);
-            if self.takes_out(&path, vec![whole(&entry, Damage::new(&path, size, what))])? {
+            if self.quarantine(&path, vec![whole(&entry, Damage::new(&path, size, what))])? {
                 index.change(self.dir, |listing| listing.parts.retain(|it| *it != entry))?;
                 fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
             }
@@ -62,15 +61,15 @@ impl Work<'_> {
             Kind::Tables => mend(file.clone()),
             Kind::Samples => mend_samples(file.clone()),
         };
-        // Where the disk itself gives no answer, there is nothing to put right.
+        // After an I/O error there is nothing to correct.
         let mended = Arc::new(mended.unwrap_or(Mended { file, flips: Vec::new() }));
         let file: Arc<dyn ReadAt> = mended.clone();
         let lost = self.survey(&path, entry, &file, None)?;
         if lost.is_empty() {
-            return self.write_mended(&path, &mended);
+            return self.write_corrected(&path, &mended);
         }
         let flips = mended.flips.iter().map(|(at, _)| Damage::new(&path, *at, FLIPPED));
-        if !self.takes_out(&path, flips.chain(lost).collect())? {
+        if !self.quarantine(&path, flips.chain(lost).collect())? {
             return Ok(());
         }
         let number = index.listing.next;
@@ -83,35 +82,35 @@ impl Work<'_> {
             listing.parts.extend(new);
             listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
         })?;
-        // The folder of what is kept aside has it.
+        // The quarantine folder has a link to it.
         fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))
     }
 
-    /// Writes a file with its flipped bits put right in its own place.
-    pub fn write_mended(&mut self, path: &Path, mended: &Mended) -> Result<(), StoreError> {
+    /// Replaces a file by a copy with its flipped bits corrected.
+    pub fn write_corrected(&mut self, path: &Path, mended: &Mended) -> Result<(), StoreError> {
         let flips = mended.flips.iter().map(|(at, _)| Damage::new(path, *at, FLIPPED)).collect();
-        if !self.takes_out(path, flips)? {
+        if !self.quarantine(path, flips)? {
             return Ok(());
         }
-        let half = path.with_extension("tmp");
+        let temporary = path.with_extension("tmp");
         let write = || -> io::Result<()> {
-            let mut out = File::create(&half)?;
+            let mut out = File::create(&temporary)?;
             let (size, mut at) = (mended.size()?, 0);
-            let mut piece = vec![0; PIECE];
+            let mut piece = vec![0; WRITE_BUFFER_BYTES];
             while at < size {
-                let own = &mut piece[..(size - at).min(PIECE as u64) as usize];
+                let own = &mut piece[..(size - at).min(WRITE_BUFFER_BYTES as u64) as usize];
                 mended.read_at(own, at)?;
                 out.write_all(own)?;
                 at += own.len() as u64;
             }
             out.sync_all()?;
-            fs::rename(&half, path)?;
+            fs::rename(&temporary, path)?;
             sync_names(&OsFiles, self.dir, path)
         };
         write().map_err(StoreError::io(path, "write"))
     }
 
-    /// Reads all of a file, and writes what can be read if there is a place for it. What cannot be read is the answer.
+    /// Reads a whole file, copies what is readable to `out`, and returns the damage.
     fn survey(
         &self,
         path: &Path,
@@ -142,12 +141,12 @@ impl Work<'_> {
         file: &Arc<dyn ReadAt>,
         out: Option<&mut Output>,
     ) -> Result<Vec<Damage>, StoreError> {
-        let file = SampleFile::borrowed(path.to_owned(), entry, file.clone(), |own| Some(own.id))?;
+        let file = SampleFile::remote(path.to_owned(), entry, file.clone(), |own| Some(own.id))?;
         let (mut lost, mut kept) = (Vec::new(), Vec::new());
         for (number, block) in file.directory.blocks.iter().enumerate() {
             let plan = self.plan_of(block.series);
             if plan.is_none() && block.header.encoding == Encoding::Columnar {
-                // Whoever has the type can read it again.
+                // Keep it: it is readable once the type is known again.
                 if out.is_some() {
                     kept.push((block.series, file.copy(number)?));
                 }
@@ -189,14 +188,15 @@ fn rows(
     mut out: Option<&mut Output>,
 ) -> Result<Vec<Damage>, StoreError> {
     let (registry, cache) = (Registry::default(), Arc::new(Cache::new(0)));
-    let part = Part::read(path, file.clone(), entry.number, &registry, cache).map_err(failed)?;
+    let part =
+        Part::read(path, file.clone(), entry.number, &registry, cache).map_err(table_error)?;
     let mut writer = PartWriter::new(entry.seq, vec![entry.number]);
     let mut lost = Vec::new();
     for table in part.tables() {
         for block in 0..table.blocks() {
             let (first, last) = table.block_times(block);
             let run = table.salvage(block, &mut |error, cost| {
-                let (offset, what) = match failed(error) {
+                let (offset, what) = match table_error(error) {
                     StoreError::Damaged { offset, what, .. } => (offset, what),
                     other => (0, other.to_string()),
                 };
@@ -211,7 +211,7 @@ fn rows(
             });
             if let (Some(run), Some(out)) = (run, &mut out) {
                 writer.write(table.table(), &run);
-                if writer.waiting() >= PIECE {
+                if writer.waiting() >= WRITE_BUFFER_BYTES {
                     out.write(&writer.take())?;
                 }
             }
@@ -225,9 +225,9 @@ fn rows(
     Ok(lost)
 }
 
-/// A new file until it has its name.
+/// A new file under its temporary name.
 struct Output {
-    half: PathBuf,
+    temporary: PathBuf,
     file: File,
     bytes: u64,
     rows: u64,
@@ -236,28 +236,28 @@ struct Output {
 
 impl Output {
     fn new(dir: &Path, number: u64) -> Result<Self, StoreError> {
-        let half = dir.join(PARTS).join(format!("{number}.tmp"));
-        let file = OpenOptions::new().write(true).create(true).truncate(true).open(&half);
-        let file = file.map_err(StoreError::io(&half, "create"))?;
-        Ok(Self { half, file, bytes: 0, rows: 0, times: None })
+        let temporary = dir.join(PARTS).join(format!("{number}.tmp"));
+        let file = OpenOptions::new().write(true).create(true).truncate(true).open(&temporary);
+        let file = file.map_err(StoreError::io(&temporary, "create"))?;
+        Ok(Self { temporary, file, bytes: 0, rows: 0, times: None })
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.bytes += bytes.len() as u64;
-        self.file.write_all(bytes).map_err(StoreError::io(&self.half, "write"))
+        self.file.write_all(bytes).map_err(StoreError::io(&self.temporary, "write"))
     }
 
-    /// Gives it its name, on disk when this returns. `None` if nothing is in it.
+    /// Completes the file durably. `None` if it is empty.
     fn finish(self, dir: &Path, old: Entry, number: u64) -> Result<Option<Entry>, StoreError> {
         let Some((min, max)) = self.times else {
-            fs::remove_file(&self.half).map_err(StoreError::io(&self.half, "remove"))?;
+            fs::remove_file(&self.temporary).map_err(StoreError::io(&self.temporary, "remove"))?;
             return Ok(None);
         };
         let entry = Entry { number, min, max, rows: self.rows, bytes: self.bytes, ..old };
         let path = entry.path(dir);
         let name = || {
             self.file.sync_all()?;
-            fs::rename(&self.half, &path)?;
+            fs::rename(&self.temporary, &path)?;
             sync_names(&OsFiles, dir, &path)
         };
         name().map_err(StoreError::io(&path, "write"))?;

@@ -1,4 +1,4 @@
-//! The index over the files: made anew from them where it is damaged, and changed as they are.
+//! Rebuilds a damaged index, and updates it as files are repaired.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tidewire_table::part::{Mended, mend};
 use tidewire_table::{Registry, TableName};
 
-use super::{Damage, Work};
+use super::{Damage, Repair};
 use crate::StoreError;
 use crate::base::layout::INDEX;
 use crate::catalog::Catalog;
@@ -17,14 +17,14 @@ use crate::index::lmdb::read::check;
 use crate::index::{self, Entry, Index, Listing, number};
 use crate::samples::file::mend as mend_samples;
 
-/// What the index says, and the index itself once it has to be changed.
+/// The listing, and the index once it has to be changed.
 pub struct Listed {
     pub listing: Listing,
     open: Option<Index>,
 }
 
 impl Listed {
-    /// Changes it at once, on disk when this returns.
+    /// Commits a change atomically and durably.
     pub fn change(
         &mut self,
         dir: &Path,
@@ -36,7 +36,7 @@ impl Listed {
         };
         let index = self.open.insert(index);
         change(&mut self.listing);
-        self.listing.distrust_rollups();
+        self.listing.mark_rollups_dirty();
         index.commit(self.listing.clone())
     }
 
@@ -47,7 +47,7 @@ impl Listed {
     }
 }
 
-impl Work<'_> {
+impl Repair<'_> {
     pub fn index(&mut self) -> Result<Listed, StoreError> {
         let (path, registry) = (self.dir.join(INDEX).join(DATA), Registry::default());
         let (listing, old, what) = match Listing::read(self.dir) {
@@ -58,7 +58,7 @@ impl Work<'_> {
                 let has_index = path.exists();
                 match (missing, check(&self.dir.join(INDEX))) {
                     (Some(_), _) if newer => {
-                        let what = "it is older than the files: the recording was copied while somebody wrote it";
+                        let what = "it is older than the files: the recording was copied while it was being written";
                         (None, Some(listing), what.to_owned())
                     }
                     (_, Err(StoreError::Damaged { what, .. })) if has_index => {
@@ -72,21 +72,21 @@ impl Work<'_> {
         };
         let is_whole = listing.is_some() || old.is_some();
         let mut damage =
-            vec![Damage::new(&path, 0, format!("{what}; it is made anew from the files"))];
+            vec![Damage::new(&path, 0, format!("{what}; it is rebuilt from the files"))];
         let known = if is_whole { Listing::default() } else { Listing::salvage(self.dir) };
         let listing = match listing {
             Some(listing) => listing,
             None => {
-                self.mend_directories()?;
+                self.correct_directories()?;
                 let mut problems = Vec::new();
                 let mut new = Listing::renew(self.dir, &registry, old, &mut problems)?;
                 if !is_whole {
                     (new.databases, new.marks) = (known.databases, known.marks);
-                    new.distrust_rollups();
+                    new.mark_rollups_dirty();
                     new.next = new.next.max(known.next);
-                    new.know(known.tables.into_values());
+                    new.add_tables(known.tables.into_values());
                     let topics = Catalog::read(self.dir).unwrap_or_default().topics;
-                    new.know_sources(|name| {
+                    new.add_rollup_sources(|name| {
                         topics.iter().any(|it| *name == TableName::new(&*it.name))
                     });
                 }
@@ -98,7 +98,7 @@ impl Work<'_> {
                         Some(entry) => whole(entry, lost),
                         None => lost.uncounted(),
                     };
-                    if self.takes_out(&problem.file, vec![lost])? {
+                    if self.quarantine(&problem.file, vec![lost])? {
                         // Nothing lists it any more.
                         fs::remove_file(&problem.file)
                             .map_err(StoreError::io(&problem.file, "remove"))?;
@@ -108,13 +108,13 @@ impl Work<'_> {
             }
         };
         damage.truncate(1);
-        if self.takes_out(&path, damage)? {
+        if self.quarantine(&path, damage)? {
             self.write_index(&listing)?;
         }
         Ok(Listed { listing, open: None })
     }
 
-    /// Puts a new index in the place of the old one, at once.
+    /// Replaces the index atomically.
     fn write_index(&self, listing: &Listing) -> Result<(), StoreError> {
         let (index, new) = (self.dir.join(INDEX), self.dir.join("index.new"));
         let _ = fs::remove_dir_all(&new);
@@ -129,8 +129,8 @@ impl Work<'_> {
         put().map_err(StoreError::io(&path, "write"))
     }
 
-    /// Puts flipped bits right in what tells of each file: without the index nothing else does.
-    fn mend_directories(&mut self) -> Result<(), StoreError> {
+    /// Corrects flipped bits in the directories of the data files, from which the index is rebuilt.
+    fn correct_directories(&mut self) -> Result<(), StoreError> {
         for path in index::files(self.dir)? {
             let kind = path.extension().and_then(|kind| kind.to_str()).unwrap_or_default();
             if !["twp", "tws"].contains(&kind) {
@@ -143,14 +143,14 @@ impl Work<'_> {
             };
             let mended: Mended = mended.map_err(StoreError::io(&path, "read"))?;
             if !mended.flips.is_empty() {
-                self.write_mended(&path, &mended)?;
+                self.write_corrected(&path, &mended)?;
             }
         }
         Ok(())
     }
 }
 
-/// All that a file had.
+/// The loss of a whole file.
 pub fn whole(entry: &Entry, damage: Damage) -> Damage {
     let (rows, samples) = match entry.kind {
         index::Kind::Tables => (entry.rows, 0),

@@ -1,17 +1,17 @@
-//! The journal: what is lost of it. The next opening takes over the rest.
+//! Finds what the journal has lost. The next opening replays the rest.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use super::{Damage, Work, log};
+use super::{Damage, Repair, log};
 use crate::StoreError;
 use crate::base::layout::JOURNAL;
 use crate::files::{OsFiles, replace};
 use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
 
-/// A segment with its flipped bits put right.
+/// A segment with its flipped bits corrected.
 pub struct Segment {
     path: PathBuf,
     first_seq: u64,
@@ -24,7 +24,7 @@ impl Segment {
     }
 }
 
-impl Work<'_> {
+impl Repair<'_> {
     pub fn read_journal(&mut self) -> Result<Vec<Segment>, StoreError> {
         let mut segments = Vec::new();
         for file in segment::list(&self.dir.join(JOURNAL))? {
@@ -33,7 +33,7 @@ impl Work<'_> {
             self.advance(bytes.len() as u64);
             let flips = log::mend(&mut bytes);
             let mended = flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)).collect();
-            if !flips.is_empty() && self.takes_out(&path, mended)? {
+            if !flips.is_empty() && self.quarantine(&path, mended)? {
                 replace(&OsFiles, &path, &bytes).map_err(StoreError::io(&path, "write"))?;
             }
             segments.push(Segment { path, first_seq: file.first_seq, bytes });
@@ -76,19 +76,19 @@ impl Work<'_> {
             damage.extend(walk.damage.iter().map(|gap| self.gap(segment, gap)));
             if walk.torn > 0 {
                 let what = format!(
-                    "the last {} bytes are no whole record: a write that was interrupted before anybody relied on it",
+                    "the last {} bytes are no whole record: a write that was interrupted before it was acknowledged",
                     walk.torn
                 );
                 damage.push(Damage::new(&segment.path, walk.end, what));
             }
             if !damage.is_empty() {
-                self.replays |= self.takes_out(&segment.path, damage)?;
+                self.replays |= self.quarantine(&segment.path, damage)?;
             }
         }
         Ok(())
     }
 
-    /// Whose the records of a damaged place were, as far as that can be told.
+    /// Attributes the records in a damaged range to a topic and times, as far as possible.
     fn gap(&self, segment: &Segment, gap: &segment::Damage) -> Damage {
         let mut damage = Damage::new(&segment.path, gap.offset, gap.what.clone());
         damage.samples = gap.lost;
@@ -118,10 +118,10 @@ impl Work<'_> {
     }
 }
 
-/// What one flipped bit under a checksum is called.
-pub const FLIPPED: &str = "a flipped bit; it is put right";
+/// The report of one flipped bit under a checksum.
+pub const FLIPPED: &str = "a flipped bit; it is corrected";
 
-/// Adds a time to those that something lost has.
+/// Extends the time range of a loss.
 pub fn spread(damage: &mut Damage, time: i64) {
     damage.first = Some(damage.first.map_or(time, |first| first.min(time)));
     damage.last = Some(damage.last.map_or(time, |last| last.max(time)));

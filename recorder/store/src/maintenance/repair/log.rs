@@ -5,7 +5,7 @@ use tidewire_table::part::flipped;
 use crate::journal::record::{MARK_BODY, MAX_BODY, PREFIX, Step, resync, step, u32_at};
 use crate::journal::segment::HEADER;
 
-/// Puts right each header and record that one flipped bit has spoiled. Says where those bits were.
+/// Corrects each header and record that has one flipped bit. Returns the offsets of those bits.
 pub fn mend(bytes: &mut [u8]) -> Vec<u64> {
     let mut mended = Vec::new();
     if bytes.len() < HEADER {
@@ -35,11 +35,11 @@ pub fn mend(bytes: &mut [u8]) -> Vec<u64> {
     }
 }
 
-/// Puts right a record that begins at an offset.
+/// Corrects the record at an offset.
 fn record(bytes: &mut [u8], at: usize) -> Option<usize> {
-    let room = bytes.len().checked_sub(at + PREFIX)?;
+    let available = bytes.len().checked_sub(at + PREFIX)?;
     let len = u32_at(bytes, at) as usize;
-    let whole = (MARK_BODY..=MAX_BODY.min(room)).contains(&len);
+    let whole = (MARK_BODY..=MAX_BODY.min(available)).contains(&len);
     let found = if whole { sum(bytes, at + PREFIX, len, at + 4) } else { None };
     let (place, mask) = found.or_else(|| {
         // Else it may be the length.

@@ -1,4 +1,4 @@
-//! A manifest that is damaged or missing, made anew.
+//! Recreates a damaged or missing manifest.
 
 use std::path::Path;
 
@@ -24,8 +24,8 @@ pub fn read(dir: &Path) -> Result<(Manifest, Option<Damage>), StoreError> {
         Err(other) => return Err(other),
     };
     let mut manifest = Manifest::new(&StoreOptions::default(), now_ns());
-    // Nobody knows any more what the files have: older releases might take some of it for damage.
+    // The features that the files use are unknown, and older releases might take some for damage.
     manifest.format = WITH_EXCERPTS;
-    let what = format!("{what}; it is made anew, as `tidewire record` makes it");
+    let what = format!("{what}; it is recreated with the defaults of `tidewire record`");
     Ok((manifest, Some(Damage::new(&dir.join(MANIFEST), 0, what))))
 }

@@ -1,8 +1,8 @@
-//! Making a damaged recording whole again, with everything in it that can still be read.
+//! Repair: makes a damaged recording consistent again, with everything that is still readable.
 //!
-//! It goes from what others need to what needs others: manifest, journal, index, catalog, shards, files. Each step first
-//! copies or links the damaged file into a folder of its own ([`ASIDE`]), then notes there what is lost, and then puts the
-//! new file in its place at once. So a repair that is killed has lost nothing, and the next one goes on.
+//! It works in order of dependency: manifest, journal, index, catalog, shards of format 1, data files. Each step first saves the
+//! damaged file in a quarantine folder ([`ASIDE`]), then records the loss there, and then replaces the file atomically. So a repair
+//! that is killed loses nothing, and the next one resumes it.
 //!
 //! ```
 //! use tidewire_store::repair::{RepairOptions, repair};
@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidewire_idl::TypeDescriptor;
 
-use super::compaction::Merger;
+use super::compaction::Compactor;
 use super::verify::{Progress, verify};
 use crate::base::layout::{JOURNAL, PARTS, disk_bytes};
 use crate::base::problem::Problem;
@@ -47,29 +47,25 @@ use crate::files::OsFiles;
 use crate::lock::WriterLock;
 use crate::v1::path::period_ns;
 use crate::{StoreError, StoreOptions};
-use aside::Aside;
+use aside::Quarantine;
 
 pub use aside::ASIDE;
 
-/// Settings of [`repair`].
 #[derive(Clone, Debug, Default)]
 pub struct RepairOptions {
-    /// Only say what is damaged; nothing is written.
+    /// Report the damage and write nothing.
     pub dry_run: bool,
     /// Types that topics may have. Where the catalog has lost a topic's type, the one that its samples fit is taken.
     pub types: Vec<TypeDescriptor>,
 }
 
-/// Something that is not as it was written, and what it costs.
+/// Damage at a byte offset of a file, and the data that it has cost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
-    /// The file.
     pub file: PathBuf,
-    /// Where in it, in bytes.
     pub offset: u64,
-    /// What is wrong there.
     pub what: String,
-    /// The topics and tables that lose something. None if nobody knows which.
+    /// The affected topics and tables. Empty if they are unknown.
     pub names: Vec<String>,
     /// Samples that are lost.
     pub samples: u64,
@@ -80,9 +76,8 @@ pub struct Damage {
     /// More is lost than can be counted.
     #[serde(default)]
     pub uncounted: bool,
-    /// The first time of what is lost, in ns since the Unix epoch, if that is known.
+    /// The first and the last time of the loss, in ns since the Unix epoch, if known.
     pub first: Option<i64>,
-    /// The last one.
     pub last: Option<i64>,
 }
 
@@ -101,7 +96,6 @@ impl Damage {
     }
 }
 
-/// What a repair has found and done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Repaired {
     /// All damage, also that of a repair before this one which was interrupted.
@@ -112,11 +106,11 @@ pub struct Repaired {
     pub left: Vec<Problem>,
 }
 
-/// Puts right what is damaged in a recording that nobody writes. What can be read stays, and what cannot is kept aside.
+/// Repairs a closed recording. Readable data stays, and damaged files are quarantined.
 ///
 /// # Errors
-/// [`StoreError::Locked`] while somebody writes it, [`StoreError::NotARecording`], [`StoreError::NewerVersion`], and what
-/// the disk refuses. It may be tried again.
+/// [`StoreError::Locked`] while a writer has it open, [`StoreError::NotARecording`], [`StoreError::NewerVersion`], and I/O errors.
+/// It may be retried.
 pub fn repair(
     dir: impl AsRef<Path>,
     options: &RepairOptions,
@@ -128,40 +122,47 @@ pub fn repair(
         true => WriterLock::look(dir)?,
         false => Some(WriterLock::take(dir)?),
     };
-    let mut work = Work {
+    let mut repair = Repair {
         dir,
         types: &options.types,
         period_ns: period_ns(&manifest),
         catalog: Catalog::default(),
-        aside: if options.dry_run { None } else { Some(Aside::open(dir)?) },
+        aside: if options.dry_run { None } else { Some(Quarantine::open(dir)?) },
         damage: Vec::new(),
         replays: false,
         progress: &mut progress,
         read: Progress { done: 0, total: disk_bytes(dir) },
     };
     if let Some(damage) = damage
-        && work.takes_out(&dir.join(crate::manifest::MANIFEST), vec![damage])?
+        && repair.quarantine(&dir.join(crate::manifest::MANIFEST), vec![damage])?
     {
         manifest.write(&OsFiles, dir)?;
     }
-    work.leftovers()?;
-    let segments = work.read_journal()?;
-    let mut index = work.index()?;
-    work.catalog(&segments, &index.listing)?;
-    work.journal(&segments)?;
+    repair.leftovers()?;
+    let segments = repair.read_journal()?;
+    let mut index = repair.index()?;
+    repair.catalog(&segments, &index.listing)?;
+    repair.journal(&segments)?;
     drop(segments);
-    work.shards()?;
-    work.files(&mut index)?;
+    repair.shards()?;
+    repair.files(&mut index)?;
     index.close();
-    let Work { aside, mut damage, replays, .. } = work;
+    let Repair { aside, mut damage, replays, .. } = repair;
     let Some(aside) = aside else { return Ok(Repaired { damage, ..Repaired::default() }) };
     let Some(lock) = lock.filter(|_| aside.dir().is_some()) else { return Ok(Repaired::default()) };
     if replays {
-        // What the journal has goes into files.
-        Engine::start(dir.to_owned(), StoreOptions::default(), true, lock, None, Merger::run_on)?
-            .shut()?;
+        // Replay the journal and flush it.
+        Engine::start(
+            dir.to_owned(),
+            StoreOptions::default(),
+            true,
+            lock,
+            None,
+            Compactor::run_on,
+        )?
+        .shut()?;
         for path in set_aside(dir)? {
-            // A copy of it is aside already.
+            // The quarantine folder has a copy.
             fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
         }
     } else {
@@ -173,25 +174,25 @@ pub fn repair(
     Ok(Repaired { damage, aside: Some(folder), left: report.problems })
 }
 
-/// A repair while it goes on.
-struct Work<'a> {
+/// A running repair.
+struct Repair<'a> {
     dir: &'a Path,
     types: &'a [TypeDescriptor],
-    /// Of the shards of format 1.
+    /// The period of the shards of format 1.
     period_ns: i64,
     catalog: Catalog,
     /// `None` if nothing is to be written.
-    aside: Option<Aside>,
+    aside: Option<Quarantine>,
     damage: Vec<Damage>,
-    /// The journal has to be gone through as after a crash.
+    /// The journal has to be replayed, as after a crash.
     replays: bool,
     progress: &'a mut dyn FnMut(Progress),
     read: Progress,
 }
 
-impl Work<'_> {
-    /// Notes what is wrong with a file and keeps it aside. Whether it is to be written anew: else this is all.
-    fn takes_out(&mut self, file: &Path, damage: Vec<Damage>) -> Result<bool, StoreError> {
+impl Repair<'_> {
+    /// Records the damage of a file and quarantines it. Returns whether to rewrite it, which a dry run does not.
+    fn quarantine(&mut self, file: &Path, damage: Vec<Damage>) -> Result<bool, StoreError> {
         let Some(aside) = &mut self.aside else {
             self.damage.extend(damage);
             return Ok(false);
@@ -202,7 +203,6 @@ impl Work<'_> {
         Ok(true)
     }
 
-    /// Tells how far it has come.
     fn advance(&mut self, bytes: u64) {
         self.read.done = self.read.total.min(self.read.done + bytes);
         (self.progress)(self.read);
@@ -212,14 +212,13 @@ impl Work<'_> {
     fn leftovers(&mut self) -> Result<(), StoreError> {
         for path in set_aside(self.dir)? {
             let what = "it could not be read whole when the recording was opened before";
-            if self.takes_out(&path, vec![Damage::new(&path, 0, what).uncounted()])? {
+            if self.quarantine(&path, vec![Damage::new(&path, 0, what).uncounted()])? {
                 fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
             }
         }
         Ok(())
     }
 
-    /// What a topic's series is called.
     fn name_of(&self, series: u32) -> Option<String> {
         let topic = self.catalog.series.get(series as usize)?.topic;
         Some(self.catalog.topics.get(topic.0 as usize)?.name.clone())

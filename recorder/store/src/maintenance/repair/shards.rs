@@ -1,4 +1,4 @@
-//! Shards of format 1: one that is damaged is written anew with every block that can be read.
+//! Repairs shards of format 1: a damaged one is rewritten with every readable block.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use tidewire_table::part::flipped;
 
 use super::journal::spread;
-use super::{Damage, Work};
+use super::{Damage, Repair};
 use crate::StoreError;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
@@ -18,7 +18,7 @@ use crate::v1::key::{BLOCK, BlockKey, INDEX, SERIES, WATERMARK, Watermark, serie
 use crate::v1::path::{self, ShardKey};
 use crate::v1::shard::Content;
 
-impl Work<'_> {
+impl Repair<'_> {
     pub fn shards(&mut self) -> Result<(), StoreError> {
         for key in path::list(self.dir, self.period_ns, true)? {
             let dir = key.dir(self.dir, self.period_ns);
@@ -60,7 +60,7 @@ impl Work<'_> {
             let found = report.problems.iter();
             damage.extend(found.map(|it| Damage::new(&path, it.offset, it.what.clone())));
         }
-        if !self.takes_out(&path, damage)? {
+        if !self.quarantine(&path, damage)? {
             return Ok(());
         }
         kept.put(self.dir, dir)
@@ -118,7 +118,7 @@ impl Work<'_> {
             }
         }
         for (series, mark) in marks.into_iter().filter(|(_, mark)| mark.samples > 0) {
-            let mut lost = Damage::new(path, 0, "blocks are missing, or what tells of them is");
+            let mut lost = Damage::new(path, 0, "blocks are missing, or their headers are");
             lost.names.extend(self.name_of(series));
             lost.samples = mark.samples;
             (lost.first, lost.last) = (Some(mark.min_time), Some(mark.max_time));
@@ -127,7 +127,7 @@ impl Work<'_> {
         Ok((kept, damage))
     }
 
-    /// A block's bytes if they can be read, with a flipped bit put right.
+    /// A block's bytes if they are readable, with a flipped bit corrected.
     fn block(
         &self,
         key: &BlockKey,
@@ -142,7 +142,7 @@ impl Work<'_> {
         }
         let plan = self.plan_of(key.series);
         if plan.is_none() && header.encoding == Encoding::Columnar {
-            // Whoever has the type can read it again.
+            // Keep it: it is readable once the type is known again.
             return match crc32fast::hash(&data) == header.data_crc {
                 true => Ok(data),
                 false => Err("the block's checksum is wrong".into()),

@@ -1,10 +1,10 @@
-//! Types that were lost with the catalog: blocks take a topic's samples apart, and only its type puts them together.
+//! Recovers types that were lost with the catalog. Columnar blocks cannot be decoded without them.
 
 use std::path::Path;
 
 use tidewire_idl::{Codec, TypeDescriptor};
 
-use super::{Damage, Work};
+use super::{Damage, Repair};
 use crate::StoreError;
 use crate::catalog::TopicMeta;
 use crate::index::{Kind, Listing};
@@ -17,11 +17,10 @@ use crate::samples::file::SampleFile;
 use crate::v1::path;
 use crate::v1::shard::content;
 
-/// So many blocks of a topic have to fit.
-const ENOUGH: usize = 32;
+/// Blocks of a topic that a candidate type has to decode.
+const SAMPLED_BLOCKS: usize = 32;
 
-impl Work<'_> {
-    /// How the samples of a series are put together.
+impl Repair<'_> {
     pub fn plan_of(&self, series: u32) -> Option<Plan> {
         let topic = self.catalog.series.get(series as usize)?.topic;
         self.catalog.topics.get(topic.0 as usize)?.descriptor.as_ref().and_then(Plan::new)
@@ -71,7 +70,7 @@ impl Work<'_> {
         Ok(found)
     }
 
-    /// Some blocks of a topic that only its type puts together.
+    /// Some columnar blocks of a topic.
     fn blocks_of(&self, topic: u32, listing: &Listing) -> Result<Vec<Sealed>, StoreError> {
         let of = |series: u32| {
             self.catalog.series.get(series as usize).is_some_and(|series| series.topic.0 == topic)
@@ -83,8 +82,8 @@ impl Work<'_> {
             let own = own.filter(|(_, block)| {
                 block.header.encoding == Encoding::Columnar && of(block.series)
             });
-            found.extend(own.take(ENOUGH).filter_map(|(at, _)| file.copy(at).ok()));
-            if found.len() >= ENOUGH {
+            found.extend(own.take(SAMPLED_BLOCKS).filter_map(|(at, _)| file.copy(at).ok()));
+            if found.len() >= SAMPLED_BLOCKS {
                 return Ok(found);
             }
         }
@@ -96,8 +95,8 @@ impl Work<'_> {
                 own.header.encoding == Encoding::Columnar
                     && crc32fast::hash(&own.data) == own.header.data_crc
             };
-            found.extend(own.filter(fits).take(ENOUGH));
-            if found.len() >= ENOUGH {
+            found.extend(own.filter(fits).take(SAMPLED_BLOCKS));
+            if found.len() >= SAMPLED_BLOCKS {
                 break;
             }
         }

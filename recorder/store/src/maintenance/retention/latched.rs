@@ -4,7 +4,7 @@ use crate::engine::shared::Shared;
 use crate::index::Kind;
 use crate::reader::latched::Latest;
 use crate::samples::block::encode::{Sealed, encode};
-use crate::samples::block::rows::Rows;
+use crate::samples::block::rows::OpenBlock;
 use crate::samples::directory::Block;
 use crate::samples::file::SampleFile;
 use crate::samples::merge::unpack;
@@ -37,7 +37,7 @@ impl Shared {
             unpack(&rows, series.id, &block.header, |head, payload| {
                 latest.push(head.writer, head.state, || (*head, payload.to_vec()));
             });
-            let mut rest = Rows::new(series.id, (0, 0));
+            let mut rest = OpenBlock::new(series.id, (0, 0));
             latest.all.iter().for_each(|(_, (head, payload))| rest.push(head, payload));
             kept.extend((rest.len() > 0).then(|| (series.id, encode(&rest, plan.as_deref()))));
         }

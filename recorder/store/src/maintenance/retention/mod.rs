@@ -1,4 +1,4 @@
-//! Letting go of what is oldest: by age, and where the recording or the disk is full.
+//! Retention: removes the oldest data by age, by the size of the recording and by free space.
 
 mod latched;
 
@@ -11,175 +11,182 @@ use std::time::{Duration, Instant};
 use tidewire_table::TableName;
 use tidewire_table::part::Without;
 
-use super::compaction::rewrite::Gone;
+use super::compaction::rewrite::Omit;
 use crate::StoreError;
 use crate::base::layout::disk_bytes;
 use crate::base::time::{DAY, format_utc};
-use crate::catalog::retention::{Free, Keep, cutoff};
+use crate::catalog::retention::{Free, Retention, cutoff};
 use crate::catalog::series::Named;
 use crate::engine::shared::Shared;
 use crate::index::lmdb::read::read;
 use crate::index::rollup::Rollup;
 use crate::index::{Entry, Kind};
 use crate::rollups::expiry::Expiring;
-use crate::rows::file::File;
+use crate::rows::file::RowFile;
 use crate::samples::block::encode::Sealed;
 use crate::samples::directory::Block;
 use crate::samples::file::SampleFile;
 use crate::v1::path::{self, ShardKey};
 
-/// So long nothing else goes in place of what is still read.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// For this long, removed files that are still open count as free space.
+const PENDING_SPACE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Between two looks at a file of latched samples, in ns.
 const LATCHED_INTERVAL: i64 = DAY / 24;
 
-/// Why something goes that is not too old.
-const NO_ROOM: &str = "the oldest, and there is no more room";
+/// The reason that is logged when a size limit removes data.
+const NO_SPACE: &str = "the oldest data, removed to free space";
 
-/// What is remembered from one time to the next.
+/// What retention remembers between runs.
 #[derive(Default)]
-pub struct Memo {
-    awaited: Option<Awaited>,
-    /// Numbers of files that cannot be written again, since they are damaged.
-    stuck: HashSet<u64>,
-    /// Files that have latched samples alone, and when to look again whether later ones have replaced these.
+pub struct RetentionMemo {
+    pending: Option<PendingSpace>,
+    /// Damaged files, which cannot be rewritten.
+    damaged: HashSet<u64>,
+    /// Files with only latched samples, and when to check again whether later samples have replaced those.
     latched: HashMap<u64, i64>,
-    /// The topics of each period of format 1: its shards never change.
+    /// The topics in each period of format 1. Its shards never change.
     topics: HashMap<i64, Vec<String>>,
 }
 
-/// Room that removed files give back once nobody reads them any more.
-struct Awaited {
+/// Space that removed files free once their last reader closes them.
+struct PendingSpace {
     since: Instant,
-    /// Bytes that are free then, if nothing is written.
+    /// The free space then, if nothing is written.
     free: u64,
-    /// What the files took after that.
+    /// The size of the remaining files.
     bytes: u64,
 }
 
-/// Something that goes as a whole, or loses its oldest part.
-struct Old {
-    /// It has rollups alone, which are there to be kept longer than their rows.
+/// A file or folder that retention may remove or trim.
+struct Candidate {
+    /// It has only rollups, which are meant to outlive their rows.
     is_rollup: bool,
     min: i64,
     max: i64,
     bytes: u64,
     age: Option<Duration>,
-    /// Some of it is old enough to be worth writing the rest again.
+    /// Enough of it has expired to justify rewriting the rest.
     due: bool,
-    what: What,
+    what: Target,
 }
 
-enum What {
+enum Target {
     File(Entry),
-    /// Shards of one period of a recording of format 1, with the topics that they have.
+    /// The shards of one period of format 1, with their topics.
     Folder(PathBuf, Vec<String>),
 }
 
-impl Old {
+impl Candidate {
     fn seq(&self) -> u64 {
         match &self.what {
-            What::File(entry) => entry.seq,
-            What::Folder(..) => 0,
+            Target::File(entry) => entry.seq,
+            Target::Folder(..) => 0,
         }
     }
 
     fn number(&self) -> Option<u64> {
         match &self.what {
-            What::File(entry) => Some(entry.number),
-            What::Folder(..) => None,
+            Target::File(entry) => Some(entry.number),
+            Target::Folder(..) => None,
         }
     }
 }
 
-/// What has to happen to something old.
-enum Fate {
-    Goes,
-    /// It loses everything before this time, and what is older than its own table or topic is kept.
-    Cut(i64),
+enum Action {
+    Remove,
+    /// Removes everything before this time, and whatever exceeds the retention of its table or topic.
+    Trim(i64),
 }
 
 impl Shared {
-    /// Removes what the rules want no more, and says which.
-    pub fn expire(&self, memo: &mut Memo) -> Result<(), StoreError> {
-        let keep = self.state.lock().tables.keep.clone();
-        let all = self.old(&keep, memo)?;
-        let awaited = &mut memo.awaited;
+    /// Applies the retention limits and logs what is removed.
+    pub fn expire(&self, memo: &mut RetentionMemo) -> Result<(), StoreError> {
+        let retention = self.state.lock().tables.keep.clone();
+        let all = self.old(&retention, memo)?;
+        let pending = &mut memo.pending;
         let bytes: u64 = all.iter().map(|old| old.bytes).sum();
         let free = self.options.files.free_bytes(&self.dir).ok();
-        *awaited = awaited.take().filter(|awaited| awaited.since.elapsed() < PATIENCE);
-        // What went a moment ago is free once nobody reads it any more.
-        let soon = awaited
+        *pending = pending.take().filter(|pending| pending.since.elapsed() < PENDING_SPACE_TIMEOUT);
+        // Files that were just removed free their space only once their last reader closes them.
+        let soon = pending
             .as_ref()
-            .map(|awaited| awaited.free.saturating_sub(bytes.saturating_sub(awaited.bytes)));
+            .map(|pending| pending.free.saturating_sub(bytes.saturating_sub(pending.bytes)));
         let soon = free.max(soon);
-        let excess = self.excess(&keep, bytes, soon);
+        let excess = self.excess(&retention, bytes, soon);
         let mut gone = 0;
-        self.mark_expired_elsewhere()?;
+        self.mark_expired_offloaded()?;
         let now = self.now();
-        let mut fates = fates(all, now, excess);
-        // What was written first goes first, so that no row that was overwritten comes back.
-        fates.sort_by_key(|(old, ..)| old.seq());
+        let mut actions = plan_removals(all, now, excess);
+        // Remove in write order, so that no overwritten row reappears.
+        actions.sort_by_key(|(old, ..)| old.seq());
         memo.latched.retain(|_, until| now < *until);
-        for (old, fate, why) in fates {
+        for (old, action, why) in actions {
             let (bytes, number) = (old.bytes, old.number());
             if number.is_some_and(|number| memo.latched.contains_key(&number)) {
                 continue;
             }
-            let latched = self.latched_of(&old, &fate);
+            let latched = self.latched_of(&old, &action);
             let kept: u64 = latched.iter().map(|(_, block)| u64::from(block.header.count)).sum();
-            if let What::File(entry) = old.what
+            if let Target::File(entry) = old.what
                 && kept > 0
                 && kept == entry.rows
             {
                 memo.latched.insert(entry.number, now.saturating_add(LATCHED_INTERVAL));
                 continue;
             }
-            let rows = self.expiring(&keep, &old, &fate, now);
-            let must = why == NO_ROOM;
+            let rows = self.expiring(&retention, &old, &action, now);
+            let must = why == NO_SPACE;
             if !must && self.hides_older(&rows, now) || !self.release(&rows, must)? {
                 continue;
             }
-            if why == NO_ROOM && !old.is_rollup && old.min <= now {
-                let to =
-                    if let Fate::Cut(before) = fate { before } else { old.max.saturating_add(1) };
-                self.gone.fetch_max(to.min(now), Ordering::AcqRel);
+            if why == NO_SPACE && !old.is_rollup && old.min <= now {
+                let to = if let Action::Trim(before) = action {
+                    before
+                } else {
+                    old.max.saturating_add(1)
+                };
+                self.evicted_before.fetch_max(to.min(now), Ordering::AcqRel);
             }
-            match self.remove(old, (&fate, &latched), why, now) {
-                Ok(()) => gone += if matches!(fate, Fate::Goes) { bytes } else { 0 },
-                // The others go all the same.
+            match self.remove(old, (&action, &latched), why, now) {
+                Ok(()) => gone += if matches!(action, Action::Remove) { bytes } else { 0 },
+                // Continue with the other files.
                 Err(error) => {
-                    tracing::error!(%error, "old rows stay where they are");
-                    memo.stuck.extend(number);
+                    tracing::error!(%error, "expired rows could not be removed");
+                    memo.damaged.extend(number);
                 }
             }
         }
         if let Some(free) = soon.filter(|_| gone > 0) {
             let (since, bytes) = (Instant::now(), bytes.saturating_sub(gone));
-            *awaited = Some(Awaited { since, free: free + gone, bytes });
+            *pending = Some(PendingSpace { since, free: free + gone, bytes });
         }
         Ok(())
     }
 
-    /// What a fate removes. Of a file that cannot be read it is not known.
-    fn expiring(&self, keep: &Keep, old: &Old, fate: &Fate, now: i64) -> Vec<Expiring> {
-        let before = |age| match fate {
-            Fate::Goes => i64::MAX,
-            Fate::Cut(before) => cutoff(age, now).max(*before),
+    /// The data that an action removes. Empty for an unreadable file.
+    fn expiring(
+        &self,
+        retention: &Retention,
+        old: &Candidate,
+        action: &Action,
+        now: i64,
+    ) -> Vec<Expiring> {
+        let before = |age| match action {
+            Action::Remove => i64::MAX,
+            Action::Trim(before) => cutoff(age, now).max(*before),
         };
         let rows = |table, is_topic, times| Expiring { table, is_topic, times, seq: old.seq() };
         let mut all: Vec<Expiring> = match &old.what {
-            What::Folder(_, topics) => {
+            Target::Folder(_, topics) => {
                 let times = old.min..old.max.saturating_add(1);
                 topics.iter().map(|it| rows(TableName::new(&**it), true, times.clone())).collect()
             }
-            What::File(entry) if entry.kind == Kind::Samples => {
+            Target::File(entry) if entry.kind == Kind::Samples => {
                 let Ok(file) = SampleFile::open(&self.dir, *entry, false) else {
                     return Vec::new();
                 };
                 let of_series = |series: &Named| {
-                    let before = before(keep.age(&series.name));
+                    let before = before(retention.age(&series.name));
                     let blocks =
                         file.directory.of(series.id).map(|at| &file.directory.blocks[at].header);
                     let times = blocks
@@ -190,12 +197,12 @@ impl Shared {
                 };
                 file.directory.series.iter().filter_map(of_series).collect()
             }
-            What::File(entry) => {
+            Target::File(entry) => {
                 let file = self.files().into_iter().find(|file| file.entry == *entry);
                 let part = file.and_then(|file| file.open(&self.registry, &self.cache).ok());
                 let tables = part.iter().flat_map(|part| part.tables()).filter_map(|own| {
                     let ((first, last), name) = (own.times()?, &own.table().name);
-                    let end = before(self.age(keep, name)).min(last.saturating_add(1));
+                    let end = before(self.age(retention, name)).min(last.saturating_add(1));
                     Some(rows(name.clone(), false, first..end))
                 });
                 tables.collect()
@@ -207,15 +214,15 @@ impl Shared {
 
     /// Whether some rows may have overwritten others that would outlast them.
     pub(crate) fn hides_older(&self, all: &[Expiring], now: i64) -> bool {
-        let (tables, keep) = (self.tables(), self.state.lock().tables.keep.clone());
+        let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
         all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, seq, .. }| {
             let overlaps = |(first, last): (i64, i64)| first < times.end && last >= times.start;
             let id = self.registry.find(table).map(|table| table.id);
-            let has = |file: &Arc<File>| match (file.open(&self.registry, &self.cache), id) {
+            let has = |file: &Arc<RowFile>| match (file.open(&self.registry, &self.cache), id) {
                 (Ok(part), Some(id)) => part.of_table(id).filter_map(|it| it.times()).any(overlaps),
                 _ => false,
             };
-            let kept_from = cutoff(self.age(&keep, table), now);
+            let kept_from = cutoff(self.age(&retention, table), now);
             let mut away = tables.volumes.away().filter(|(volume, _)| volume.seq < *seq);
             tables
                 .parts
@@ -226,10 +233,10 @@ impl Shared {
         })
     }
 
-    /// What stays of a file that expires as a whole.
-    fn latched_of(&self, old: &Old, fate: &Fate) -> Vec<(u32, Sealed)> {
-        match (&old.what, fate) {
-            (What::File(entry), Fate::Goes) if entry.kind == Kind::Samples => {
+    /// The latched samples to keep of a file that expires as a whole.
+    fn latched_of(&self, old: &Candidate, action: &Action) -> Vec<(u32, Sealed)> {
+        match (&old.what, action) {
+            (Target::File(entry), Action::Remove) if entry.kind == Kind::Samples => {
                 let file = SampleFile::open(&self.dir, *entry, false);
                 file.map(|file| self.latched(&file, &|_| true)).unwrap_or_default()
             }
@@ -237,7 +244,7 @@ impl Shared {
         }
     }
 
-    /// Puts some blocks in the place of a file.
+    /// Replaces a file by one with these blocks.
     fn replace(&self, entry: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
         let kept: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
         let entries = self.write_samples(entry.seq, &[entry.number], &kept)?;
@@ -252,42 +259,42 @@ impl Shared {
 
     fn remove(
         &self,
-        old: Old,
-        (fate, latched): (&Fate, &[(u32, Sealed)]),
+        old: Candidate,
+        (action, latched): (&Action, &[(u32, Sealed)]),
         why: &str,
         now: i64,
     ) -> Result<(), StoreError> {
         let time = |ns: i64| format_utc(ns.div_euclid(1_000_000_000));
-        let to = if let Fate::Cut(before) = fate { *before } else { old.max };
+        let to = if let Action::Trim(before) = action { *before } else { old.max };
         let mut names;
-        match (old.what, fate) {
-            (What::Folder(path, topics), _) => {
+        match (old.what, action) {
+            (Target::Folder(path, topics), _) => {
                 names = topics;
                 std::fs::remove_dir_all(&path).map_err(StoreError::io(&path, "remove"))?;
             }
-            (What::File(entry), Fate::Goes) => {
+            (Target::File(entry), Action::Remove) => {
                 names = self.names(entry);
                 self.replace(entry, latched)?;
             }
-            (What::File(entry), Fate::Cut(before)) => {
+            (Target::File(entry), Action::Trim(before)) => {
                 names = self.names(entry);
                 if !self.cut(entry, *before, now)? {
                     return Ok(());
                 }
                 if *before == i64::MIN {
                     let state = self.state.lock();
-                    let (keep, catalog) = (state.tables.keep.clone(), state.tables.catalog.clone());
+                    let (retention, catalog) =
+                        (state.tables.keep.clone(), state.tables.catalog.clone());
                     drop(state);
                     let has_age = |name: &String| {
                         let table =
                             catalog.tables.iter().find(|table| catalog.title(table) == **name);
-                        table.map_or(keep.age(name), |table| self.age(&keep, table)).is_some()
+                        table
+                            .map_or(retention.age(name), |table| self.age(&retention, table))
+                            .is_some()
                     };
                     names.retain(has_age);
-                    tracing::warn!(
-                        "rows older than they are kept are gone from {}",
-                        names.join(", ")
-                    );
+                    tracing::warn!("retention has removed expired rows from {}", names.join(", "));
                     return Ok(());
                 }
             }
@@ -301,7 +308,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Whose data a file has.
+    /// The tables or topics in a file.
     fn names(&self, entry: Entry) -> Vec<String> {
         let parts = self.state.lock().tables.parts.clone();
         match entry.kind {
@@ -323,8 +330,7 @@ impl Shared {
         }
     }
 
-    /// Writes a file again without what is before some time. `false` if nothing goes: of samples only
-    /// whole blocks do.
+    /// Rewrites a file without its data before a time. Returns `false` if nothing is removed: samples expire only by whole blocks.
     fn cut(&self, entry: Entry, before: i64, now: i64) -> Result<bool, StoreError> {
         if entry.kind == Kind::Samples {
             let file = SampleFile::open(&self.dir, entry, true)?;
@@ -349,7 +355,7 @@ impl Shared {
         let Some(file) = parts.files.iter().find(|file| file.entry == entry) else {
             return Ok(false);
         };
-        let keep = self.state.lock().tables.keep.clone();
+        let retention = self.state.lock().tables.keep.clone();
         let part = file.open(&self.registry, &self.cache)?;
         let own = part.tables().iter().map(|table| {
             let mut series = table.series().to_vec();
@@ -359,13 +365,17 @@ impl Shared {
         let own: std::collections::HashMap<u32, Vec<u32>> = own.collect();
         let gone = |table: &tidewire_table::Table| {
             let series = own.get(&table.id)?;
-            let before = before.max(cutoff(self.age(&keep, &table.name), now));
-            Some(Gone::Some(Without { series, times: i64::MIN..=before.saturating_sub(1) }))
+            let before = before.max(cutoff(self.age(&retention, &table.name), now));
+            Some(Omit::Some(Without { series, times: i64::MIN..=before.saturating_sub(1) }))
         };
         self.rewrite(std::slice::from_ref(file), gone, &|| false)
     }
 
-    fn old(&self, keep: &Keep, memo: &mut Memo) -> Result<Vec<Old>, StoreError> {
+    fn old(
+        &self,
+        retention: &Retention,
+        memo: &mut RetentionMemo,
+    ) -> Result<Vec<Candidate>, StoreError> {
         let (catalog, parts) = {
             let state = self.state.lock();
             (state.tables.catalog.clone(), state.tables.parts.clone())
@@ -373,62 +383,64 @@ impl Shared {
         let policies = catalog.databases.values().flat_map(|database| database.policies.values());
         let policies = policies.filter(|policy| policy.duration > 0);
         let ages = policies.map(|policy| Duration::from_nanos(policy.duration as u64));
-        let shortest = ages.chain(keep.rules.iter().map(|rule| rule.age)).min();
-        if shortest.is_none() && keep.max_bytes.is_none() && keep.min_free.is_none() {
+        let shortest = ages.chain(retention.rules.iter().map(|rule| rule.age)).min();
+        if shortest.is_none() && retention.max_bytes.is_none() && retention.min_free.is_none() {
             return Ok(Vec::new());
         }
         let now = i128::from(self.now());
-        let has_rollups = (keep.max_bytes.is_some() || keep.min_free.is_some())
+        let has_rollups = (retention.max_bytes.is_some() || retention.min_free.is_some())
             && catalog.tables.iter().any(Rollup::is_one);
         let mut all = Vec::new();
         let listed = self.index.lock().listing.parts.clone();
         for entry in listed {
-            // Whose rows or samples these are matters only once some of them may go.
+            // Open a file only if some of its data may have expired.
             let young = |age: Duration| now - i128::from(entry.min) <= age.as_nanos() as i128;
             let known = match entry.kind {
                 _ if shortest.is_none_or(young) => Ok((None, false)),
-                Kind::Samples => SampleFile::open(&self.dir, entry, false)
-                    .map(|file| (self.age_of_samples(&file), self.is_due_of_samples(keep, &file))),
+                Kind::Samples => SampleFile::open(&self.dir, entry, false).map(|file| {
+                    (self.age_of_samples(&file), self.is_due_of_samples(retention, &file))
+                }),
                 Kind::Tables => match parts.files.iter().find(|file| file.entry == entry) {
                     Some(file) => {
-                        self.age_of(file).and_then(|age| Ok((age, self.is_due(keep, file)?)))
+                        self.age_of(file).and_then(|age| Ok((age, self.is_due(retention, file)?)))
                     }
                     None => Ok((None, false)),
                 },
             };
-            // One that cannot be read is in nobody's way.
+            // An unreadable file must not block the others.
             let (age, due) = known.unwrap_or_else(|error| {
-                tracing::debug!(%error, "nobody knows how long a file is kept");
+                tracing::debug!(%error, "the retention of a file is unknown");
                 (None, false)
             });
             let Entry { min, max, bytes, number, .. } = entry;
-            let due = due && !memo.stuck.contains(&number);
+            let due = due && !memo.damaged.contains(&number);
             let is_rollup = has_rollups
                 && parts.files.iter().any(|file| file.entry == entry && self.is_rollup(file));
-            all.push(Old { is_rollup, min, max, bytes, age, due, what: What::File(entry) });
+            all.push(Candidate { is_rollup, min, max, bytes, age, due, what: Target::File(entry) });
         }
         let shards = path::list(&self.dir, self.period_ns, false)?;
         for own in shards.chunk_by(|a, b| a.period == b.period) {
             let dir = own[0].dir(&self.dir, self.period_ns);
             let Some(folder) = dir.parent().map(PathBuf::from) else { continue };
             let topics = memo.topics.entry(own[0].period).or_insert_with(|| self.topics_in(own));
-            let ages: Option<Vec<Duration>> = topics.iter().map(|topic| keep.age(topic)).collect();
+            let ages: Option<Vec<Duration>> =
+                topics.iter().map(|topic| retention.age(topic)).collect();
             let age = ages.and_then(|ages| ages.into_iter().max());
             let min = own[0].period.saturating_mul(self.period_ns);
             let max = min.saturating_add(self.period_ns - 1);
-            let (bytes, what) = (disk_bytes(&folder), What::Folder(folder, topics.clone()));
-            all.push(Old { is_rollup: false, min, max, bytes, age, due: false, what });
+            let (bytes, what) = (disk_bytes(&folder), Target::Folder(folder, topics.clone()));
+            all.push(Candidate { is_rollup: false, min, max, bytes, age, due: false, what });
         }
         Ok(all)
     }
 
-    /// Whether a file has rollups alone. One that cannot be read has none.
-    fn is_rollup(&self, file: &File) -> bool {
+    /// Whether a file has only rollups. `false` if it is unreadable.
+    fn is_rollup(&self, file: &RowFile) -> bool {
         let part = file.open(&self.registry, &self.cache);
         part.is_ok_and(|part| part.tables().iter().all(|own| Rollup::is_one(&own.table().name)))
     }
 
-    /// The topics of some shards of format 1. One that cannot be read is in nobody's way.
+    /// The topics in shards of format 1. Unreadable shards are skipped.
     fn topics_in(&self, shards: &[ShardKey]) -> Vec<String> {
         let mut topics = BTreeSet::new();
         for shard in shards {
@@ -441,26 +453,26 @@ impl Shared {
         topics.into_iter().collect()
     }
 
-    /// The same for each series of a file of samples.
+    /// The oldest retained time for each series of a sample file.
     fn cutoffs_of_samples(&self, file: &SampleFile, now: i64) -> HashMap<u32, i64> {
-        let keep = self.state.lock().tables.keep.clone();
+        let retention = self.state.lock().tables.keep.clone();
         let series = file.directory.series.iter();
-        series.map(|own| (own.id, cutoff(keep.age(&own.name), now))).collect()
+        series.map(|own| (own.id, cutoff(retention.age(&own.name), now))).collect()
     }
 
-    /// Whether a table in a file has rows so far beyond its age that the others are worth writing again.
-    fn is_due(&self, keep: &Keep, file: &File) -> Result<bool, StoreError> {
+    /// Whether a table in a file has rows so far past their retention that rewriting the file pays.
+    fn is_due(&self, retention: &Retention, file: &RowFile) -> Result<bool, StoreError> {
         let part = file.open(&self.registry, &self.cache)?;
         Ok(part.tables().iter().any(|own| {
-            let age = self.age(keep, &own.table().name);
+            let age = self.age(retention, &own.table().name);
             own.times().is_some_and(|(first, _)| self.is_far_beyond(age, first))
         }))
     }
 
-    /// The same for whole blocks of samples.
-    fn is_due_of_samples(&self, keep: &Keep, file: &SampleFile) -> bool {
+    /// As [`Self::is_due`], for whole blocks of samples.
+    fn is_due_of_samples(&self, retention: &Retention, file: &SampleFile) -> bool {
         let series = file.directory.series.iter();
-        let ages = series.map(|own| (own.id, keep.age(&own.name)));
+        let ages = series.map(|own| (own.id, retention.age(&own.name)));
         let ages: HashMap<u32, Option<Duration>> = ages.collect();
         file.directory.blocks.iter().any(|block| {
             let age = ages.get(&block.series).copied().flatten();
@@ -474,14 +486,14 @@ impl Shared {
         self.cutoff(age).saturating_sub(time) > DAY.max(least)
     }
 
-    /// How many of so many bytes have to go.
-    fn excess(&self, keep: &Keep, bytes: u64, free: Option<u64>) -> u64 {
-        // The journal is no reason to remove anything: it empties itself.
-        let over = keep.max_bytes.map_or(0, |most| bytes.saturating_sub(most));
-        let Some((least, free)) = keep.min_free.zip(free) else { return over };
+    /// How many of `bytes` have to be removed.
+    fn excess(&self, retention: &Retention, bytes: u64, free: Option<u64>) -> u64 {
+        // The journal does not count: it empties itself.
+        let over = retention.max_bytes.map_or(0, |max| bytes.saturating_sub(max));
+        let Some((least, free)) = retention.min_free.zip(free) else { return over };
         let least = match least {
             Free::Bytes(bytes) => bytes,
-            // As `df` counts: what only root may use belongs to nobody.
+            // As `df` counts: without the blocks that are reserved for root.
             Free::Percent(percent) => match rustix::fs::statvfs(&self.dir) {
                 Ok(stat) => {
                     let used = stat.f_blocks.saturating_sub(stat.f_bfree);
@@ -494,110 +506,119 @@ impl Shared {
         let lacking = least.saturating_sub(free);
         if lacking > bytes {
             tracing::warn!(
-                "the disk has too little room, and all of this recording would not make enough: \
-                 nothing goes; look for what else fills the disk"
+                "free space is below the limit, and removing this whole recording would not be enough: \
+                 nothing is removed; look for what else fills the disk"
             );
             return over;
         }
         over.max(lacking)
     }
 
-    /// How long the topics of a file are kept: as long as that one which is kept longest.
+    /// The longest retention of the topics in a file.
     pub fn age_of_samples(&self, file: &SampleFile) -> Option<Duration> {
-        let keep = self.state.lock().tables.keep.clone();
+        let retention = self.state.lock().tables.keep.clone();
         let series = file.directory.series.iter();
-        let mut ages = series.map(|series| keep.age(&series.name));
+        let mut ages = series.map(|series| retention.age(&series.name));
         let first = ages.next().flatten();
         ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b)))
     }
 
-    /// How long the tables of a file are kept: as long as that one which is kept longest.
-    pub fn age_of(&self, file: &File) -> Result<Option<Duration>, StoreError> {
-        let keep = self.state.lock().tables.keep.clone();
+    /// The longest retention of the tables in a file.
+    pub fn age_of(&self, file: &RowFile) -> Result<Option<Duration>, StoreError> {
+        let retention = self.state.lock().tables.keep.clone();
         let part = file.open(&self.registry, &self.cache)?;
-        let mut ages = part.tables().iter().map(|table| self.age(&keep, &table.table().name));
+        let mut ages = part.tables().iter().map(|table| self.age(&retention, &table.table().name));
         let first = ages.next().flatten();
         Ok(ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b))))
     }
 }
 
-/// What goes, the oldest first. Where bytes are too many, the newest file loses what is too much, and at most its
-/// older half: what was written a moment ago stays.
-fn fates(mut all: Vec<Old>, now: i64, mut excess: u64) -> Vec<(Old, Fate, &'static str)> {
+/// Plans the removals, the oldest first. Under a size limit the newest file loses only the excess, and at most its older half, so
+/// that recent writes stay.
+fn plan_removals(
+    mut all: Vec<Candidate>,
+    now: i64,
+    mut excess: u64,
+) -> Vec<(Candidate, Action, &'static str)> {
     all.sort_by_key(|old| (old.is_rollup, old.max));
-    // The newest is what was written last: a row with a wrong clock may lie years ahead.
-    let written = |old: &Old| match &old.what {
-        What::File(entry) => (entry.seq, old.max <= now),
-        What::Folder(..) => (0, false),
+    // The newest file is the one written last: a row with a wrong clock may be years ahead.
+    let written = |old: &Candidate| match &old.what {
+        Target::File(entry) => (entry.seq, old.max <= now),
+        Target::Folder(..) => (0, false),
     };
     let rows = (0..all.len()).filter(|at| !all[*at].is_rollup);
     if let Some(newest) = rows.max_by_key(|at| written(&all[*at])) {
         let newest = all.remove(newest);
         all.push(newest);
     }
-    let (mut fates, count) = (Vec::new(), all.len());
+    let (mut actions, count) = (Vec::new(), all.len());
     for (at, old) in all.into_iter().enumerate() {
         let age = old.age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
         let cutoff = age.map(|age| now.saturating_sub(age));
         let aged = "older than it is kept";
         if cutoff.is_some_and(|cutoff| old.max < cutoff) {
             excess = excess.saturating_sub(old.bytes);
-            fates.push((old, Fate::Goes, aged));
+            actions.push((old, Action::Remove, aged));
         } else if excess > 0 {
-            let why = NO_ROOM;
+            let why = NO_SPACE;
             if at + 1 < count {
                 excess = excess.saturating_sub(old.bytes);
-                fates.push((old, Fate::Goes, why));
-            } else if old.max.min(now) > old.min && matches!(old.what, What::File(_)) {
+                actions.push((old, Action::Remove, why));
+            } else if old.max.min(now) > old.min && matches!(old.what, Target::File(_)) {
                 let span = i128::from(old.max.min(now)) - i128::from(old.min);
-                let most = old.bytes / 2;
-                let part = span * i128::from(excess.min(most)) / i128::from(old.bytes.max(1));
+                let max = old.bytes / 2;
+                let part = span * i128::from(excess.min(max)) / i128::from(old.bytes.max(1));
                 let before = (i128::from(old.min) + part) as i64 + 1;
-                fates.push((old, Fate::Cut(before), why));
+                actions.push((old, Action::Trim(before), why));
             }
         } else if old.due {
-            fates.push((old, Fate::Cut(i64::MIN), aged));
+            actions.push((old, Action::Trim(i64::MIN), aged));
         }
     }
-    fates
+    actions
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn old(age: Option<u64>) -> impl Fn(&(i64, i64, u64)) -> Old {
+    fn old(age: Option<u64>) -> impl Fn(&(i64, i64, u64)) -> Candidate {
         move |(min, max, bytes)| {
             let (min, max, bytes) = (min * DAY, max * DAY, *bytes);
             let entry = Entry { kind: Kind::Tables, number: 1, seq: 1, min, max, rows: 1, bytes };
             let age = age.map(|days| Duration::from_secs(days * 86_400));
             let due = age.is_some_and(|age| min < 100 * DAY - age.as_nanos() as i64);
-            Old { is_rollup: false, min, max, bytes, age, due, what: What::File(entry) }
+            Candidate { is_rollup: false, min, max, bytes, age, due, what: Target::File(entry) }
         }
     }
 
-    fn told(files: &[(i64, i64, u64)], age: Option<u64>, excess: u64) -> Vec<(i64, Option<i64>)> {
-        let fates = fates(files.iter().map(old(age)).collect(), 100 * DAY, excess);
-        let cut = |fate: &Fate| if let Fate::Cut(at) = fate { Some(at / DAY) } else { None };
-        fates.iter().map(|(old, fate, _)| (old.min / DAY, cut(fate))).collect()
+    fn planned(
+        files: &[(i64, i64, u64)],
+        age: Option<u64>,
+        excess: u64,
+    ) -> Vec<(i64, Option<i64>)> {
+        let actions = plan_removals(files.iter().map(old(age)).collect(), 100 * DAY, excess);
+        let cut =
+            |action: &Action| if let Action::Trim(at) = action { Some(at / DAY) } else { None };
+        actions.iter().map(|(old, action, _)| (old.min / DAY, cut(action))).collect()
     }
 
     #[test]
     fn the_oldest_goes_and_the_newest_stays() {
         let files = [(0, 40, 10), (41, 80, 10), (81, 99, 10)];
-        assert_eq!(told(&files, None, 0), []);
-        assert_eq!(told(&files, Some(30), 0), [(0, None), (41, Some(i64::MIN / DAY))]);
-        assert_eq!(told(&files, None, 5), [(0, None)]);
-        assert_eq!(told(&files, None, 25), [(0, None), (41, None), (81, Some(90))]);
-        assert_eq!(told(&[(0, 60, 10)], None, 5), [(0, Some(30))]);
-        // A clock years ahead costs others nothing: the last one written is the second.
+        assert_eq!(planned(&files, None, 0), []);
+        assert_eq!(planned(&files, Some(30), 0), [(0, None), (41, Some(i64::MIN / DAY))]);
+        assert_eq!(planned(&files, None, 5), [(0, None)]);
+        assert_eq!(planned(&files, None, 25), [(0, None), (41, None), (81, Some(90))]);
+        assert_eq!(planned(&[(0, 60, 10)], None, 5), [(0, Some(30))]);
+        // A clock that is years ahead costs no other rows: the second file was written last.
         let ahead = [(0, 40, 10), (81, 99, 10), (9000, 9000, 10)];
         let mut old = ahead.iter().map(old(None)).collect::<Vec<_>>();
-        if let What::File(entry) = &mut old[1].what {
+        if let Target::File(entry) = &mut old[1].what {
             entry.seq = 2;
         }
         let gone = |old| -> Vec<i64> {
-            fates(old, 100 * DAY, 15).iter().map(|(old, ..)| old.min / DAY).collect()
+            plan_removals(old, 100 * DAY, 15).iter().map(|(old, ..)| old.min / DAY).collect()
         };
         assert_eq!(gone(old), [0, 9000]);
         // The same where one flush has written both.

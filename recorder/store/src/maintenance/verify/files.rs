@@ -1,4 +1,4 @@
-//! The files of samples and of tables, and the index that lists them.
+//! Verifies the data files and the index.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::StoreError;
 use crate::base::problem::Problem;
 use crate::catalog::Catalog;
 use crate::index::{Entry, Kind, Listing};
-use crate::rows::file::failed;
+use crate::rows::file::table_error;
 use crate::samples::block::header::Encoding;
 use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
@@ -20,15 +20,15 @@ use crate::samples::file::SampleFile;
 const RESTORE: &str =
     "restore the file from a copy, or run `tidewire repair`: the rest can be read";
 
-/// What helps where the catalog has lost a topic's type.
+/// The remedy if the catalog has lost a topic's type.
 const UNTYPED: &str =
     "run `tidewire repair` with its type in a folder of `--types`, or record the topic again";
 
-/// Reads the index; a damaged one is made anew from the files.
+/// Reads the index, or rebuilds a damaged one in memory.
 pub fn list(dir: &Path, report: &mut VerifyReport) -> Result<Listing, StoreError> {
     match Listing::read(dir) {
         Err(StoreError::Damaged { file, offset, what }) => {
-            let remedy = "the next writer makes the index anew from the files that it listed";
+            let remedy = "the next writer rebuilds the index from the files that it listed";
             report.problems.push(Problem::new(&file, offset, what, remedy));
             Listing::rebuild(dir, &Registry::default(), &mut report.problems)
         }
@@ -36,7 +36,7 @@ pub fn list(dir: &Path, report: &mut VerifyReport) -> Result<Listing, StoreError
     }
 }
 
-/// Reads one file back. `false` if it is gone: another has its rows by now.
+/// Verifies one file. Returns `false` if it is gone, as after a compaction.
 pub fn verify(
     dir: &Path,
     entry: Entry,
@@ -109,7 +109,7 @@ fn samples(
 
 fn tables(path: &Path, entry: Entry, report: &mut VerifyReport) -> Result<(), StoreError> {
     let part = Part::open(path, entry.number, &Registry::default(), Arc::new(Cache::new(0)));
-    let part = part.map_err(failed)?;
+    let part = part.map_err(table_error)?;
     for table in part.tables() {
         for block in 0..table.blocks() {
             let cells =
@@ -120,7 +120,7 @@ fn tables(path: &Path, entry: Entry, report: &mut VerifyReport) -> Result<(), St
                     report.rows += table.block_len(block);
                 }
                 Err(error) => {
-                    let (offset, what) = match failed(error) {
+                    let (offset, what) = match table_error(error) {
                         StoreError::Damaged { offset, what, .. } => (offset, what),
                         other => (0, other.to_string()),
                     };

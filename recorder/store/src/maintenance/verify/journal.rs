@@ -1,4 +1,4 @@
-//! The journal's records and whether they fit catalog and watermarks.
+//! Verifies the journal's records, also against the catalog and the index.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

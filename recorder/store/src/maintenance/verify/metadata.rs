@@ -1,4 +1,4 @@
-//! The small text files of a recording.
+//! Verifies the small text files of a recording.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Reading everything back and saying what is wrong, where, and what to do.
+//! Verification: reads a whole recording and reports each problem with its location and a remedy.
 //!
 //! ```
 //! use tidewire_store::{Store, StoreOptions, verify};
@@ -39,7 +39,6 @@ pub struct VerifyReport {
     pub sealed_samples: u64,
     /// Samples that only the journal has.
     pub journal_samples: u64,
-    /// Blocks decoded.
     pub blocks: u64,
     /// Rows of tables in files, each decoded.
     pub rows: u64,
@@ -47,17 +46,14 @@ pub struct VerifyReport {
     pub files: u64,
     /// Shards of format 1 read.
     pub shards: u64,
-    /// Journal segments read.
     pub segments: u64,
     /// Bytes after the journal's last whole record: a write that a crash tore and that was never
     /// acknowledged, or one that is going on now. No damage.
     pub torn_bytes: u64,
-    /// Everything that is not as it was written.
     pub problems: Vec<Problem>,
 }
 
 impl VerifyReport {
-    /// Whether nothing is wrong.
     pub fn is_clean(&self) -> bool {
         self.problems.is_empty()
     }
@@ -71,19 +67,16 @@ impl VerifyReport {
 /// How far a verification has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Bytes read.
     pub done: u64,
     /// Bytes of the recording when it began.
     pub total: u64,
 }
 
-/// Reads a whole recording back with plain reads, so that no damage can crash the process: the
-/// manifest and the other metadata files, the catalog, every journal record's checksum, gaps in the journal, every page, index entry and block of
-/// every shard, every block of every file, and whether counts, watermarks and blocks agree. A writer may go on meanwhile.
+/// Verifies a whole recording, also beside a writer: the metadata files, the catalog, the checksums and continuity of the journal,
+/// every block of every data file, and the shards of format 1. It uses plain reads, so no damage can crash the process.
 ///
 /// # Errors
-/// Only where there is nothing to verify: no manifest, or one of a newer version. All else is a
-/// [`Problem`] in the report.
+/// Only if the manifest is missing or of a newer version. All else is a [`Problem`] in the report.
 pub fn verify(
     dir: impl AsRef<Path>,
     mut progress: impl FnMut(Progress),
@@ -94,8 +87,7 @@ pub fn verify(
     let mut report = VerifyReport::default();
     let total = disk_bytes(dir);
     let mut done = 0;
-    // Journal first: what is sealed while this runs is then found in its shard as well, and
-    // counted where the watermark says.
+    // Journal first: what is flushed meanwhile is then found in a file as well, and counted once by its seq.
     let segments = journal::read(dir, &mut report)?;
     done += segments.iter().map(|s| s.bytes.len() as u64).sum::<u64>();
     progress(Progress { done: done.min(total), total });
@@ -106,7 +98,7 @@ pub fn verify(
         done += shard::verify(&shard, &key, catalog.as_ref(), &mut marks, &mut report);
         progress(Progress { done: done.min(total), total });
     }
-    // A writer may join files meanwhile: then the new ones are read as well as those that are left.
+    // A writer may compact meanwhile. Then the new files are read too.
     let mut done_files = HashSet::new();
     let mut listing = files::list(dir, &mut report)?;
     let listing = loop {
@@ -114,7 +106,7 @@ pub fn verify(
         let Some(entry) = next else {
             let known = report.problems.len();
             listing = files::list(dir, &mut report)?;
-            // Once is enough to say that the index is damaged.
+            // Report a damaged index only once.
             report.problems.truncate(known);
             match listing.parts.iter().all(|entry| done_files.contains(&entry.number)) {
                 true => break listing,

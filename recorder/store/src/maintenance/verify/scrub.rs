@@ -59,9 +59,9 @@ fn run(shared: &Weak<Shared>, stopped: &Receiver<()>) {
     {
         let mut begun = Instant::now();
         shared.scrub(&mut || {
-            let goes_on = rest(begun.elapsed() * REST_FACTOR);
+            let proceed = rest(begun.elapsed() * REST_FACTOR);
             begun = Instant::now();
-            goes_on
+            proceed
         });
     }
 }
@@ -71,8 +71,8 @@ impl Shared {
         self.index.lock().listing.parts.iter().any(|entry| entry.path(&self.dir) == *path)
     }
 
-    /// One pass. `goes_on` is called before each file.
-    pub fn scrub(&self, goes_on: &mut dyn FnMut() -> bool) {
+    /// One pass. It calls `proceed` before each file, and stops if that returns `false`.
+    pub fn scrub(&self, proceed: &mut dyn FnMut() -> bool) {
         let entries: Vec<Entry> = self.index.lock().listing.parts.clone();
         // After the listing, so that it has the series of all these files.
         let catalog = Catalog::read(&self.dir).ok();
@@ -82,7 +82,7 @@ impl Shared {
         self.note_damage(&report.problems);
         let mut all = report.problems;
         for entry in entries {
-            if !goes_on() {
+            if !proceed() {
                 return;
             }
             let (mut report, path) = (VerifyReport::default(), entry.path(&self.dir));

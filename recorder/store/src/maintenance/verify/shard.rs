@@ -1,4 +1,4 @@
-//! A shard's pages, blocks, index and watermarks, without mapping the file.
+//! Verifies a shard of format 1 without mapping it: pages, blocks, headers and watermarks.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -20,11 +20,11 @@ pub type Marks = HashMap<(ShardKey, u32), u64>;
 const RESTORE: &str = "the other blocks can still be read; restore the shard's folder from a copy";
 
 /// A live writer may recycle pages under the walk: then it is repeated on the newer commit.
-const ATTEMPTS: usize = 20;
+const MAX_ATTEMPTS: usize = 20;
 
 /// What one attempt found.
 #[derive(Default)]
-struct Found {
+struct ShardScan {
     index: BTreeMap<BlockKey, BlockHeader>,
     marks: BTreeMap<u32, Watermark>,
     named: BTreeMap<u32, Vec<u8>>,
@@ -43,10 +43,10 @@ pub fn verify(
 ) -> u64 {
     let path = dir.join(DATA);
     report.shards += 1;
-    let mut found = Found::default();
+    let mut found = ShardScan::default();
     let mut before = None;
-    for _ in 0..ATTEMPTS {
-        found = Found::default();
+    for _ in 0..MAX_ATTEMPTS {
+        found = ShardScan::default();
         let file = match PageFile::open(&path) {
             Ok(file) => file,
             Err(error) => {
@@ -80,7 +80,7 @@ fn page_problem(path: &Path, error: PageError) -> Problem {
     }
 }
 
-impl Found {
+impl ShardScan {
     fn read(&mut self, path: &Path, file: &PageFile, catalog: Option<&Catalog>) {
         // Index entries sort after the blocks they describe, so they are read first.
         let small = |key: &[u8]| key.first() != Some(&BLOCK);
@@ -141,7 +141,7 @@ impl Found {
                     self.index.insert(key, header);
                     return;
                 }
-                (None, _) => "an index key has no sense".into(),
+                (None, _) => "an index key is malformed".into(),
                 (_, Err(what)) => what,
             },
             Some(&WATERMARK) => match (series_of(key), Watermark::read(value)) {
@@ -149,7 +149,7 @@ impl Found {
                     self.marks.insert(series, mark);
                     return;
                 }
-                (None, _) => "a watermark's key has no sense".into(),
+                (None, _) => "a watermark's key is malformed".into(),
                 (_, Err(what)) => what,
             },
             Some(&SERIES) => {
@@ -161,7 +161,7 @@ impl Found {
         self.problems.push(Problem::new(path, offset, bad, RESTORE));
     }
 
-    /// Whether index, watermarks and names speak of the same things.
+    /// Checks that block headers, watermarks and names agree.
     fn compare(&mut self, path: &Path, catalog: Option<&Catalog>) {
         let mut sums: BTreeMap<u32, Watermark> = BTreeMap::new();
         for (key, header) in &self.index {

@@ -1,4 +1,4 @@
-//! What is in a volume that is here, for whoever takes it somewhere else.
+//! Reads a local volume, to export it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, RangeInclusive};
@@ -12,15 +12,14 @@ use crate::catalog::TopicMeta;
 use crate::engine::shared::Shared;
 use crate::index::volumes::Volume;
 use crate::index::{Entry, Kind};
-use crate::rows::file::File;
+use crate::rows::file::RowFile;
 use crate::samples::block::decode;
 use crate::samples::block::plan::Plan;
 use crate::samples::file::SampleFile;
 
-/// A volume that is here. It can be read as long as this is there, whatever happens to its files.
+/// An open local volume. It stays readable whatever happens to its files.
 #[derive(Debug)]
 pub struct Present {
-    /// The volume.
     pub volume: Volume,
     /// Its tables, each with the files that have rows of it, the oldest first.
     pub tables: Vec<(Arc<Table>, Vec<Layer>)>,
@@ -33,7 +32,6 @@ pub struct Present {
 /// A topic with samples in a volume.
 #[derive(Debug)]
 pub struct Topic {
-    /// Its name and type.
     pub meta: Arc<TopicMeta>,
     /// Series with their points, by points.
     series: Vec<(u32, Arc<str>)>,
@@ -46,7 +44,7 @@ impl Shared {
         let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
             return Ok(None);
         };
-        // IMPORTANT: no file that is listed goes while this is held.
+        // IMPORTANT: while the index is locked, no listed file is removed.
         let index = self.index.lock();
         let (volumes, parts) = {
             let state = self.state.lock();
@@ -61,7 +59,7 @@ impl Shared {
                 continue;
             }
             let file = parts.files.iter().find(|file| file.entry == *entry).cloned();
-            let file = file.unwrap_or_else(|| File::new(&self.dir, *entry));
+            let file = file.unwrap_or_else(|| RowFile::new(&self.dir, *entry));
             for own in file.open(&self.registry, &self.cache)?.tables() {
                 let table = own.table();
                 let known = tables.entry(table.name.clone()).or_insert((table.clone(), Vec::new()));
@@ -99,10 +97,10 @@ impl Shared {
 }
 
 impl Present {
-    /// The windows of so many ns, counted from the Unix epoch, that a topic's samples are of.
+    /// The windows of `every` ns, counted from the Unix epoch, in which a topic has samples.
     ///
     /// # Errors
-    /// A block cannot be read or is damaged.
+    /// A block is unreadable or damaged.
     pub fn windows(&self, topic: &Topic, every: i64) -> Result<BTreeSet<i64>, StoreError> {
         let mut windows = BTreeSet::new();
         for (file, block) in topic.series.iter().flat_map(|(series, _)| self.blocks(*series)) {
@@ -117,11 +115,11 @@ impl Present {
         Ok(windows)
     }
 
-    /// Hands over a topic's samples in a range of source times, some at a time: point after point, and each about in the order of
-    /// their times. After `Break` the rest is left out.
+    /// Calls `take` with batches of a topic's samples in a range of source times, until it breaks. They come point by point,
+    /// roughly in time order.
     ///
     /// # Errors
-    /// A block cannot be read or is damaged.
+    /// A block is unreadable or damaged.
     pub fn samples(
         &self,
         topic: &Topic,

@@ -1,4 +1,4 @@
-//! Beginning volumes, giving them away and taking them back.
+//! Begins, serves, offloads and restores volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,26 +11,26 @@ use crate::base::layout::PARTS;
 use crate::catalog::TopicMeta;
 use crate::engine::shared::Shared;
 use crate::files::sync_names;
-use crate::index::remote_file::{Item, Loans, TopicName};
+use crate::index::remote_file::{Item, RemoteFiles, TopicName};
 use crate::index::volumes::{Content, Volume, VolumeState, Volumes};
-use crate::index::{Entry, Kind, Known};
-use crate::maintenance::compaction::picker::FULL;
+use crate::index::{Entry, Kind, TableEntry};
+use crate::maintenance::compaction::picker::MAX_FILE_ROWS;
 use crate::manifest::{Manifest, WITH_VOLUMES};
-use crate::rows::file::File;
+use crate::rows::file::RowFile;
 use crate::samples::block::encode::Sealed;
 use crate::samples::file::SampleFile;
 
 impl Shared {
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
-        // IMPORTANT: the list must not change while somebody else writes it.
+        // IMPORTANT: the lock keeps other threads from changing the list while it is written.
         let _rewrite = self.rewrite.foreground();
         let volumes = {
             let mut state = self.state.lock();
             let volume = Volume { id, seq: state.journal.last_seq(), until, away: None };
             if Arc::make_mut(&mut state.tables.volumes).add(volume) {
-                // A block has nothing of two volumes.
+                // No block spans two volumes.
                 state.samples.close_blocks();
-                // Nobody can rely on it before all of it is in files.
+                // The volume is not ready before all of it is in files.
                 state.samples.worker.request();
                 state.flush.worker.request();
             }
@@ -39,26 +39,26 @@ impl Shared {
         if Volumes::read(&self.dir)? == *volumes {
             return Ok(());
         }
-        // IMPORTANT: what a crash takes back comes again under another seq, and would be in no volume.
+        // IMPORTANT: writes that a crash takes back are applied again under a new seq, and would be in no volume.
         self.sync_to(volumes.iter().map(|volume| volume.seq).max().unwrap_or_default())?;
-        // Older releases would put files of several volumes together.
+        // Older releases would merge files of different volumes.
         Manifest::raise(&*self.options.files, &self.dir, WITH_VOLUMES)?;
         volumes.write(&self.dir, &*self.options.files)?;
         self.seal.notify_one();
         self.flush.notify_one();
-        self.merge.notify_all();
+        self.maintenance.notify_all();
         Ok(())
     }
 
-    pub fn lend(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
+    pub fn serve_volume(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
         if !self.volumes().iter().any(|own| own.volume.id == id && own.is_ready) {
             return Ok(None);
         }
-        // IMPORTANT: no file that is listed goes while this is held.
+        // IMPORTANT: while the index is locked, no listed file is removed.
         let index = self.index.lock();
         let volumes = self.state.lock().tables.volumes.clone();
         let own = |entry: &&Entry| volumes.of_file(entry).is_some_and(|volume| volume.id == id);
-        let lend = |entry: &Entry| {
+        let open = |entry: &Entry| {
             let path = entry.path(&self.dir);
             let file = std::fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
             let topics = match entry.kind {
@@ -70,10 +70,10 @@ impl Shared {
             let (tables, series) = Default::default();
             Ok((Item { number, samples, first, last, rows, bytes, topics, tables, series }, file))
         };
-        index.listing.parts.iter().filter(own).map(lend).collect::<Result<_, _>>().map(Some)
+        index.listing.parts.iter().filter(own).map(open).collect::<Result<_, _>>().map(Some)
     }
 
-    pub fn give(&self, id: u64, known: Option<(&Present, Content)>) -> Result<bool, StoreError> {
+    pub fn offload(&self, id: u64, known: Option<(&Present, Content)>) -> Result<bool, StoreError> {
         let _rewrite = self.rewrite.foreground();
         let all = self.volumes();
         let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
@@ -82,8 +82,8 @@ impl Shared {
         let files = &*self.options.files;
         let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
         let mut content = own.content;
-        if let Some((known, told)) = known {
-            content = told;
+        if let Some((known, remote_content)) = known {
+            content = remote_content;
             let index = self.index.lock();
             let is_own = |entry: &&Entry| volumes.of_file(entry).is_some_and(|it| it.id == id);
             if !index.listing.parts.iter().filter(is_own).eq(&known.entries) {
@@ -91,7 +91,7 @@ impl Shared {
             }
         }
         volumes.set(id, Some(content));
-        // IMPORTANT: first, so that a crash leaves files that do not count, and no gap.
+        // IMPORTANT: first, so that a crash leaves obsolete files and not a gap.
         volumes.write(&self.dir, files)?;
         let new = Arc::new(volumes);
         let gone = new.clone();
@@ -102,13 +102,18 @@ impl Shared {
         Ok(true)
     }
 
-    pub fn take_back(&self, id: u64, loans: &Loans, changed: u64) -> Result<bool, StoreError> {
+    pub fn restore_volume(
+        &self,
+        id: u64,
+        remote_files: &RemoteFiles,
+        changed: u64,
+    ) -> Result<bool, StoreError> {
         let volumes = self.state.lock().tables.volumes.clone();
         let Some(volume) = volumes.get(id).filter(|volume| volume.away.is_some()) else {
             return Ok(true);
         };
         let mut entries = Vec::new();
-        let copied = self.copy(volume, loans, &mut entries);
+        let copied = self.copy(volume, remote_files, &mut entries);
         let known = copied.inspect_err(|_| self.discard(&entries))?;
         let _rewrite = self.rewrite.foreground();
         if self.changed.load(Ordering::Acquire) != changed || self.is_abandoned() {
@@ -118,11 +123,11 @@ impl Shared {
         let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
         volumes.set(id, None);
         let new = entries.clone();
-        // Until the volumes say that they count, they do not.
+        // The files are ignored until `volumes.json` says that the volume is local.
         self.publish(
             |listing| {
                 listing.parts.extend(new);
-                listing.know(known);
+                listing.add_tables(known);
             },
             |_| {},
         )?;
@@ -134,34 +139,34 @@ impl Shared {
         Ok(true)
     }
 
-    /// Writes the files of a volume, on disk when this returns, and not yet listed.
+    /// Writes the files of a volume durably, without listing them.
     fn copy(
         &self,
         volume: &Volume,
-        loans: &Loans,
+        remote_files: &RemoteFiles,
         entries: &mut Vec<Entry>,
-    ) -> Result<Vec<Known>, StoreError> {
+    ) -> Result<Vec<TableEntry>, StoreError> {
         let mut tables = BTreeMap::new();
-        let files = loans.iter().filter(|loan| !loan.item.samples);
-        let files: Vec<Arc<File>> =
-            files.map(|loan| File::borrowed(loan.entry(volume.seq), loan)).collect();
-        // IMPORTANT: of files that share times, the later one counts. Here all have one seq, so none may share any.
+        let files = remote_files.iter().filter(|remote| !remote.item.samples);
+        let files: Vec<Arc<RowFile>> =
+            files.map(|remote| RowFile::remote(remote.entry(volume.seq), remote)).collect();
+        // IMPORTANT: of overlapping files, the later one wins. The copies all get one seq, so they must not overlap.
         for times in windows(&files) {
             let within = files.iter().filter(|file| file.touches(*times.start(), *times.end()));
-            let within: Vec<Arc<File>> = within.cloned().collect();
+            let within: Vec<Arc<RowFile>> = within.cloned().collect();
             for file in &within {
                 for table in file.open(&self.registry, &self.cache)?.tables() {
-                    tables.insert(table.table().id, Known::of(table.table()));
+                    tables.insert(table.table().id, TableEntry::of(table.table()));
                 }
             }
             let stop = || self.is_abandoned();
             let written =
-                self.join_rows(&within, &times, volume.seq, Vec::new(), |_| None, &stop)?;
+                self.merge_rows(&within, &times, volume.seq, Vec::new(), |_| None, &stop)?;
             entries.extend(written.ok_or(StoreError::Closed)?);
         }
-        for loan in loans.iter().filter(|loan| loan.item.samples) {
+        for remote in remote_files.iter().filter(|remote| remote.item.samples) {
             let mut failed = None;
-            let file = loan.samples(loan.entry(volume.seq), &mut |topic, named| {
+            let file = remote.samples(remote.entry(volume.seq), &mut |topic, named| {
                 let known = self.series_of(topic, &named.point);
                 known.map_err(|error| failed = Some(error)).ok()
             });
@@ -196,7 +201,7 @@ impl Shared {
         if volumes.iter().next().is_none() {
             return Vec::new();
         }
-        // What is in memory may be of any volume that was begun since.
+        // Buffered data may belong to any volume that was begun after it arrived.
         let first = state.first_unsealed();
         drop(state);
         let state = |volume: &Volume| VolumeState {
@@ -216,7 +221,7 @@ impl Shared {
         all
     }
 
-    /// The topics of a file, with what others know them by.
+    /// The topics of a file, with their names across stores.
     fn topics_of(&self, file: &SampleFile) -> Vec<(u32, TopicName)> {
         let ids: BTreeSet<u32> = file.directory.series.iter().map(|named| named.topic).collect();
         let state = self.state.lock();
@@ -228,12 +233,12 @@ impl Shared {
 }
 
 /// Ranges of time that get a file each, with not too many rows.
-fn windows(files: &[Arc<File>]) -> Vec<RangeInclusive<i64>> {
+fn windows(files: &[Arc<RowFile>]) -> Vec<RangeInclusive<i64>> {
     let mut entries: Vec<&Entry> = files.iter().map(|file| &file.entry).collect();
     entries.sort_by_key(|entry| entry.min);
     let (mut starts, mut rows) = (vec![i64::MIN], 0);
     for entry in entries {
-        if rows > 0 && rows + entry.rows > FULL && starts.last() < Some(&entry.min) {
+        if rows > 0 && rows + entry.rows > MAX_FILE_ROWS && starts.last() < Some(&entry.min) {
             starts.push(entry.min);
             rows = 0;
         }

@@ -1,4 +1,4 @@
-//! Reading a block back.
+//! Decodes blocks.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tidewire_table::stream::{Bad, Streams};
 use super::encode::{SPLIT, WHOLE};
 use super::header::{BlockHeader, Encoding};
 use super::plan::Plan;
-use super::rows::MAX_ROWS;
+use super::rows::MAX_BLOCK_SAMPLES;
 use crate::journal::record::array_at;
 
 /// A block's arrays, in (source time, arrival) order.
@@ -34,13 +34,12 @@ pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'
         return Err("the block's checksum is wrong");
     }
     let n = header.count as usize;
-    if n > MAX_ROWS {
+    if n > MAX_BLOCK_SAMPLES {
         return Err("the block has more rows than blocks can have");
     }
     Ok(Streams::new(data, n, header.payload_bytes))
 }
 
-/// Decodes the source times alone.
 pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
     open(header, data)?.numbers(header.count as usize)
 }
@@ -52,7 +51,7 @@ pub fn times_len(header: &BlockHeader) -> usize {
 
 /// Decodes the reception times from that beginning. The checksum is of the whole block, so only a whole one is checked.
 pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
-    let n = (header.count as usize).min(MAX_ROWS);
+    let n = (header.count as usize).min(MAX_BLOCK_SAMPLES);
     let mut streams = match data.len() < header.data_len as usize {
         true => Streams::new(data, n, header.payload_bytes),
         false => open(header, data)?,
@@ -61,7 +60,7 @@ pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
     Ok(source.iter().zip(delay).map(|(source, delay)| source.wrapping_add(delay)).collect())
 }
 
-/// Decodes the writers alone, each with its own count.
+/// Decodes only the writers and their sequence numbers.
 pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, Bad> {
     let (mut streams, n) = (open(header, data)?, header.count as usize);
     let _source: Vec<i64> = streams.numbers(n)?;
@@ -71,12 +70,10 @@ pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, Ba
     Ok((0..n).map(|i| Guid(array_at(&writer, i * 16))).zip(sequence).collect())
 }
 
-/// Decodes a block's data.
 pub fn rows(header: &BlockHeader, data: &[u8], plan: Option<&Plan>) -> Result<Decoded, Bad> {
     rows_of(header, open(header, data)?, plan)
 }
 
-/// The same from its columns.
 pub(super) fn rows_of(
     header: &BlockHeader,
     mut streams: Streams<'_>,
@@ -184,11 +181,11 @@ mod tests {
     use super::*;
     use crate::journal::record::SampleHead;
     use crate::samples::block::encode::{encode, encode_uncompressed};
-    use crate::samples::block::rows::Rows;
+    use crate::samples::block::rows::OpenBlock;
 
     /// A block of one sample of these bytes.
     fn block(payload: &[u8]) -> (BlockHeader, Vec<u8>) {
-        let mut rows = Rows::new(0, (0, 0));
+        let mut rows = OpenBlock::new(0, (0, 0));
         let head = SampleHead {
             seq: 1,
             series: 0,
@@ -224,7 +221,7 @@ mod tests {
         assert!(read(&many, &data).is_err_and(|why| why.contains("more rows")));
         // A constant payload a thousand times over.
         let (long, wide) = block(&[7; 256]);
-        let many = BlockHeader { count: MAX_ROWS as u32, ..long };
+        let many = BlockHeader { count: MAX_BLOCK_SAMPLES as u32, ..long };
         assert!(read(&many, &wide).is_err_and(|why| why.contains("longer than")));
     }
 

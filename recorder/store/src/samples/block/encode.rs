@@ -1,18 +1,18 @@
-//! Sealing: rows in, index entry and compressed bytes out.
+//! Encodes (seals) an open block into a header and compressed bytes.
 
 use tidewire_table::stream::{put_numbers, put_octets, put_texts, put_texts_uncompressed};
 
 use super::decode::{self, Decoded};
 use super::header::{BlockHeader, Encoding, Stats};
 use super::plan::{Plan, head_of};
-use super::rows::Rows;
+use super::rows::OpenBlock;
 
 /// Row kinds in a columnar block's first payload column.
 pub const SPLIT: u8 = 0;
 /// The payload stands in the column of whole payloads.
 pub const WHOLE: u8 = 1;
 
-/// A block ready for its shard.
+/// An encoded block.
 #[derive(Clone, Debug)]
 pub struct Sealed {
     pub header: BlockHeader,
@@ -20,7 +20,7 @@ pub struct Sealed {
 }
 
 /// Encodes rows; columnar where a plan is given, fits, and gives back the very same bytes.
-pub fn encode(rows: &Rows, plan: Option<&Plan>) -> Sealed {
+pub fn encode(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     let sorted = rows.sorted();
     let rows = sorted.as_ref().unwrap_or(rows);
     if let Some(plan) = plan
@@ -35,7 +35,7 @@ pub fn encode(rows: &Rows, plan: Option<&Plan>) -> Sealed {
 }
 
 /// Encodes rows with their payloads as they are.
-pub fn encode_uncompressed(rows: &Rows) -> Sealed {
+pub fn encode_uncompressed(rows: &OpenBlock) -> Sealed {
     let sorted = rows.sorted();
     let (rows, mut data) = (sorted.as_ref().unwrap_or(rows), Vec::new());
     put_info(&mut data, rows);
@@ -43,7 +43,7 @@ pub fn encode_uncompressed(rows: &Rows) -> Sealed {
     seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
 }
 
-fn columnar(rows: &Rows, plan: &Plan) -> Option<Sealed> {
+fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
     let n = rows.len();
     let mut columns = plan.columns();
     let mut kinds = Vec::with_capacity(n);
@@ -81,11 +81,11 @@ fn columnar(rows: &Rows, plan: &Plan) -> Option<Sealed> {
     }
 }
 
-fn same(rows: &Rows, back: &Decoded) -> bool {
+fn same(rows: &OpenBlock, back: &Decoded) -> bool {
     rows.payload == back.payload && rows.ends == back.ends
 }
 
-pub(super) fn put_info(out: &mut Vec<u8>, rows: &Rows) {
+pub(super) fn put_info(out: &mut Vec<u8>, rows: &OpenBlock) {
     let delay: Vec<i64> =
         rows.source.iter().zip(&rows.reception).map(|(s, r)| r.wrapping_sub(*s)).collect();
     put_numbers(out, &rows.source);
@@ -103,7 +103,7 @@ fn put_ids(out: &mut Vec<u8>, ids: impl Iterator<Item = [u8; 16]>) {
 }
 
 pub(super) fn seal(
-    rows: &Rows,
+    rows: &OpenBlock,
     payload: usize,
     encoding: Encoding,
     data: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Blocks of samples whose bytes somebody has compressed already: they are kept as they are.
+//! Blocks whose payloads were imported as zstd frames, which are stored without recompression.
 
 use std::ops::Range;
 
@@ -9,24 +9,24 @@ use super::decode;
 use super::encode::{SPLIT, Sealed, encode, put_info, seal};
 use super::header::Encoding;
 use super::plan::{Plan, head_of};
-use super::rows::Rows;
+use super::rows::OpenBlock;
 use crate::journal::record::SampleHead;
 
-/// Room for what stands beside the frames.
-const SPARE: usize = 64 << 10;
+/// Capacity for the streams besides the frames.
+const EXTRA_BYTES: usize = 64 << 10;
 
-/// A sample without its payload, and where that lies in what the frames hold.
+/// A sample without its payload, and the payload's position in the decompressed frames.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct FramedSample {
     pub head: SampleHead,
     pub place: Range<u32>,
 }
 
-/// Samples of one series whose payloads lie in what zstd frames hold.
+/// Samples of one series whose payloads are in zstd frames.
 #[derive(Debug)]
 pub struct Framed {
     /// By (source time, arrival).
-    held: Vec<Held>,
+    framed: Vec<FramedSample>,
     packed: Bytes,
     plain: Bytes,
 }
@@ -39,9 +39,9 @@ pub struct Encoded {
 }
 
 impl Framed {
-    pub fn new(mut held: Vec<Held>, packed: Bytes, plain: Bytes) -> Self {
-        held.sort_by_key(|held| held.head.source_time);
-        Self { held, packed, plain }
+    pub fn new(mut framed: Vec<FramedSample>, packed: Bytes, plain: Bytes) -> Self {
+        framed.sort_by_key(|framed| framed.head.source_time);
+        Self { framed, packed, plain }
     }
 
     /// Keeps the frames as they are, unless columns are better: where payloads have many values and no large text, such as a
@@ -56,13 +56,13 @@ impl Framed {
             Some((plan, Some(widest))) => Some((plan, widest)),
             None => None,
         };
-        let mut rows = Rows::new(0, (0, 0));
-        self.held.iter().for_each(|held| rows.push(&held.head, &[]));
+        let mut rows = OpenBlock::new(0, (0, 0));
+        self.framed.iter().for_each(|framed| rows.push(&framed.head, &[]));
         let sealed = widest.and_then(|(plan, widest)| self.columnar(&rows, plan, widest));
         let sealed = sealed.unwrap_or_else(|| {
-            let mut data = Vec::with_capacity(self.packed.len() + SPARE);
+            let mut data = Vec::with_capacity(self.packed.len() + EXTRA_BYTES);
             put_info(&mut data, &rows);
-            let places: Vec<_> = self.held.iter().map(|held| held.place.clone()).collect();
+            let places: Vec<_> = self.framed.iter().map(|framed| framed.place.clone()).collect();
             put_excerpts(&mut data, &places, self.frame());
             seal(&rows, self.bytes(), Encoding::Raw, data, Vec::new())
         });
@@ -70,27 +70,27 @@ impl Framed {
     }
 
     fn columns(&self, plan: Option<&Plan>, enough: usize) -> Vec<Sealed> {
-        let (mut blocks, mut rows) = (Vec::new(), Rows::new(0, (0, 0)));
-        for (held, payload) in self.held.iter().zip(self.payloads()) {
+        let (mut blocks, mut rows) = (Vec::new(), OpenBlock::new(0, (0, 0)));
+        for (framed, payload) in self.framed.iter().zip(self.payloads()) {
             if rows.payload.len() >= enough {
                 blocks.push(encode(&rows, plan));
                 rows.reset(0, (0, 0));
             }
-            rows.push(&held.head, payload);
+            rows.push(&framed.head, payload);
         }
         blocks.push(encode(&rows, plan));
         blocks
     }
 
     /// One text of each payload stays in its frame.
-    fn columnar(&self, rows: &Rows, plan: &Plan, widest: usize) -> Option<Sealed> {
+    fn columnar(&self, rows: &OpenBlock, plan: &Plan, widest: usize) -> Option<Sealed> {
         if rows.state.iter().any(|state| *state != 0) {
             return None;
         }
         let mut columns = plan.columns();
         let (mut ends, mut heads) = (Vec::new(), Vec::new());
         let mut texts = Vec::new();
-        for (payload, Held { place, .. }) in self.payloads().zip(&self.held) {
+        for (payload, FramedSample { place, .. }) in self.payloads().zip(&self.framed) {
             let own = plan.split_but(Some(widest), payload, &mut columns)?;
             let place =
                 |own: Range<usize>| own.start as u32 + place.start..own.end as u32 + place.start;
@@ -98,7 +98,7 @@ impl Framed {
             heads.extend_from_slice(&head_of(payload));
             ends.push(heads.len() as u32);
         }
-        let mut data = Vec::with_capacity(self.packed.len() + SPARE);
+        let mut data = Vec::with_capacity(self.packed.len() + EXTRA_BYTES);
         put_info(&mut data, rows);
         put_octets(&mut data, &vec![SPLIT; rows.len()]);
         put_texts(&mut data, &ends, &heads);
@@ -121,8 +121,9 @@ impl Framed {
     }
 
     fn payloads(&self) -> impl Iterator<Item = &[u8]> {
-        let payload = |held: &Held| held.place.start as usize..held.place.end as usize;
-        self.held.iter().map(move |held| &self.plain[payload(held)])
+        let payload =
+            |framed: &FramedSample| framed.place.start as usize..framed.place.end as usize;
+        self.framed.iter().map(move |framed| &self.plain[payload(framed)])
     }
 
     fn frame(&self) -> Frame<'_> {

@@ -1,4 +1,4 @@
-//! A block's index entry: what can be told of it without decoding it.
+//! The header of a block: counts, time range and statistics.
 
 use crate::journal::record::{array_at, u32_at, u64_at};
 
@@ -29,10 +29,9 @@ pub struct Stats {
     pub sum: f64,
 }
 
-/// What a block's index entry says.
+/// What is known of a block without decoding it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BlockHeader {
-    /// Samples in the block.
     pub count: u32,
     /// Data samples among them; the rest are disposes and unregisters.
     pub alive: u32,
@@ -50,7 +49,6 @@ pub struct BlockHeader {
     pub data_len: u32,
     /// CRC-32 of the encoded block.
     pub data_crc: u32,
-    /// How the payloads are kept.
     pub encoding: Encoding,
     /// Statistics, in the order of the type's numeric columns; empty where they do not cover every
     /// data sample of the block.

@@ -1,11 +1,11 @@
-//! Reading some leaves of a block: the other columns are stepped over, and no payload is made.
+//! Projection: decodes some leaf fields of a block and skips the other columns.
 
 use tidewire_table::stream::{Bad, Streams};
 
 use super::decode::open;
 use super::encode::SPLIT;
 use super::header::BlockHeader;
-use super::plan::{Check, Column, Is, Plan};
+use super::plan::{Check, Column, LeafKind, Plan};
 use crate::journal::record::u32_at;
 
 /// The source times of some samples, ascending, and leaves of theirs.
@@ -20,44 +20,39 @@ pub struct Leaves {
 /// The values of one leaf.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Leaf {
-    /// `boolean`.
     Bool(Vec<bool>),
     /// Every integer that fits `i64`.
     I64(Vec<i64>),
     /// `unsigned long long`.
     U64(Vec<u64>),
-    /// `float`.
     F32(Vec<f32>),
-    /// `double`.
     F64(Vec<f64>),
-    /// `string`.
     Text(Texts),
 }
 
-/// Texts of which many may be the same.
+/// Dictionary-encoded strings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Texts {
-    /// The texts end to end, and where each ends.
+    /// The dictionary's strings, concatenated, and the end of each.
     text: String,
     ends: Vec<u32>,
-    /// For each sample the number of its text.
     numbers: Vec<u32>,
 }
 
 impl Texts {
-    /// How many texts there are. Two may be the same, and some may be no sample's.
+    /// The size of the dictionary. It may have duplicates and unused entries.
     pub fn count(&self) -> usize {
         self.ends.len()
     }
 
-    /// A text by its number. There is none beyond [`Self::count`]: that is empty.
+    /// A dictionary entry. Empty beyond [`Self::count`].
     pub fn get(&self, number: u32) -> &str {
         let at = number as usize;
         let start = at.checked_sub(1).map_or(0, |before| self.ends[before] as usize);
         self.ends.get(at).map_or("", |end| &self.text[start..*end as usize])
     }
 
-    /// For each sample the number of its text.
+    /// The dictionary index of each sample.
     pub fn numbers(&self) -> &[u32] {
         &self.numbers
     }
@@ -96,7 +91,7 @@ pub fn leaves(
     names: &[&str],
 ) -> Result<Option<Leaves>, Bad> {
     open(header, data)?;
-    let block = Block { header, streams: apart(data)? };
+    let block = Block { header, streams: split_streams(data)? };
     let times: Vec<i64> = block.stream(SOURCE)?.numbers(header.count as usize)?;
     if !times.is_sorted() {
         return Ok(None);
@@ -114,24 +109,22 @@ pub fn leaves(
     Ok(values.map(|values| Leaves { times, values }))
 }
 
-/// Places of a block's streams.
 const SOURCE: usize = 0;
 const KINDS: usize = 6;
 const HEADS: usize = 7;
 const FIRST: usize = 9;
 
-/// Codecs of streams that say the same of many rows.
+/// Codecs of streams with repeated values.
 const CONST: u8 = 0;
 const DICTIONARY: u8 = 4;
 
 struct Block<'a> {
     header: &'a BlockHeader,
-    /// Codec, length and bytes of each.
     streams: Vec<&'a [u8]>,
 }
 
 /// The streams of a block, none of them decoded.
-fn apart(mut data: &[u8]) -> Result<Vec<&[u8]>, Bad> {
+fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, Bad> {
     let mut streams = Vec::new();
     while !data.is_empty() {
         let head = data.get(..5).ok_or("a column is missing")?;
@@ -156,7 +149,7 @@ impl<'a> Block<'a> {
         Ok(self.over(self.raw(at)?))
     }
 
-    /// How many rows of a stream have to be looked at to see all values: of a constant one.
+    /// How many rows of a stream to decode in order to see all values: one if it is constant.
     fn rows(&self, at: usize) -> Result<usize, Bad> {
         let rows = self.header.count as usize;
         Ok(if self.raw(at)?[0] == CONST { rows.min(1) } else { rows })
@@ -172,7 +165,7 @@ impl<'a> Block<'a> {
         if kinds.iter().any(|kind| *kind != SPLIT) {
             return Ok(false);
         }
-        // A header may tell of padding that is not there: then the decoder lacks the last bytes.
+        // A header may declare padding that is absent. Then the decoder lacks the last bytes.
         let (_, heads) = self.stream(HEADS)?.texts(self.rows(HEADS)?)?;
         let padding = |head: &[u8]| usize::from(head[3] & 3);
         let padded = |head: &[u8]| padding(head) == 0 || Some(padding(head)) == plan.lacking();
@@ -195,15 +188,15 @@ impl<'a> Block<'a> {
         }
         Ok(match (&values, check) {
             (Column::U8(bytes), Check::Flags) => bytes.iter().all(|byte| *byte <= 1),
-            (Column::U32(lens), Check::Most(most)) => lens.iter().all(|len| *len as usize <= most),
+            (Column::U32(lens), Check::MaxLen(max)) => lens.iter().all(|len| *len as usize <= max),
             (Column::Text(..), check) => {
                 let (ends, bytes) = self.texts(at)?;
                 each(&ends, &bytes).all(|text| match check {
                     Check::Flags => text.iter().all(|byte| *byte <= 1),
-                    Check::Most(most) => text.len() <= most,
-                    Check::Text(most) => match text {
+                    Check::MaxLen(max) => text.len() <= max,
+                    Check::Text(max) => match text {
                         [] => true,
-                        [text @ .., 0] => text.len() <= most,
+                        [text @ .., 0] => text.len() <= max,
                         _ => false,
                     },
                 })
@@ -230,7 +223,7 @@ impl<'a> Block<'a> {
     fn leaf(&self, plan: &Plan, name: &str) -> Result<Option<Leaf>, Bad> {
         let Some(leaf) = plan.leaf(name) else { return Ok(None) };
         let (at, rows) = (FIRST + leaf.column, self.header.count as usize);
-        if leaf.is == Is::Text {
+        if leaf.is == LeafKind::Text {
             let (ends, bytes) = self.texts(at)?;
             let numbers = match self.raw(at)?[0] {
                 CONST => vec![0; rows],
@@ -249,14 +242,16 @@ impl<'a> Block<'a> {
         column.read(&mut self.stream(at)?, rows)?;
         Ok(Some(match column {
             Column::U8(bytes) => match leaf.is {
-                Is::Bool => Leaf::Bool(bytes.iter().map(|byte| *byte != 0).collect()),
-                Is::Signed => Leaf::I64(bytes.iter().map(|byte| i64::from(*byte as i8)).collect()),
-                _ => whole(bytes),
+                LeafKind::Bool => Leaf::Bool(bytes.iter().map(|byte| *byte != 0).collect()),
+                LeafKind::Signed => {
+                    Leaf::I64(bytes.iter().map(|byte| i64::from(*byte as i8)).collect())
+                }
+                _ => integers(bytes),
             },
-            Column::I16(values) => whole(values),
-            Column::U16(values) => whole(values),
-            Column::I32(values) => whole(values),
-            Column::U32(values) => whole(values),
+            Column::I16(values) => integers(values),
+            Column::U16(values) => integers(values),
+            Column::I32(values) => integers(values),
+            Column::U32(values) => integers(values),
             Column::I64(values) => Leaf::I64(values),
             Column::U64(values) => Leaf::U64(values),
             Column::F32(values) => Leaf::F32(values),
@@ -266,7 +261,7 @@ impl<'a> Block<'a> {
     }
 }
 
-fn whole<T: Into<i64>>(values: Vec<T>) -> Leaf {
+fn integers<T: Into<i64>>(values: Vec<T>) -> Leaf {
     Leaf::I64(values.into_iter().map(Into::into).collect())
 }
 

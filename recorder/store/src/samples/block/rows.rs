@@ -7,13 +7,13 @@ use tidewire_idl::{Guid, KeyHash};
 use crate::journal::record::SampleHead;
 
 /// A block never has more rows than this, however small its payloads are.
-pub const MAX_ROWS: usize = 1 << 16;
+pub const MAX_BLOCK_SAMPLES: usize = 1 << 16;
 
-/// Samples of one series and one period that are in the journal but not yet in a shard.
+/// Samples of one series and one period that are not encoded yet.
 #[derive(Clone, Debug)]
-pub struct Rows {
+pub struct OpenBlock {
     pub series: u32,
-    /// Rows of others share no block.
+    /// Samples of different periods share no block.
     pub period: (i64, i64),
     /// Journal seq of the first and the last sample.
     pub first_seq: u64,
@@ -31,7 +31,7 @@ pub struct Rows {
     sorted: bool,
 }
 
-impl Rows {
+impl OpenBlock {
     pub fn new(series: u32, period: (i64, i64)) -> Self {
         Self {
             series,
@@ -51,7 +51,7 @@ impl Rows {
         }
     }
 
-    /// Empties it for another series; the buffers keep their room.
+    /// Empties it for another series. The buffers keep their capacity.
     pub fn reset(&mut self, series: u32, period: (i64, i64)) {
         self.series = series;
         self.period = period;
@@ -88,7 +88,6 @@ impl Rows {
         self.source.len()
     }
 
-    /// The payload of row `i`.
     pub fn payload(&self, i: usize) -> &[u8] {
         let start = if i == 0 { 0 } else { self.ends[i - 1] as usize };
         &self.payload[start..self.ends[i] as usize]

@@ -1,4 +1,4 @@
-//! Putting payloads together again.
+//! Reassembles payloads from columns.
 
 use tidewire_table::stream::{Bad, Num, Streams};
 
@@ -37,7 +37,7 @@ pub(super) fn read(
     Ok(())
 }
 
-/// Columns on their way back to payloads.
+/// Reassembles the payloads of one block.
 pub struct Reader<'a> {
     plan: &'a Plan,
     columns: Vec<Column>,

@@ -11,12 +11,12 @@ pub struct Leaf {
     /// Nested members as `a.b`, array elements as `a[0]`.
     pub name: String,
     pub column: usize,
-    pub is: Is,
+    pub is: LeafKind,
 }
 
 /// What a leaf's column does not say itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Is {
+pub enum LeafKind {
     Number,
     /// `int8`; the column has its bits.
     Signed,
@@ -32,32 +32,30 @@ pub enum Check {
     /// Each text ends in NUL, after so many bytes at most. One without any bytes is empty.
     Text(usize),
     /// At most so many bytes or elements.
-    Most(usize),
+    MaxLen(usize),
 }
 
 impl Plan {
-    /// Notes a primitive. Characters are no leaves: nobody draws them.
+    /// Adds a primitive. Characters are not leaves, since no chart uses them.
     pub(super) fn primitive(&mut self, name: Option<&String>, column: usize, of: Primitive) {
         let is = match of {
             Primitive::Char => return,
             Primitive::Bool => {
                 self.check(name.is_some(), column, Check::Flags);
-                Is::Bool
+                LeafKind::Bool
             }
-            Primitive::I8 => Is::Signed,
-            _ => Is::Number,
+            Primitive::I8 => LeafKind::Signed,
+            _ => LeafKind::Number,
         };
         self.leaves.extend(name.map(|name| Leaf { name: name.clone(), column, is }));
     }
 
-    /// Notes a string.
     pub(super) fn string(&mut self, name: Option<String>, column: usize, bound: Option<u32>) {
-        let most = bound.map_or(usize::MAX, |bound| bound as usize);
-        self.check(name.is_some(), column, Check::Text(most));
-        self.leaves.extend(name.map(|name| Leaf { name, column, is: Is::Text }));
+        let max = bound.map_or(usize::MAX, |bound| bound as usize);
+        self.check(name.is_some(), column, Check::Text(max));
+        self.leaves.extend(name.map(|name| Leaf { name, column, is: LeafKind::Text }));
     }
 
-    /// Notes a sequence or an array of single bytes.
     pub(super) fn bytes(
         &mut self,
         single: bool,
@@ -69,39 +67,36 @@ impl Plan {
             self.check(single, column, Check::Flags);
         }
         if let Some(bound) = bound {
-            self.check(single, column, Check::Most(bound as usize));
+            self.check(single, column, Check::MaxLen(bound as usize));
         }
     }
 
-    /// Notes what a column must be like. Only those with one value a sample can be looked at.
+    /// Adds a check. Only columns with one value per sample can be checked.
     pub(super) fn check(&mut self, single: bool, column: usize, check: Check) {
         match single {
             true => self.checks.push((column, check)),
-            false => self.sure = false,
+            false => self.is_checkable = false,
         }
     }
 
-    /// A leaf by its name.
     pub fn leaf(&self, name: &str) -> Option<&Leaf> {
         self.leaves.iter().find(|leaf| leaf.name == name)
     }
 
     /// Whether leaves of a block can be read without its payloads.
     pub fn has(&self, names: &[&str]) -> bool {
-        self.sure && names.iter().all(|name| self.leaf(name).is_some())
+        self.is_checkable && names.iter().all(|name| self.leaf(name).is_some())
     }
 
-    /// What tells whether all payloads of a block decode, by column. `None` if its columns do not.
+    /// The checks, by column, that show whether all payloads of a block decode. `None` if the columns cannot show it.
     pub fn checks(&self) -> Option<&[(usize, Check)]> {
-        self.sure.then_some(&self.checks[..])
+        self.is_checkable.then_some(&self.checks[..])
     }
 
-    /// An empty column.
     pub(in crate::samples::block) fn empty(&self, column: usize) -> Column {
         Column::new(self.kinds[column])
     }
 
-    /// How many columns there are.
     pub fn width(&self) -> usize {
         self.kinds.len()
     }

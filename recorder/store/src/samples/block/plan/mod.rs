@@ -1,10 +1,9 @@
-//! How a type's CDR payload falls apart into columns, and how it is put together again.
+//! Shreds the CDR payloads of a type into columns, and reassembles them.
 //!
-//! The plan is compiled from the type descriptor once per topic. It covers what has one layout for
-//! every value under plain CDR (XCDR1, or XCDR2 where no length header stands between): structs of
-//! numbers, enums, strings, arrays and sequences of those. A payload that does not fit, such as a
-//! mutable type's, a dispose's or one with padding that is not zero, is kept beside as raw bytes,
-//! so every payload comes back byte for byte whatever its writer did.
+//! The plan is compiled from the type descriptor once per topic. It covers types with a fixed layout under plain CDR (XCDR1, or
+//! XCDR2 without length headers): structs of numbers, enums, strings, arrays and sequences of those. Any other payload, such as a
+//! mutable type's, a dispose's or one with padding that is not zero, is kept as raw bytes. So every payload comes back byte for
+//! byte.
 
 mod join;
 mod leaf;
@@ -22,7 +21,7 @@ use join::read;
 use split::{Cursor, end_padding, split};
 
 pub use join::Reader;
-pub use leaf::{Check, Is, Leaf};
+pub use leaf::{Check, Leaf, LeafKind};
 pub(in crate::samples::block) use values::Column;
 pub use values::Columns;
 
@@ -69,7 +68,7 @@ enum Op {
 
 /// A numeric column that a block has statistics of.
 #[derive(Clone, Debug)]
-struct Named {
+struct StatColumn {
     name: String,
     column: usize,
 }
@@ -79,11 +78,11 @@ struct Named {
 pub struct Plan {
     ops: Vec<Op>,
     kinds: Vec<Kind>,
-    stats: Vec<Named>,
+    stats: Vec<StatColumn>,
     leaves: Vec<Leaf>,
     checks: Vec<(usize, Check)>,
     /// Whether payloads that pass the checks decode.
-    sure: bool,
+    is_checkable: bool,
     /// Under XCDR2 the same bytes would have length headers.
     xcdr1_only: bool,
 }
@@ -103,7 +102,7 @@ impl Plan {
             stats: Vec::new(),
             leaves: Vec::new(),
             checks: Vec::new(),
-            sure: true,
+            is_checkable: true,
             xcdr1_only: false,
         };
         let root = TypeRef::Named(descriptor.name.clone());
@@ -140,7 +139,7 @@ impl Plan {
                 let column = self.column(kind(*primitive)?)?;
                 self.primitive(name.as_ref(), column, *primitive);
                 let number = !matches!(primitive, Primitive::Bool | Primitive::Char);
-                self.stats.extend(name.filter(|_| number).map(|name| Named { name, column }));
+                self.stats.extend(name.filter(|_| number).map(|name| StatColumn { name, column }));
                 ops.push(Op::Number { column });
             }
             TypeRef::String { bound } => {
@@ -158,8 +157,8 @@ impl Plan {
             TypeRef::Sequence { element, bound } => {
                 self.xcdr1_only |= !matches!(**element, TypeRef::Primitive(_));
                 let length = self.column(Kind::U32)?;
-                let most = bound.map(|bound| Check::Most(bound as usize));
-                most.into_iter().for_each(|most| self.check(name.is_some(), length, most));
+                let max = bound.map(|bound| Check::MaxLen(bound as usize));
+                max.into_iter().for_each(|max| self.check(name.is_some(), length, max));
                 let mut body = Vec::new();
                 self.compile(types, element, None, depth + 1, &mut body)?;
                 ops.push(Op::Sequence { length, body });
@@ -206,7 +205,7 @@ impl Plan {
                 }
                 Definition::Enum { bit_bound, .. } | Definition::Bitmask { bit_bound, .. } => {
                     // Of other ones the decoder may take another number of bytes.
-                    self.sure &= (1..=32).contains(bit_bound);
+                    self.is_checkable &= (1..=32).contains(bit_bound);
                     let kind = match bit_bound {
                         1..=8 => Kind::U8,
                         9..=16 => Kind::U16,
@@ -222,7 +221,6 @@ impl Plan {
         Some(())
     }
 
-    /// Empty columns for a block.
     pub fn columns(&self) -> Columns {
         let columns = self.kinds.iter().map(|&kind| Column::new(kind)).collect();
         Columns { columns, marks: Vec::new() }
@@ -233,7 +231,7 @@ impl Plan {
         self.split_but(None, payload, columns).is_some()
     }
 
-    /// The same, but the texts of one column stay where they are: their places in the payload.
+    /// As [`Self::split`], but leaves the strings of one column in the payload and returns their positions.
     pub fn split_but(
         &self,
         left: Option<usize>,
@@ -273,7 +271,7 @@ impl Plan {
         Some(columns.columns.iter().position(|column| bytes(column) * 2 > payload.len()))
     }
 
-    /// Writes the columns, of which somebody else may write one.
+    /// Writes the columns. `other` replaces the writer of one column.
     pub fn write(&self, columns: &Columns, out: &mut Vec<u8>, other: Option<Other<'_>>) {
         for (at, column) in columns.columns.iter().enumerate() {
             match other {
@@ -283,7 +281,6 @@ impl Plan {
         }
     }
 
-    /// Statistics of the named columns.
     pub fn stats(&self, columns: &Columns) -> Vec<Stats> {
         self.stats.iter().map(|named| columns.columns[named.column].stats()).collect()
     }
@@ -297,7 +294,7 @@ impl Plan {
     }
 }
 
-/// A column that somebody else writes.
+/// A column and the function that writes it.
 pub type Other<'a> = (usize, &'a dyn Fn(&mut Vec<u8>));
 
 fn kind(primitive: Primitive) -> Option<Kind> {

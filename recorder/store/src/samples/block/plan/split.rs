@@ -1,4 +1,4 @@
-//! Taking a payload apart.
+//! Splits a payload into columns.
 
 use std::ops::Range;
 

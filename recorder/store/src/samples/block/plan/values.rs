@@ -5,7 +5,6 @@ use tidewire_table::stream::{Bad, Streams, put_numbers, put_octets, put_texts};
 use super::Kind;
 use crate::samples::block::header::Stats;
 
-/// One column's values.
 #[derive(Debug)]
 pub(in crate::samples::block) enum Column {
     U8(Vec<u8>),
@@ -27,7 +26,7 @@ pub struct Columns {
     pub(super) marks: Vec<(usize, usize)>,
 }
 
-/// The same for each type of number.
+/// Expands `$body` for each type of number.
 macro_rules! each_number {
     ($column:expr, $values:ident => $body:expr, text($ends:ident, $bytes:ident) => $text:expr,
      octets($octets:ident) => $byte:expr) => {

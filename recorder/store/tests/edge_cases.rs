@@ -1,5 +1,4 @@
-//! What happens rarely: copies made at the wrong moment, files that cannot be read, somebody who writes while
-//! another one deletes.
+//! Rare cases: copies made at the wrong moment, unreadable files, and writes during a deletion.
 
 use crate::common;
 use std::ops::ControlFlow;
@@ -123,7 +122,7 @@ fn the_latest_value_counts_though_its_type_changed_twice() {
 }
 
 #[test]
-fn a_copy_that_has_a_joined_file_and_the_index_of_before_is_whole() {
+fn a_copy_that_has_a_compacted_file_and_the_index_of_before_is_whole() {
     let (dir, copied) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store = Store::open(dir.path(), lazy()).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("pump", "Pump")).unwrap();
@@ -132,17 +131,17 @@ fn a_copy_that_has_a_joined_file_and_the_index_of_before_is_whole() {
         store.append(topic, &sample("p", time, time as u64 + 1, b"x")).unwrap();
         store.seal().unwrap();
     }
-    // As `cp -r` does it while the fourth file of each kind has the others joined.
+    // As `cp -r` copies it while the fourth file of each kind triggers a compaction.
     copy(&dir.path().join("index"), &copied.path().join("index"));
     put(&store, "t", 3, Value::Float(3.0));
     store.append(topic, &sample("p", 3, 4, b"x")).unwrap();
     store.seal().unwrap();
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while parts(dir.path()).len() > 2 {
-        assert!(Instant::now() < patience, "{:?}", parts(dir.path()));
+        assert!(Instant::now() < deadline, "{:?}", parts(dir.path()));
         std::thread::sleep(Duration::from_millis(20));
     }
-    // Its journal has what the joined files have.
+    // Its journal has the data of the compacted files.
     store.abandon();
     for entry in std::fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
         let to = copied.path().join(entry.file_name());
@@ -158,7 +157,7 @@ fn a_copy_that_has_a_joined_file_and_the_index_of_before_is_whole() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_kept_when_the_index_is_made_anew() {
+fn a_file_that_cannot_be_read_is_kept_when_the_index_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     put(&store, "t", 1, Value::Float(1.0));
@@ -181,20 +180,20 @@ fn a_file_that_cannot_be_read_is_kept_when_the_index_is_made_anew() {
 }
 
 #[test]
-fn files_that_lie_far_apart_are_joined_once() {
+fn files_that_lie_far_apart_are_compacted_once() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions { block_bytes: 1 << 20, ..lazy() }).unwrap();
     let topic = store.register_topic(&TopicMeta::raw("pump", "Pump")).unwrap();
     let month = 33 * 86_400_000_000_000;
     for part in 0..4i64 {
-        // Blocks too large to be joined with others.
+        // Blocks too large to be merged.
         let payload = vec![part as u8; 600 << 10];
         store.append(topic, &sample("p", part * month, part as u64 + 1, &payload)).unwrap();
         store.seal().unwrap();
     }
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while parts(dir.path()).len() > 1 {
-        assert!(Instant::now() < patience, "{:?}", parts(dir.path()));
+        assert!(Instant::now() < deadline, "{:?}", parts(dir.path()));
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -234,7 +233,7 @@ fn a_cut_catalog_gives_no_samples_to_other_topics() {
 
 #[test]
 fn each_table_and_topic_is_kept_as_long_as_its_own_rule_says() {
-    use tidewire_store::tables::{Keep, Rule};
+    use tidewire_store::tables::{Retention, Rule};
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
@@ -251,10 +250,13 @@ fn each_table_and_topic_is_kept_as_long_as_its_own_rule_says() {
     store.write(batch).unwrap();
     store.seal().unwrap();
     let age = Duration::from_secs(7 * 86_400);
-    store.keep(Keep { rules: vec![Rule { tables: "short".into(), age }], ..Keep::default() });
-    let patience = Instant::now() + Duration::from_secs(60);
+    store.set_retention(Retention {
+        rules: vec![Rule { tables: "short".into(), age }],
+        ..Retention::default()
+    });
+    let deadline = Instant::now() + Duration::from_secs(60);
     while rows(&store.tables(), "short").len() != 7 {
-        assert!(Instant::now() < patience, "{}", rows(&store.tables(), "short").len());
+        assert!(Instant::now() < deadline, "{}", rows(&store.tables(), "short").len());
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(rows(&store.tables(), "long").len(), 30);

@@ -31,7 +31,7 @@ fn a_recording_from_a_newer_version_is_refused_with_a_remedy() {
 }
 
 #[test]
-fn a_manifest_without_sense_is_refused_with_its_path() {
+fn a_malformed_manifest_is_refused_with_its_path() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path(), fast()).unwrap().close().unwrap();
     let path = dir.path().join("tidewire.json");
@@ -60,7 +60,7 @@ fn what_is_no_recording_is_said_to_be_none() {
 }
 
 #[test]
-fn a_second_writer_is_told_who_writes() {
+fn a_second_writer_learns_the_lock_holder() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), fast()).unwrap();
     let error = Store::open(dir.path(), fast()).unwrap_err();

@@ -10,8 +10,8 @@ use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta, verify};
 
-/// Does `work` as a user who owns nothing here. Users are a matter of threads to the kernel.
-fn as_nobody<R: Send>(work: impl FnOnce() -> R + Send) -> Option<R> {
+/// Runs `work` as a user who owns nothing here. To the kernel, the user id is per thread.
+fn as_other_user<R: Send>(work: impl FnOnce() -> R + Send) -> Option<R> {
     if !rustix::process::geteuid().is_root() {
         tidewire_skip::skip!("it takes root to become another user");
         return None;
@@ -73,8 +73,8 @@ fn chmod(dir: &Path, mode: u32) {
 fn another_user_reads_while_it_is_written_and_changes_nothing() {
     let (_root, dir, store) = recording();
     let before = state(&dir);
-    let found = as_nobody(|| {
-        fs::write(dir.join("mine"), "").expect_err("it is somebody else's");
+    let found = as_other_user(|| {
+        fs::write(dir.join("mine"), "").expect_err("another user owns it");
         (read_all(&dir, "raw").len(), verify(&dir, |_| {}).unwrap().problems)
     });
     if let Some((samples, problems)) = found {
@@ -82,7 +82,7 @@ fn another_user_reads_while_it_is_written_and_changes_nothing() {
     }
     assert_eq!(state(&dir), before);
     store.close().unwrap();
-    assert_eq!(as_nobody(|| read_all(&dir, "raw").len()).unwrap_or(300), 300);
+    assert_eq!(as_other_user(|| read_all(&dir, "raw").len()).unwrap_or(300), 300);
 }
 
 #[test]
@@ -90,30 +90,32 @@ fn a_folder_closed_to_writing_is_read() {
     let (_root, dir, store) = recording();
     store.close().unwrap();
     chmod(&dir, 0o555);
-    assert_eq!(as_nobody(|| read_all(&dir, "raw").len()).unwrap_or(300), 300);
+    assert_eq!(as_other_user(|| read_all(&dir, "raw").len()).unwrap_or(300), 300);
     assert_eq!(read_all(&dir, "raw").len(), 300);
     chmod(&dir, 0o755);
 }
 
 #[test]
-fn who_may_not_read_is_told_what_helps() {
+fn a_denied_read_names_the_remedy() {
     let (_root, dir, store) = recording();
     store.close().unwrap();
     // As a strict umask leaves them.
     for entry in files(&dir.join("parts")) {
         fs::set_permissions(entry, Permissions::from_mode(0o600)).unwrap();
     }
-    let told = |error: StoreError| error.to_string();
+    let message = |error: StoreError| error.to_string();
     let remedy = format!(
         "it belongs to user id 0: read it as that user, or let others read it: `chmod -R a+rX {}`",
         dir.display()
     );
-    let Some(error) = as_nobody(|| told(StoreReader::open(&dir).unwrap_err())) else { return };
+    let Some(error) = as_other_user(|| message(StoreReader::open(&dir).unwrap_err())) else {
+        return;
+    };
     assert!(error.contains(".tws: cannot open: ") && error.ends_with(&remedy), "{error}");
-    let error = as_nobody(|| told(Store::open(&dir, lazy()).unwrap_err())).unwrap();
+    let error = as_other_user(|| message(Store::open(&dir, lazy()).unwrap_err())).unwrap();
     assert!(error.ends_with("user id 0: record into a folder of your own"), "{error}");
     chmod(&dir, 0o700);
-    let error = as_nobody(|| told(StoreReader::open(&dir).unwrap_err())).unwrap();
+    let error = as_other_user(|| message(StoreReader::open(&dir).unwrap_err())).unwrap();
     assert!(error.ends_with(&remedy), "{error}");
 }
 

@@ -1,4 +1,4 @@
-//! Recordings are made smaller, and lose what somebody wants gone: nothing else changes, also where the program is killed.
+//! Compaction and deletion change nothing else, also if the process is killed.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -18,7 +18,7 @@ const DIR: &str = "TIDEWIRE_COMPACT_VICTIM";
 fn scattered(dir: &Path) -> Model {
     let (mut model, mut random) = (Model::new(), StdRng::seed_from_u64(2));
     for round in 0..7 {
-        // Closed before they are joined.
+        // Closed before they are compacted.
         let store = Store::open(dir, lazy()).unwrap();
         let topic = store.register_topic(&vibration_topic()).unwrap();
         let mut batch = store.batch();
@@ -76,7 +76,7 @@ fn a_killed_compaction_changes_nothing() {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "upkeep::victim", "--test-threads=1"])
+            .args(["--exact", "maintenance::victim", "--test-threads=1"])
             .env(DIR, &own)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -128,7 +128,7 @@ fn format_1(to: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_recording_of_format_1_is_looked_after_as_well() {
+fn a_recording_of_format_1_is_maintained_as_well() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = format_1(scratch.path());
     let before = readable(&dir);

@@ -6,13 +6,13 @@ use std::process::{Command, Stdio};
 use crate::common::*;
 use tidewire_store::{Store, TopicMeta};
 
-const SHARD: &str = "TIDEWIRE_TEST_SHARD";
+const INDEX: &str = "TIDEWIRE_TEST_SHARD";
 
 /// Not a test of its own: the reader that gets killed.
 #[test]
 fn reads_until_it_is_killed() {
-    let Some(dir) = std::env::var_os(SHARD) else { return };
-    // SAFETY: the file is a shard that LMDB alone changes, and this process opens it once.
+    let Some(dir) = std::env::var_os(INDEX) else { return };
+    // SAFETY: only LMDB changes the index, and this process opens it once.
     let env =
         unsafe { heed::EnvOpenOptions::new().map_size(1 << 30).open(Path::new(&dir)) }.unwrap();
     let _reading = env.read_txn().unwrap();
@@ -36,8 +36,8 @@ fn a_reader_that_was_killed_does_not_keep_old_pages() {
         let shard = dir.path().join("index");
         if with_reader {
             let mut reader = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "stale::reads_until_it_is_killed", "--nocapture"])
-                .env(SHARD, &shard)
+                .args(["--exact", "stale_readers::reads_until_it_is_killed", "--nocapture"])
+                .env(INDEX, &shard)
                 .stdout(Stdio::piped())
                 .spawn()
                 .unwrap();
