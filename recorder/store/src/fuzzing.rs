@@ -4,10 +4,8 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, TypeDescriptor};
 
 use crate::journal::record::SampleHead;
 use crate::journal::segment::{HEADER, Head, JOURNAL_MAGIC, read_header, walk};
-use crate::samples::block::header::BlockHeader;
-use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::OpenBlock;
 use crate::samples::block::{decode, encode, pick};
+use crate::samples::{BlockHeader, OpenBlock, Plan};
 
 /// Walks a journal segment. Returns the number of records and the end of the last one.
 pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> {

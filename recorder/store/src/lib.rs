@@ -44,7 +44,6 @@ mod v1;
 
 pub use base::{error, json, manifest, mount, options};
 pub use maintenance::{checkpoint, repair};
-
 pub use replication::volumes;
 
 pub use base::error::StoreError;
@@ -86,7 +85,7 @@ pub use tidewire_table::{
 /// let seq = store.write(batch)?;
 /// store.wait(seq)?; // now it is on disk
 ///
-/// // Anyone may read beside the writer.
+/// // A reader needs no lock.
 /// let reader = tidewire_store::StoreReader::open(dir.path())?;
 /// assert_eq!(reader.tables().catalog(), store.tables().catalog());
 /// let view = store.tables().view(&TableName::new("weather"), &(i64::MIN..=i64::MAX))?;

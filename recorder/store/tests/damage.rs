@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::common::folder::{copy, parts};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -44,13 +45,6 @@ fn only_file(dir: &Path) -> PathBuf {
     let mut files: Vec<PathBuf> = fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).collect();
     assert_eq!(files.len(), 1, "{files:?}");
     files.remove(0)
-}
-
-fn parts(dir: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(dir.join("parts")).unwrap();
-    let mut found: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-    found.sort();
-    found
 }
 
 /// What can be read, and how many errors came with it.
@@ -251,19 +245,6 @@ fn random_bytes_anywhere_never_panic() {
         }
         if let Ok(store) = Store::open(dir.path(), lazy()) {
             store.abandon();
-        }
-    }
-}
-
-fn copy(from: &Path, to: &Path) {
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            fs::create_dir(&target).unwrap();
-            copy(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), &target).unwrap();
         }
     }
 }

@@ -11,8 +11,7 @@ use crate::common::*;
 use tidewire_store::files::{Files, LogFile, OsFiles};
 use tidewire_store::{Store, StoreOptions, TopicMeta};
 
-/// The names that are durable, by folder, and what a power loss would have taken when the first
-/// segment of the journal went.
+/// The names that are durable, by folder, and what a power loss would have taken when the first segment of the journal went.
 #[derive(Debug, Default)]
 struct Disk {
     durable: Mutex<HashMap<PathBuf, HashSet<OsString>>>,

@@ -1,8 +1,9 @@
 //! Rare cases: copies made at the wrong moment, unreadable files, and writes during a deletion.
 
 use crate::common;
+use crate::common::folder::{copy, parts};
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+
 use std::time::{Duration, Instant};
 
 use crate::common::{fast, lazy, sample};
@@ -40,25 +41,6 @@ fn rows(tables: &Tables, table: &str) -> Vec<(i64, f64)> {
     })
     .unwrap();
     found
-}
-
-fn parts(dir: &Path) -> Vec<PathBuf> {
-    let files = std::fs::read_dir(dir.join("parts")).unwrap();
-    let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-    files.sort();
-    files
-}
-
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(std::fs::copy(entry.path(), to).unwrap()),
-        }
-    }
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Readers that may read and nothing else: another user, a folder that is closed to writing, a
-//! read-only file system.
+//! Readers that may read and nothing else: another user, a folder that is closed to writing, a read-only file system.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

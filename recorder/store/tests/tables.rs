@@ -1,5 +1,4 @@
-//! Tables through the journal, files, merges, deletions and restarts, beside a map that cannot be
-//! wrong.
+//! Tables through the journal, files, merges, deletions and restarts, beside a map that cannot be wrong.
 
 use crate::common;
 use std::ops::ControlFlow;

@@ -16,7 +16,6 @@ use std::{fs, io};
 
 use super::layout::MANIFEST;
 
-/// An operation on a recording failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -127,7 +126,6 @@ fn remedy(path: &Path, doing: &str, source: &io::Error) -> String {
     )
 }
 
-/// RFC 3339, to the second.
 fn time(ns: i64) -> jiff::Timestamp {
     jiff::Timestamp::from_second(ns.div_euclid(1_000_000_000)).unwrap_or_default()
 }
@@ -145,6 +143,14 @@ impl StoreError {
     ) -> impl FnOnce(heed::Error) -> Self + use<> {
         let dir = dir.to_owned();
         move |source| Self::Shard { dir, doing, source }
+    }
+
+    /// The offset and the description of damage. Any other error is reported at offset 0.
+    pub(crate) fn into_damage(self) -> (u64, String) {
+        match self {
+            Self::Damaged { offset, what, .. } => (offset, what),
+            other => (0, other.to_string()),
+        }
     }
 
     pub(crate) fn damaged(file: &Path, offset: u64, what: impl Into<String>) -> Self {

@@ -20,7 +20,6 @@ use crate::files::{self, Files};
 
 pub use super::layout::MANIFEST;
 
-/// The format version of a new recording.
 pub const FORMAT_VERSION: u64 = 2;
 
 /// The format version of a recording that has [volumes](crate::volumes).
@@ -30,7 +29,6 @@ pub const WITH_VOLUMES: u64 = 3;
 /// higher one.
 pub const WITH_EXCERPTS: u64 = 4;
 
-/// The recording's fixed properties.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Always `"tidewire recording"`.
@@ -57,7 +55,6 @@ impl Manifest {
         }
     }
 
-    /// Reads and checks the manifest of a recording.
     pub fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = path(dir);
         let text = match fs::read(&path) {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// What is wrong with a file that is newer than the index.
+/// The problem of a file that is newer than the index.
 pub(crate) const UNLISTED: &str =
     "the index does not list this file, and the journal does not have its rows";
 

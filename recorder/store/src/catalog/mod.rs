@@ -12,7 +12,7 @@
 pub(crate) mod offers;
 pub(crate) mod retention;
 pub(crate) mod schema;
-pub(crate) mod series;
+mod series;
 pub(crate) mod tables;
 
 use std::collections::HashMap;
@@ -25,7 +25,10 @@ use tidewire_idl::TypeDescriptor;
 use crate::StoreError;
 use crate::journal::record::{self, Record};
 use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, Head};
-use series::Named;
+
+pub(crate) use retention::{Free, Retention, cutoff, selects};
+pub(crate) use series::Named;
+pub(crate) use tables::{Database, Policy, Table, put_database};
 
 pub const CATALOG: &str = "catalog.twl";
 

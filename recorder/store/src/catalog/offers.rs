@@ -24,7 +24,6 @@ struct Offer {
     writers: Vec<String>,
 }
 
-/// The different offers of a topic's writers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Offers {
     all: Vec<Qos>,
@@ -37,12 +36,11 @@ impl Offers {
         &self.all
     }
 
-    /// Which of them a writer made.
+    /// The position of a writer's offer in [`Self::all`].
     pub fn index_of(&self, writer: &Guid) -> usize {
         self.of_writer.get(writer).copied().unwrap_or(0)
     }
 
-    /// Whether two offers serve the same readers in the same way.
     pub fn are_alike(a: &Qos, b: &Qos) -> bool {
         (
             a.reliability.is_reliable(),
@@ -69,7 +67,6 @@ impl TopicMeta {
         Vec::deserialize(&self.qos["offers"]).ok().or_else(only).unwrap_or_default()
     }
 
-    /// What its writers offered.
     pub fn offers(&self) -> Offers {
         let mut offers = Offers::default();
         for (at, Offer { qos, writers }) in self.listed_offers().into_iter().enumerate() {

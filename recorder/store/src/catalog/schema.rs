@@ -16,12 +16,11 @@ pub struct Schema {
 }
 
 impl TopicMeta {
-    /// Whether it is a topic of ROS 2.
     pub fn is_ros(&self) -> bool {
         is_ros(&self.name, &self.type_name)
     }
 
-    /// How other programs are to see it.
+    /// Its schema for other programs.
     pub fn schema(&self) -> Schema {
         let (ros, ty) =
             (ros_topic(&self.name).zip(ros_type(&self.type_name)), self.descriptor.as_ref());

@@ -11,7 +11,6 @@ use tidewire_table::{DATABASE, POLICY, TableName};
 pub struct Named {
     /// `cpu`, `telegraf.cpu` or `telegraf.week.cpu`
     pub title: String,
-    /// Its full name.
     pub name: TableName,
 }
 
@@ -36,7 +35,6 @@ impl Catalog {
         table.policy == database.map_or(POLICY, |database| &database.default)
     }
 
-    /// The tables of a database.
     pub fn tables_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a TableName> {
         let from = self.tables.range(TableName::of(database, "", "")..);
         from.take_while(move |table| table.database == database)
@@ -69,7 +67,6 @@ pub struct Catalog {
 /// A namespace for tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
-    /// Its retention policies by name.
     pub policies: BTreeMap<String, Policy>,
     /// The default retention policy.
     pub default: String,
@@ -124,7 +121,6 @@ pub fn put_database(all: &mut BTreeMap<String, Database>, name: &str, database: 
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     #[test]

@@ -8,7 +8,7 @@ use super::keys::SampleFilter;
 use super::matching;
 use super::predicate::{Deletion, Predicate};
 use crate::reader::scan::Scan;
-use crate::rows::file::table_error;
+use crate::rows::table_error;
 use crate::{StoreError, StoreReader};
 
 impl Deletion {

@@ -42,11 +42,11 @@ use parking_lot::MutexGuard;
 use tidewire_table::{DATABASE, POLICY, TableName, TableView};
 
 use crate::StoreError;
-use crate::base::time::now_ns;
-use crate::engine::shared::Shared;
-use crate::index::marks::{add, source_of};
-use crate::index::ranges::Ranges;
-use crate::rows::snapshot::Tables;
+use crate::base::now_ns;
+use crate::engine::Shared;
+use crate::index::marks::add;
+use crate::index::{Ranges, source_of};
+use crate::rows::Tables;
 use keys::SampleFilter;
 use predicate::Predicate;
 
@@ -147,24 +147,13 @@ impl Shared {
                 (matching(&view, predicate, &deletion.times()), target.keeps_rollups);
             let extent = if series.is_empty() { Ranges::default() } else { Ranges::of(&view) };
             let extent = extent.within(&deletion.times().into());
-            selected.push(Selected {
-                table: table.clone(),
-                is_topic: false,
-                keeps_rollups,
-                series,
-                extent,
-            });
+            let table = table.clone();
+            selected.push(Selected { table, is_topic: false, keeps_rollups, series, extent });
         }
         for table in self.topic_names().into_iter().map(TableName::new) {
-            if let Some(Target { keeps_rollups, .. }) = predicate.target(&table, true, default) {
-                let (keeps_rollups, extent) = (*keeps_rollups, deletion.times().into());
-                selected.push(Selected {
-                    table,
-                    is_topic: true,
-                    keeps_rollups,
-                    series: Vec::new(),
-                    extent,
-                });
+            if let Some(&Target { keeps_rollups, .. }) = predicate.target(&table, true, default) {
+                let (series, extent) = (Vec::new(), deletion.times().into());
+                selected.push(Selected { table, is_topic: true, keeps_rollups, series, extent });
             }
         }
         Ok(selected)

@@ -8,7 +8,6 @@ use tidewire_table::{DATABASE, TableName};
 
 use crate::StoreError;
 
-/// Rows and samples to delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deletion {
     /// Topics belong to the default database.
@@ -24,10 +23,8 @@ pub struct Deletion {
     pub now: i64,
 }
 
-/// Some tables and topics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
-    /// Their names.
     pub name: Text,
     /// `None`: all retention policies.
     pub policy: Option<String>,
@@ -56,15 +53,12 @@ pub enum Term {
     Tag(String, Text),
     /// Two tags have one value, which is not empty.
     Same(String, String),
-    /// The last operand is false.
+    /// The operators take their operands from the top of the stack.
     Not,
-    /// The last two operands are true.
     And,
-    /// One of the last two operands is true.
     Or,
 }
 
-/// A deletion with its regular expressions compiled.
 pub struct Predicate<'d> {
     pub deletion: &'d Deletion,
     patterns: HashMap<&'d str, Regex>,

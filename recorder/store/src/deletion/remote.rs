@@ -1,9 +1,8 @@
 //! Deleting from offloaded volumes.
 
 use crate::StoreError;
-use crate::engine::shared::Shared;
-use crate::index::remote::Removal;
-use crate::index::volumes::{Content, Volumes};
+use crate::engine::Shared;
+use crate::index::{Content, Removal, Volumes};
 
 impl Shared {
     /// Removes data from offloaded volumes, and returns the number of rows and samples. The caller holds the rewrite lock.

@@ -12,13 +12,10 @@ use tidewire_table::{TableName, Value, Want};
 use super::predicate::{Deletion, Predicate};
 use super::{Selected, matching};
 use crate::StoreError;
-use crate::engine::shared::Shared;
-use crate::index::marks::{add, rollup_table, source_of};
-use crate::index::ranges::{Ranges, floor};
-use crate::index::rollup::ROWS;
-use crate::rows::batch::tags_of;
-use crate::rows::file::table_error;
-use crate::rows::snapshot::Tables;
+use crate::engine::Shared;
+use crate::index::marks::add;
+use crate::index::{ROWS, Ranges, floor, rollup_table, source_of};
+use crate::rows::{Tables, table_error, tags_of};
 
 impl Shared {
     /// Before anything is removed: marks the windows dirty, or the rows as expired where their rollups stay.

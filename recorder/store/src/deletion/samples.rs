@@ -6,16 +6,12 @@ use std::sync::Arc;
 
 use crate::StoreError;
 use crate::catalog::TopicMeta;
-use crate::engine::shared::Shared;
-use crate::index::Kind;
-use crate::index::remote::{Removal, SampleTest};
+use crate::engine::Shared;
+use crate::index::{Kind, Removal, SampleTest};
 use crate::samples::block::decode;
-use crate::samples::block::encode::{Sealed, encode};
-use crate::samples::file::SampleFile;
-use crate::samples::merge::select;
-use crate::v1::key::BlockKey;
-use crate::v1::path;
-use crate::v1::shard::{Content, content};
+use crate::samples::block::encode::encode;
+use crate::samples::{SampleFile, Sealed, select};
+use crate::v1::{BlockKey, Content, content, path};
 
 /// The series of a topic, each with its description and collection point.
 type TopicSeries = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
@@ -74,15 +70,7 @@ impl Shared {
             if less == 0 {
                 continue;
             }
-            let blocks: Vec<_> = kept.iter().map(|(series, sealed)| (*series, sealed)).collect();
-            let entries = self.write_samples(entry.seq, &[entry.number], &blocks)?;
-            self.publish(
-                |listing| {
-                    listing.parts.retain(|other| *other != entry);
-                    listing.parts.extend(entries);
-                },
-                |_| {},
-            )?;
+            self.replace_blocks(entry, &kept)?;
             gone += less;
         }
         Ok(gone + self.delete_in_shards(&selection, through)?)

@@ -6,13 +6,10 @@ use std::sync::Arc;
 use tidewire_table::{POLICY, TableName, part};
 
 use crate::StoreError;
-use crate::engine::shared::Shared;
-use crate::index::marks::{Rolled, rollup_table, source_of};
-use crate::index::ranges::Ranges;
-use crate::index::remote::Removal;
+use crate::engine::Shared;
+use crate::index::{Ranges, Removal, Rolled, rollup_table, source_of};
 use crate::maintenance::compaction::rewrite::Omit;
-use crate::rows::batch::tags_of;
-use crate::rows::memtable::Memtable;
+use crate::rows::{Memtable, tags_of};
 
 /// Holds back writers of rows until it is dropped.
 struct Pause<'a>(&'a Shared);

@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::base::worker::Refusal;
-use crate::catalog;
+use crate::base::{JOURNAL, Refusal};
 use crate::files::{self, LogFile};
 use crate::journal::queue::{Batch, MARK};
 use crate::journal::record;
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
+use crate::recovery::RecoveredJournal;
+use crate::{StoreOptions, catalog};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A smaller obsolete segment stays open.
@@ -46,23 +47,13 @@ struct Work {
 }
 
 impl Committer {
-    pub fn new(
-        shared: Arc<Shared>,
-        journal: JournalWriter,
-        damaged: Vec<PathBuf>,
-        durable: u64,
-        rewrite_catalog: bool,
-    ) -> Self {
-        Self {
-            shared,
-            journal,
-            damaged,
-            catalog: None,
-            free_checked: None,
-            spare: Vec::new(),
-            durable,
-            rewrite_catalog,
-        }
+    pub fn new(shared: Arc<Shared>, recovered: RecoveredJournal) -> Self {
+        let RecoveredJournal { segments, damaged, last_seq: durable, rewrite_catalog } = recovered;
+        let StoreOptions { files, fsync, segment_bytes, .. } = shared.options.clone();
+        let dir = shared.dir.join(JOURNAL);
+        let journal = JournalWriter::new(files, dir, fsync, segment_bytes, segments);
+        let (catalog, free_checked, spare) = Default::default();
+        Self { shared, journal, damaged, catalog, free_checked, spare, durable, rewrite_catalog }
     }
 
     pub fn run(mut self) {
@@ -175,7 +166,6 @@ impl Committer {
                     if state.journal.worker.fail(refusal.clone()) {
                         tracing::error!(error = %refusal.error(0), "journal");
                     }
-
                     let give_up = state.closing;
                     drop(state);
                     self.shared.progress.notify_all();

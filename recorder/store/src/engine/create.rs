@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::layout::{JOURNAL, MANIFEST};
-use crate::base::time::now_ns;
-use crate::manifest::Manifest;
+use crate::base::{JOURNAL, MANIFEST, Manifest, now_ns};
 use crate::{StoreError, StoreOptions, files};
 
 /// Creates the folder if needed, and returns whether it is a recording already.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::shared::Shared;
 use crate::StoreError;
-use crate::catalog::tables::{Database, Policy, put_database};
+use crate::catalog::{Database, Policy, put_database};
 
 impl Shared {
     /// Changes a database durably. `None` stands for one that does not exist.

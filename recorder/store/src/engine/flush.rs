@@ -8,12 +8,10 @@ use tidewire_table::{Run, combine_in_parts};
 
 use super::shared::Shared;
 use crate::StoreError;
-use crate::base::worker::Refusal;
+use crate::base::Refusal;
 use crate::index::{Entry, TableEntry};
-use crate::rows::memtable::Memtable;
-use crate::rows::shipping::Packed;
-use crate::rows::state::TableState;
-use crate::rows::windows::{TableRuns, cut, windows};
+use crate::rows::windows::{cut, windows};
+use crate::rows::{Memtable, Packed, TableRuns, TableState};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the age of the memtable is checked.

@@ -5,7 +5,7 @@
 
 mod append;
 mod commit;
-pub mod create;
+mod create;
 mod databases;
 pub mod feed;
 mod flush;
@@ -13,10 +13,10 @@ mod output;
 mod rewrite_lock;
 mod sample_files;
 mod seal;
-pub mod shared;
+mod shared;
 mod state;
 pub mod stats;
-pub mod write;
+mod write;
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -28,22 +28,23 @@ use std::{fs, io};
 use parking_lot::{Condvar, Mutex};
 use tidewire_table::part::Cache;
 
-use crate::base::layout::{JOURNAL, PARTS};
-use crate::base::worker::WorkerStatus;
+use crate::base::{FORMAT_VERSION, JOURNAL, Manifest, PARTS, WorkerStatus};
 use crate::journal::queue::CommitQueue;
-use crate::journal::write::JournalWriter;
 use crate::lock::WriterLock;
-use crate::manifest::{FORMAT_VERSION, Manifest};
 use crate::recovery::{Recovery, log_recovery, recover};
-use crate::samples::topics::Topics;
-use crate::v1::path::period_ns;
+use crate::samples::Topics;
+use crate::v1::period_ns;
 use crate::{StoreError, StoreOptions, mount};
 use commit::Committer;
 use create::create;
 use flush::Flusher;
 use seal::Sealer;
-use shared::Shared;
 use state::State;
+
+pub(crate) use create::prepare;
+pub(crate) use output::NewFile;
+pub(crate) use shared::Shared;
+pub(crate) use write::Origin;
 
 /// A recording with its lock and its background threads. Dropping it stops them.
 #[derive(Debug)]
@@ -117,7 +118,6 @@ impl Engine {
             is_replica: AtomicBool::new(false),
             clock,
             registry: recovered.registry,
-
             damage: Default::default(),
             progress: Condvar::new(),
             evicted_before: AtomicI64::new(i64::MIN),
@@ -127,21 +127,7 @@ impl Engine {
             period_ns,
             dir,
         });
-        let options = &shared.options;
-        let journal = JournalWriter::new(
-            options.files.clone(),
-            shared.dir.join(JOURNAL),
-            options.fsync,
-            options.segment_bytes,
-            recovered.segments,
-        );
-        let committer = Committer::new(
-            shared.clone(),
-            journal,
-            recovered.damaged,
-            recovered.last_seq,
-            recovered.rewrite_catalog,
-        );
+        let committer = Committer::new(shared.clone(), recovered.journal);
         let sealer = Sealer::new(shared.clone());
         let (flusher, maintained) = (Flusher::new(shared.clone()), shared.clone());
         let threads = vec![

@@ -1,7 +1,7 @@
 //! Writes data files and publishes them in the index.
 
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,33 +9,84 @@ use tidewire_table::part::PartWriter;
 
 use super::shared::Shared;
 use crate::StoreError;
-use crate::base::layout::PARTS;
+use crate::base::PARTS;
 use crate::files::LogFile;
-use crate::index::marks::AllMarks;
-use crate::index::{Entry, Kind, Listing};
-use crate::rows::state::TableState;
+use crate::index::{AllMarks, Entry, Kind, Listing};
+use crate::rows::TableState;
+use crate::samples::Sealed;
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
-/// A row file that is being written.
-pub struct Output<'a> {
+/// A data file under its temporary name. Dropping it before [`Self::finish`] removes it.
+pub struct NewFile<'a> {
     shared: &'a Shared,
-    temporary: PathBuf,
+    number: u64,
+    path: PathBuf,
     file: Box<dyn LogFile>,
-    error: Option<std::io::Error>,
+    len: u64,
+    /// The first error of [`Self::drain`].
+    error: Option<StoreError>,
+    is_finished: bool,
 }
 
-impl Output<'_> {
+impl<'a> NewFile<'a> {
+    pub fn create(shared: &'a Shared) -> Result<Self, StoreError> {
+        shared.confirm_index()?;
+        let number = shared.next_part.fetch_add(1, Ordering::Relaxed);
+        let dir = shared.dir.join(PARTS);
+        std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
+        let path = dir.join(format!("{number}.tmp"));
+        let file = shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
+        Ok(Self { shared, number, path, file, len: 0, error: None, is_finished: false })
+    }
+
+    /// Appends bytes and returns their offset.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<u64, StoreError> {
+        self.file.append(bytes).map_err(StoreError::io(&self.path, "write"))?;
+        self.len += bytes.len() as u64;
+        Ok(self.len - bytes.len() as u64)
+    }
+
     /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the store is abandoned.
     pub fn drain(&mut self, writer: &mut PartWriter) -> ControlFlow<()> {
         if writer.waiting() >= WRITE_BUFFER_BYTES && self.error.is_none() {
-            self.error = self.file.append(&writer.take()).err();
+            self.error = self.append(&writer.take()).err();
         }
-        let abandoned = self.shared.is_abandoned();
-        if self.error.is_some() || abandoned {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
+        let stops = self.error.is_some() || self.shared.is_abandoned();
+        if stops { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Syncs the file and gives it its final name, without listing it.
+    pub fn finish(
+        mut self,
+        kind: Kind,
+        seq: u64,
+        rows: u64,
+        (min, max): (i64, i64),
+    ) -> Result<Entry, StoreError> {
+        let Shared { dir, options, .. } = self.shared;
+        if options.fsync {
+            self.file.sync().map_err(StoreError::io(&self.path, "write"))?;
+        }
+        let entry = Entry { kind, number: self.number, seq, min, max, rows, bytes: self.len };
+        let path = entry.path(dir);
+        options.files.rename(&self.path, &path).map_err(StoreError::io(&path, "rename"))?;
+        // IMPORTANT: the name must be durable before the index lists it.
+        if options.fsync {
+            for dir in [&dir.join(PARTS), dir] {
+                options.files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
+            }
+        }
+        self.is_finished = true;
+        Ok(entry)
+    }
+}
+
+impl Drop for NewFile<'_> {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // If this fails too, the next opening removes the file.
+            let _ = self.shared.options.files.remove(&self.path);
         }
     }
 }
@@ -46,46 +97,15 @@ impl Shared {
         &self,
         seq: u64,
         replaces: Vec<u64>,
-        fill: impl FnOnce(&mut PartWriter, &mut Output<'_>) -> Result<(), StoreError>,
+        fill: impl FnOnce(&mut PartWriter, &mut NewFile<'_>) -> Result<(), StoreError>,
     ) -> Result<Option<Entry>, StoreError> {
-        self.confirm_index()?;
-        let files = &*self.options.files;
-        let number = self.next_part.fetch_add(1, Ordering::Relaxed);
-        let temporary = self.temporary(number)?;
-        let file = files.create(&temporary).map_err(StoreError::io(&temporary, "create"))?;
-        let mut output = Output { shared: self, temporary, file, error: None };
-        let written = self.fill_part(&mut output, number, seq, replaces, fill);
-        if !matches!(written, Ok(Some(_))) {
-            // If this fails too, the next opening removes the file.
-            let _ = files.remove(&output.temporary);
-        }
-        written
-    }
-
-    fn fill_part(
-        &self,
-        output: &mut Output<'_>,
-        number: u64,
-        seq: u64,
-        replaces: Vec<u64>,
-        fill: impl FnOnce(&mut PartWriter, &mut Output<'_>) -> Result<(), StoreError>,
-    ) -> Result<Option<Entry>, StoreError> {
-        let mut writer = PartWriter::new(seq, replaces);
-        fill(&mut writer, output)?;
-        let failed = |output: &Output<'_>| StoreError::io(&output.temporary, "write");
-        if let Some(error) = output.error.take() {
-            return Err(failed(output)(error));
-        }
+        let (mut file, mut writer) = (NewFile::create(self)?, PartWriter::new(seq, replaces));
+        fill(&mut writer, &mut file)?;
+        file.error.take().map_or(Ok(()), Err)?;
         let finished = writer.finish();
-        let Some((min, max)) = finished.times else { return Ok(None) };
-        output.file.append(&finished.bytes).map_err(failed(output))?;
-        if self.options.fsync {
-            output.file.sync().map_err(failed(output))?;
-        }
-        let (rows, bytes) = (finished.rows, finished.len);
-        let entry = Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes };
-        self.name(&output.temporary, &entry)?;
-        Ok(Some(entry))
+        let Some(times) = finished.times else { return Ok(None) };
+        file.append(&finished.bytes)?;
+        file.finish(Kind::Tables, seq, finished.rows, times).map(Some)
     }
 
     /// Writes a data file in one piece and durably, without listing it.
@@ -94,29 +114,16 @@ impl Shared {
         kind: Kind,
         seq: u64,
         rows: u64,
-        (min, max): (i64, i64),
+        times: (i64, i64),
         bytes: &[u8],
     ) -> Result<Entry, StoreError> {
-        self.confirm_index()?;
-        let files = &*self.options.files;
-        let number = self.next_part.fetch_add(1, Ordering::Relaxed);
-        let entry = Entry { kind, number, seq, min, max, rows, bytes: bytes.len() as u64 };
-        let temporary = self.temporary(number)?;
-        let written = files.create(&temporary).and_then(|mut file| {
-            file.append(bytes)?;
-            if self.options.fsync { file.sync() } else { Ok(()) }
-        });
-        let written = written.map_err(StoreError::io(&temporary, "write"));
-        let written = written.and_then(|()| self.name(&temporary, &entry));
-        if written.is_err() {
-            // If this fails too, the next opening removes the file.
-            let _ = files.remove(&temporary);
-        }
-        written.map(|()| entry)
+        let mut file = NewFile::create(self)?;
+        file.append(bytes)?;
+        file.finish(kind, seq, rows, times)
     }
 
     /// Checks that the index accepts commits again. Files that cannot be listed would only fill the disk.
-    pub fn confirm_index(&self) -> Result<(), StoreError> {
+    fn confirm_index(&self) -> Result<(), StoreError> {
         let unconfirmed = self.index.lock().unconfirmed.is_some();
         if unconfirmed { self.publish(|_| {}, |_| {}) } else { Ok(()) }
     }
@@ -129,25 +136,18 @@ impl Shared {
         }
     }
 
-    /// The path of a file until it is complete.
-    pub fn temporary(&self, number: u64) -> Result<PathBuf, StoreError> {
-        let dir = self.dir.join(PARTS);
-        std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
-        Ok(dir.join(format!("{number}.tmp")))
+    /// Lists `new` files in place of `old` ones.
+    pub fn replace_files(&self, old: &[Entry], new: Vec<Entry>) -> Result<(), StoreError> {
+        let change = |listing: &mut Listing| {
+            listing.parts.retain(|entry| !old.contains(entry));
+            listing.parts.extend(new);
+        };
+        self.publish(change, |_| {})
     }
 
-    /// Renames a complete file to its final name.
-    pub fn name(&self, temporary: &Path, entry: &Entry) -> Result<(), StoreError> {
-        let files = &*self.options.files;
-        let path = entry.path(&self.dir);
-        files.rename(temporary, &path).map_err(StoreError::io(&path, "rename"))?;
-        // IMPORTANT: the name must be durable before the index lists it.
-        if self.options.fsync {
-            for dir in [&self.dir.join(PARTS), &self.dir] {
-                files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
-            }
-        }
-        Ok(())
+    /// Replaces a sample file by files with these blocks.
+    pub fn replace_blocks(&self, old: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
+        self.replace_files(&[old], self.write_samples(old.seq, &[old.number], blocks)?)
     }
 
     /// Commits a change to the index, then makes it visible to new snapshots.

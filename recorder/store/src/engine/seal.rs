@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use super::shared::Shared;
 use super::state::State;
 use crate::StoreError;
-use crate::base::worker::Refusal;
-use crate::samples::block::encode::{Sealed, encode, encode_uncompressed};
-use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::OpenBlock;
+use crate::base::Refusal;
+use crate::samples::block::encode::encode;
+use crate::samples::{OpenBlock, Plan, Sealed, encode_uncompressed};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Samples are flushed after this many times `block_age`.
@@ -29,7 +28,6 @@ pub struct Sealer {
     retry_at: Option<Instant>,
 }
 
-/// One round's input.
 struct Round {
     rows: Vec<(OpenBlock, Option<Arc<Plan>>)>,
     /// Set if the round has every sample up to this seq, so that the file is to be written.

@@ -12,16 +12,11 @@ use tidewire_table::{DATABASE, Registry, TableName};
 
 use super::rewrite_lock::RewriteLock;
 use super::state::State;
-use crate::base::problem::Problem;
-use crate::base::time::now_ns;
-use crate::base::worker::WorkerStatus;
-use crate::catalog::retention::{Retention, cutoff};
-use crate::index::Index;
-use crate::index::rollup::Rollup;
-use crate::rows::file::RowFile;
-use crate::rows::shipping::Shipping;
-use crate::rows::snapshot::Tables;
-use crate::samples::block::plan::Plan;
+use crate::base::{Problem, WorkerStatus, now_ns};
+use crate::catalog::{Retention, cutoff};
+use crate::index::{Index, Rollup};
+use crate::rows::{RowFile, Shipping, Tables};
+use crate::samples::Plan;
 use crate::{StoreError, StoreOptions};
 
 #[derive(Debug)]
@@ -56,11 +51,11 @@ pub struct Shared {
     /// The clock of a simulation.
     pub clock: Option<Arc<AtomicI64>>,
     pub registry: Arc<Registry>,
-
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
     /// Wakes threads that wait for a commit, a flush, or the end of backpressure.
     pub progress: Condvar,
+    /// The last seq of the last group commit.
     pub acknowledged: AtomicU64,
     /// The first seq of a bulk load whose files are not listed yet, or `u64::MAX`.
     pub loading: AtomicU64,

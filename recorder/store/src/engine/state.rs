@@ -14,9 +14,8 @@
 
 use super::feed::Subscribers;
 use crate::journal::queue::CommitQueue;
-use crate::rows::state::{FlushControl, TableState};
-use crate::samples::buffer::SampleBuffers;
-use crate::samples::topics::Topics;
+use crate::rows::{FlushControl, TableState};
+use crate::samples::{SampleBuffers, Topics};
 
 #[derive(Debug)]
 pub struct State {

@@ -4,13 +4,12 @@ use std::sync::atomic::Ordering;
 
 use super::shared::Shared;
 use crate::StoreError;
-use crate::base::layout::disk_bytes;
+use crate::base::disk_bytes;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
     /// Samples appended since the store was opened.
     pub samples: u64,
-    /// Their payload bytes.
     pub bytes_in: u64,
     /// Size of the whole recording on disk, journal included.
     pub bytes_on_disk: u64,

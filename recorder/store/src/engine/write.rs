@@ -9,7 +9,8 @@ use super::shared::Shared;
 use super::state::State;
 use crate::StoreError;
 use crate::journal::record::{batch_crc, rows_head, rows_len};
-use crate::rows::batch::{encode, invalid_batch};
+use crate::rows::batch::encode;
+use crate::rows::invalid_batch;
 
 /// How long a writer waits under backpressure before it gets [`StoreError::Busy`].
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);

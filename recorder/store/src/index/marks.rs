@@ -35,7 +35,6 @@ pub struct Marks {
     pub uncounted: Ranges,
 }
 
-/// The rollups of one table or topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Rolled {
@@ -65,25 +64,24 @@ impl Marks {
         Self { uncounted: expired.clone(), expired, ..Self::unbuilt(lost) }
     }
 
-    /// Where rows may have expired.
+    /// The times at which rows may have expired.
     pub fn gone(&self) -> Ranges {
         self.expired.union(&self.lost)
     }
 
-    /// The rollup's own rows of some time are removed.
+    /// Records that the rollup's own rows of these times are removed.
     pub(crate) fn forget(&mut self, times: &Ranges) {
         add(&mut self.dirty, times);
         add(&mut self.lost, &self.expired.within(times));
     }
 }
 
-/// Adds to one of the sets.
 pub(crate) fn add(to: &mut Ranges, more: &Ranges) {
     *to = to.union(more).coarsened(MAX_RANGES);
 }
 
 impl Rolled {
-    /// Where rows may have expired.
+    /// The times at which rows may have expired.
     pub fn gone(&self) -> Ranges {
         self.rollups
             .values()
@@ -92,7 +90,6 @@ impl Rolled {
     }
 }
 
-/// The table that has one rollup of another.
 pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {
     Rollup::new("", every).table(source)
 }

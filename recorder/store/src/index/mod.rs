@@ -20,18 +20,23 @@ use serde::{Deserialize, Serialize};
 use tidewire_table::{Column, Registry, Table, TableName};
 
 use crate::StoreError;
-use crate::base::layout::{INDEX, PARTS};
-use crate::base::time::format_utc;
-use crate::catalog::tables::{Catalog, Database, Table as FullName, put_database};
+use crate::base::{INDEX, PARTS, format_utc};
+use crate::catalog::tables::Catalog;
+use crate::catalog::{Database, Table as FullName, put_database};
 use crate::files::Files;
 use crate::journal::record::{array_at, u64_at};
 use lmdb::DATA;
 use lmdb::pages::PageFile;
 use lmdb::read::{check, read};
 use lmdb::write::EnvWriter;
-use marks::{AllMarks, Rolled, named_source};
-use ranges::Ranges;
-use volumes::Volumes;
+use marks::named_source;
+
+pub(crate) use marks::{AllMarks, Marks, Rolled, rollup_table, source_of};
+pub(crate) use ranges::{Ranges, floor};
+pub(crate) use remote::{RemoteVolumes, Removal, SampleTest};
+pub(crate) use remote_file::{Item, RemoteFile, RemoteFiles, SeriesSummary, TopicName};
+pub(crate) use rollup::{ROWS, Rollup, Windows};
+pub(crate) use volumes::{Content, Stamp, Volume, VolumeState, Volumes};
 
 /// The remedy for a file that is unreadable while the index is rebuilt.
 pub const RESTORE: &str = "what it holds is missing; to get it back, put a whole copy of the file in its place and remove \
@@ -44,11 +49,9 @@ const NEW_DATABASE: u8 = b'N';
 /// LMDB's limit.
 const MAX_KEY_BYTES: usize = 511;
 const PART: u8 = b'P';
-/// The marks of a table's rollups.
 const MARKS: u8 = b'R';
 const TABLE: u8 = b'T';
 
-/// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Tables = 0,
@@ -234,82 +237,47 @@ impl Listing {
         let bad = |what: &str| StoreError::damaged(&index.join(DATA), 0, what);
         read(&index, |view| {
             let mut listing = Self { next: 1, ..Self::default() };
-            if let Some(head) = view.get(HEAD)? {
-                let head = checked(HEAD, &head).filter(|head| head.len() == 24);
-                let head = head.ok_or_else(|| bad("the index has a damaged head"))?;
-                listing.through = u64_at(head, 0);
-                listing.sealed = u64_at(head, 8);
-                listing.next = u64_at(head, 16);
-            }
-            if let Some(value) = view.get(DATABASES)? {
-                let value =
-                    checked(DATABASES, &value).and_then(|value| serde_json::from_slice(value).ok());
-                listing.databases = value.ok_or_else(|| bad("the index has a damaged entry"))?;
-            }
-            view.range(&[NEW_DATABASE], &[NEW_DATABASE + 1], |key, value| {
-                let entry = new_database(key, value);
-                let (name, database) = entry.ok_or_else(|| bad("the index has a damaged entry"))?;
-                put_database(&mut listing.databases, &name, database);
-                Ok(())
-            })?;
-            view.range(&[PART], &[PART + 1], |key, value| {
-                let entry = Entry::read(key, value);
-                listing.parts.push(entry.ok_or_else(|| bad("the index has a damaged entry"))?);
-                Ok(())
-            })?;
-            view.range(&[MARKS], &[MARKS + 1], |key, value| {
-                let entry =
-                    marks(key, value).ok_or_else(|| bad("the index has a damaged entry"))?;
-                Arc::make_mut(&mut listing.marks).extend([entry]);
-                Ok(())
-            })?;
-            view.range(&[TABLE], &[TABLE + 1], |key, value| {
-                let number =
-                    key.get(1..5).map(|key| u32::from_be_bytes([key[0], key[1], key[2], key[3]]));
-                let known =
-                    checked(key, value).and_then(|value| serde_json::from_slice(value).ok());
-                let entry =
-                    number.zip(known).ok_or_else(|| bad("the index has a damaged entry"))?;
-                listing.tables.insert(entry.0, entry.1);
-                Ok(())
+            view.range(&[0], &[u8::MAX], |key, value| {
+                listing.add(key, value).ok_or_else(|| match key {
+                    HEAD => bad("the index has a damaged head"),
+                    _ => bad("the index has a damaged entry"),
+                })
             })?;
             listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
             Ok(listing)
         })
     }
 
-    /// Those entries of a damaged index that can be read.
+    /// The readable entries of a damaged index.
     pub fn salvage(dir: &Path) -> Self {
         let mut listing = Self { next: 1, ..Self::default() };
         let path = dir.join(INDEX).join(DATA);
         let Ok(file) = PageFile::past_damage(&path) else { return listing };
-        let _ = file.salvage(&|_| true, &mut |key, value, _| match (
-            key.first(),
-            checked(key, value),
-        ) {
-            (Some(&PART), Some(_)) => listing.parts.extend(Entry::read(key, value)),
-            (Some(b'H'), Some(head)) if head.len() == 24 => {
-                listing.through = u64_at(head, 0);
-                listing.sealed = u64_at(head, 8);
-                listing.next = u64_at(head, 16);
+        let _ = file.salvage(&|_| true, &mut |key, value, _| _ = listing.add(key, value));
+        listing
+    }
+
+    /// Decodes one entry. They must come in key order. `None` if it is damaged.
+    fn add(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
+        match key {
+            HEAD => {
+                let head = checked(key, value).filter(|head| head.len() == 24)?;
+                [self.through, self.sealed, self.next] = [0, 8, 16].map(|at| u64_at(head, at));
             }
-            (Some(b'D'), Some(json)) => {
-                let known: BTreeMap<_, _> = serde_json::from_slice(json).unwrap_or_default();
-                listing.databases.extend(known);
+            DATABASES => self.databases = serde_json::from_slice(checked(key, value)?).ok()?,
+            [NEW_DATABASE, ..] => {
+                let (name, database) = new_database(key, value)?;
+                put_database(&mut self.databases, &name, database);
             }
-            (Some(&NEW_DATABASE), Some(_)) => {
-                if let Some((name, database)) = new_database(key, value) {
-                    put_database(&mut listing.databases, &name, database);
-                }
-            }
-            (Some(&MARKS), Some(_)) => Arc::make_mut(&mut listing.marks).extend(marks(key, value)),
-            (Some(&TABLE), Some(json)) if key.len() == 5 => {
-                let number = u32::from_be_bytes(array_at(key, 1));
-                listing.tables.extend(serde_json::from_slice(json).ok().map(|it| (number, it)));
+            [PART, ..] => self.parts.push(Entry::read(key, value)?),
+            [MARKS, ..] => Arc::make_mut(&mut self.marks).extend([marks(key, value)?]),
+            [TABLE, ..] => {
+                let number = u32::from_be_bytes(array_at(key.get(1..5)?, 0));
+                self.tables.insert(number, serde_json::from_slice(checked(key, value)?).ok()?);
             }
             _ => {}
-        });
-        listing
+        }
+        Some(())
     }
 
     /// Marks all rollups dirty, after files were lost or found.
@@ -409,7 +377,6 @@ impl Index {
         Ok(())
     }
 
-    /// Returns once its file is closed.
     pub fn close(self) {
         self.writer.close();
     }

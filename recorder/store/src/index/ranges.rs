@@ -58,7 +58,6 @@ impl Ranges {
         Some(self.0.first()?.0..self.0.last()?.1)
     }
 
-    /// Whether it has a time of a range.
     pub fn overlaps(&self, range: &Range<i64>) -> bool {
         let next = self.0.get(self.0.partition_point(|(_, end)| *end <= range.start));
         !range.is_empty() && next.is_some_and(|(start, _)| *start < range.end)

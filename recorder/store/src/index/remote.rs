@@ -48,7 +48,7 @@ pub enum Removal<'a> {
         first: i64,
         last: i64,
     },
-    /// Those samples of a topic that pass a test.
+    /// The samples of a topic that pass a test.
     SomeSamples {
         topic: &'a str,
         first: i64,

@@ -9,8 +9,7 @@ use tidewire_table::TableName;
 use tidewire_table::part::ReadAt;
 
 use super::{Entry, Kind};
-use crate::catalog::tables::Table;
-use crate::catalog::{TopicMeta, descriptor_crc};
+use crate::catalog::{Table, TopicMeta, descriptor_crc};
 
 /// Numbers for remote files, far above those of local ones.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1 << 63);
@@ -47,9 +46,7 @@ pub struct SeriesSummary {
     pub point: String,
     /// Samples, disposes and unregisters included.
     pub samples: u64,
-    /// Data samples.
     pub alive: u64,
-    /// Payload bytes.
     pub bytes: u64,
     /// The first and the last source time, in ns since the Unix epoch.
     pub first: i64,
@@ -79,7 +76,6 @@ pub struct RemoteFile {
 pub type RemoteFiles = Arc<Vec<RemoteFile>>;
 
 impl Item {
-    /// Whether it may have rows of a table.
     pub fn may_have(&self, table: &TableName) -> bool {
         let is_it = |own: &Table| {
             (&own.database, &own.policy, &own.name) == (&table.database, &table.policy, &table.name)

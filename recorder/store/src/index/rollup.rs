@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_table::{POLICY, TableName};
 
 use crate::StoreError;
-use crate::catalog::retention::selects;
+use crate::catalog::selects;
 use crate::files::{self, Files};
 
 const FILE: &str = "rollups.json";
@@ -48,7 +48,7 @@ fn never() -> i64 {
 pub type Windows = BTreeSet<i64>;
 
 impl Rollup {
-    /// Rollups that have nothing yet.
+    /// An empty rollup.
     pub fn new(tables: impl Into<String>, every: i64) -> Self {
         Self {
             tables: tables.into(),
@@ -86,7 +86,7 @@ impl Rollup {
         TableName::of(&*of.database, policy, &*of.name)
     }
 
-    /// Whether it is for a topic or table of this name.
+    /// Whether its pattern matches a topic or table.
     pub fn is_for(&self, name: &str) -> bool {
         selects(&self.tables, name)
     }

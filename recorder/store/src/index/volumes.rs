@@ -62,9 +62,6 @@ pub struct Volumes {
 pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
 
 /// Whether `recording` holds a volume that `other` has offloaded.
-///
-/// # Errors
-/// One of them cannot be read.
 pub fn has_more(recording: &Path, other: &Path) -> Result<bool, StoreError> {
     let (own, other) = (Volumes::read(recording)?, Volumes::read(other)?);
     let lacks = |volume: &Volume| other.get(volume.id).is_some_and(|other| other.away.is_some());
@@ -72,7 +69,7 @@ pub fn has_more(recording: &Path, other: &Path) -> Result<bool, StoreError> {
 }
 
 impl Volumes {
-    /// Those of a recording. Most have none.
+    /// Reads the volumes of a recording. Most have none.
     pub(crate) fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
@@ -83,7 +80,7 @@ impl Volumes {
         json::decode(&bytes).map_err(|what| StoreError::damaged(&path, 0, what))
     }
 
-    /// Returns once they are on disk.
+    /// Writes the list durably.
     pub(crate) fn write(&self, dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
         let path = path(dir);
         files::replace(files, &path, &json::encode(self)).map_err(StoreError::io(&path, "write"))
@@ -98,7 +95,7 @@ impl Volumes {
         self.volumes.iter()
     }
 
-    /// Those up to one of them.
+    /// The volumes up to an id.
     pub(crate) fn through(&self, last: Option<u64>) -> Self {
         let volumes = self.volumes.iter().filter(|volume| Some(volume.id) <= last);
         Self { volumes: volumes.copied().collect() }
@@ -114,7 +111,7 @@ impl Volumes {
         }
     }
 
-    /// Adds one, unless it would have nothing.
+    /// Adds a volume, unless it would be empty.
     pub(crate) fn add(&mut self, volume: Volume) -> bool {
         let is_new =
             self.volumes.last().is_none_or(|last| last.id < volume.id && last.until < volume.until);

@@ -3,12 +3,11 @@
 use std::time::Instant;
 
 use super::record::{MARK_BODY, PREFIX};
-use crate::base::worker::{Refusal, WorkerStatus};
+use crate::base::{Refusal, WorkerStatus};
 
 /// Space for the mark at the head of every group commit.
 pub const MARK: usize = PREFIX + MARK_BODY;
 
-/// A group commit that has not begun.
 #[derive(Debug, Default)]
 pub struct Batch {
     /// Space for a mark, then journal records. Empty if there is nothing to commit.

@@ -2,11 +2,8 @@
 
 use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 
-/// Length and CRC-32 in front of every body.
 pub const PREFIX: usize = 8;
-/// A sample's body before its payload.
 pub const SAMPLE_FIXED: usize = 72;
-/// A mark's body.
 pub const MARK_BODY: usize = 16;
 /// A catalog entry's body before its name or JSON.
 const ENTRY_FIXED: usize = 16;
@@ -20,7 +17,6 @@ const KIND_SERIES: u8 = 4;
 const KIND_RESERVE: u8 = 5;
 const KIND_ROWS: u8 = 6;
 
-/// A sample's fixed part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleHead {
     /// Position in the journal, from 1.
@@ -200,7 +196,6 @@ pub enum Step<'a> {
     Bad,
 }
 
-/// Reads the record at `at`.
 pub fn step(buffer: &[u8], at: usize) -> Step<'_> {
     let rest = &buffer[at.min(buffer.len())..];
     if rest.is_empty() {

@@ -15,10 +15,7 @@ use tidewire_idl::Sample;
 
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
-use crate::samples::block::framed::FramedSample;
-use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
-use crate::samples::buffer::BLOCK_PERIOD_NS;
+use crate::samples::{BLOCK_PERIOD_NS, FramedSample, MAX_BLOCK_SAMPLES, OpenBlock, Plan};
 use crate::{Store, StoreError};
 use workers::{Job, Workers};
 
@@ -73,9 +70,6 @@ struct Frame {
 
 impl Store {
     /// Begins a bulk load.
-    ///
-    /// # Errors
-    /// A thread cannot be started.
     pub fn load(&self) -> Result<Load<'_>, StoreError> {
         let workers = Workers::start(&self.shared)?;
         Ok(Load { store: self, known: HashMap::new(), series: Vec::new(), frame: None, workers })
@@ -92,13 +86,8 @@ impl Load<'_> {
         if size > max {
             return Err(StoreError::TooLarge { bytes: size, max });
         }
-        let mut findings = None;
-        let passes = self.store.inspect(topic, &sample, &mut findings)?;
-        if let Some(findings) = findings {
-            self.store.shared.write(findings)?;
-            if !passes {
-                return Ok(());
-            }
+        if self.store.screen(topic, &sample)?.is_some() {
+            return Ok(());
         }
         let info = sample.info;
         let at = self.series(topic, &info.point)?;
@@ -168,7 +157,6 @@ impl Load<'_> {
         Ok(self.series.len() - 1)
     }
 
-    /// Puts a sample into its open block.
     fn place(&mut self, at: usize, head: &SampleHead, payload: &[u8]) -> Result<(), StoreError> {
         let period = (head.source_time.div_euclid(BLOCK_PERIOD_NS), 0);
         let open = &mut self.series[at].open;

@@ -10,12 +10,9 @@ use parking_lot::{Condvar, Mutex};
 
 use super::writer::Writer;
 use crate::StoreError;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::samples::block::encode::encode;
-use crate::samples::block::framed::{Encoded, Framed, FramedSample};
-use crate::samples::block::plan::Plan;
-use crate::samples::block::rows::OpenBlock;
-use crate::samples::buffer::rows_cost;
+use crate::samples::{Encoded, Framed, FramedSample, OpenBlock, Plan, rows_cost};
 
 /// With more threads, the disk or the source of the samples is the bottleneck.
 const MAX_ENCODERS: usize = 8;

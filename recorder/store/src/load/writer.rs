@@ -10,15 +10,11 @@ use crossbeam_channel::Receiver;
 use super::output::Output;
 use super::workers::{Budget, PendingBlocks};
 use crate::StoreError;
-use crate::base::layout::PARTS;
-use crate::base::worker::Refusal;
-use crate::engine::shared::Shared;
+use crate::base::{Manifest, PARTS, Refusal, WITH_EXCERPTS};
+use crate::engine::Shared;
 use crate::index::Entry;
-use crate::manifest::{Manifest, WITH_EXCERPTS};
 use crate::recovery::coverage::LOADING;
-use crate::samples::block::encode::Sealed;
-use crate::samples::block::framed::Encoded;
-use crate::samples::buffer::BLOCK_PERIOD_NS;
+use crate::samples::{BLOCK_PERIOD_NS, Encoded, Sealed};
 
 /// The first files are listed after this many bytes, so that an early interruption loses little. The size doubles each time.
 const FIRST_FILE_BYTES: u64 = 1 << 20;
@@ -41,17 +37,10 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn new(shared: &'a Shared) -> Self {
-        Self {
-            shared,
-            files: BTreeMap::new(),
-            bytes: 0,
-            samples: 0,
-            enough: FIRST_FILE_BYTES,
-            has_excerpts: false,
-        }
+        let (files, enough) = (BTreeMap::new(), FIRST_FILE_BYTES);
+        Self { shared, files, bytes: 0, samples: 0, enough, has_excerpts: false }
     }
 
-    /// Writes what comes until there is no more.
     pub fn run(
         mut self,
         due: &Receiver<Option<PendingBlocks>>,

@@ -22,15 +22,12 @@ use std::path::{Path, PathBuf};
 use super::verify::files::verify as verify_file;
 use super::verify::{VerifyReport, logs_and_metadata};
 use crate::StoreError;
-use crate::base::layout::{INDEX, JOURNAL, MANIFEST};
-use crate::base::problem::Problem;
+use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, Problem};
 use crate::catalog::{self, Catalog};
 use crate::files::OsFiles;
 use crate::index::lmdb::DATA;
-use crate::index::volumes::{self, Volume, Volumes};
-use crate::index::{Entry, Index, Listing};
+use crate::index::{Entry, Index, Listing, Volume, Volumes, volumes};
 use crate::journal::segment;
-use crate::manifest::Manifest;
 
 /// Retries when the index changes meanwhile.
 const MAX_ATTEMPTS: usize = 1000;
@@ -42,15 +39,11 @@ const METADATA: [&str; 5] =
 /// A data file that the index lists.
 #[derive(Clone, Debug)]
 pub struct DataFile {
-    /// Its path inside the recording.
     pub name: String,
     entry: Entry,
 }
 
 /// The current data files of a recording.
-///
-/// # Errors
-/// It is not a recording, or its index cannot be read.
 pub fn data_files(dir: &Path) -> Result<Vec<DataFile>, StoreError> {
     Manifest::read(dir)?;
     Ok(Listing::read(dir)?.parts.into_iter().map(DataFile::new).collect())
@@ -74,7 +67,6 @@ impl DataFile {
 /// An open file of a checkpoint. Its first `len` bytes do not change any more.
 #[derive(Debug)]
 pub struct OpenFile {
-    /// Its path inside the recording.
     pub name: String,
     /// The file, which stays readable after it was removed.
     pub file: File,
@@ -87,7 +79,6 @@ pub struct OpenFile {
 pub struct Checkpoint {
     /// Those that the caller has copied already are not open.
     pub data: Vec<(DataFile, Option<OpenFile>)>,
-    /// All other files.
     pub files: Vec<OpenFile>,
     /// Volumes that are in a tier or on other recorders.
     pub away: Vec<Volume>,
@@ -95,9 +86,6 @@ pub struct Checkpoint {
 
 impl Checkpoint {
     /// Takes a checkpoint. It writes a copy of the index into the empty folder `scratch`.
-    ///
-    /// # Errors
-    /// It is not a recording, or one of its files is missing or unreadable.
     pub fn take(
         dir: &Path,
         scratch: &Path,
@@ -152,9 +140,6 @@ impl Checkpoint {
 }
 
 /// Verifies the files of a checkpoint other than its [`DataFile`]s.
-///
-/// # Errors
-/// It is not a recording.
 pub fn verify_other_files(dir: &Path) -> Result<Vec<Problem>, StoreError> {
     let mut problems = logs_and_metadata(dir)?;
     problems

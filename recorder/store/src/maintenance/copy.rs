@@ -3,10 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::layout::{INDEX, JOURNAL, PARTS};
-use crate::engine::shared::Shared;
+use crate::base::{INDEX, JOURNAL, Manifest, PARTS};
+use crate::engine::Shared;
 use crate::index::Index;
-use crate::manifest::Manifest;
 use crate::{StoreError, catalog};
 
 impl Shared {

@@ -12,8 +12,8 @@ use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, ta
 use super::snapshot::Snapshot;
 use crate::StoreError;
 use crate::catalog::TopicMeta;
-use crate::samples::remote::SampleSource;
-use crate::v1::path::ShardKey;
+use crate::samples::SampleSource;
+use crate::v1::ShardKey;
 
 /// Samples in time order: see [`crate::StoreReader::merged`].
 ///
@@ -42,57 +42,34 @@ pub struct Merged {
     errors: VecDeque<StoreError>,
 }
 
-/// A chunk that has not begun, ordered by its first time and then by arrival.
+/// An entry of a heap, ordered by `place` alone.
 #[derive(Debug)]
-struct Waiting {
-    place: (i64, u64, usize),
+struct Ordered<P, T> {
+    place: P,
     topic: usize,
-    chunk: Chunk,
+    item: T,
 }
 
-impl PartialEq for Waiting {
+/// A chunk that has not begun, ordered by its first time and then by arrival.
+type Waiting = Ordered<(i64, u64, usize), Chunk>;
+/// The next sample of a running chunk, ordered by its position and then by the chunk's slot.
+type Head = Ordered<(Position, usize), Sample>;
+
+impl<P: Ord, T> PartialEq for Ordered<P, T> {
     fn eq(&self, other: &Self) -> bool {
         self.place == other.place
     }
 }
 
-impl Eq for Waiting {}
+impl<P: Ord, T> Eq for Ordered<P, T> {}
 
-impl PartialOrd for Waiting {
+impl<P: Ord, T> PartialOrd for Ordered<P, T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Waiting {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.place.cmp(&other.place)
-    }
-}
-
-#[derive(Debug)]
-struct Head {
-    place: (Position, usize),
-    topic: usize,
-    slot: usize,
-    sample: Sample,
-}
-
-impl PartialEq for Head {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Head {}
-
-impl PartialOrd for Head {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Head {
+impl<P: Ord, T> Ord for Ordered<P, T> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.place.cmp(&other.place)
     }
@@ -206,7 +183,7 @@ impl Merged {
             };
             let place = (first, chunk.header().first_seq, self.waiting.len());
             let topic = self.topic_of(&chunk);
-            self.waiting.push(Reverse(Waiting { place, topic, chunk }));
+            self.waiting.push(Reverse(Waiting { place, topic, item: chunk }));
         }
     }
 
@@ -233,7 +210,9 @@ impl Merged {
             if chunk.is_none() || next.is_some_and(|next| chunk.is_some_and(|chunk| chunk > next)) {
                 return;
             }
-            let Some(Reverse(Waiting { topic, chunk, .. })) = self.waiting.pop() else { return };
+            let Some(Reverse(Waiting { topic, item: chunk, .. })) = self.waiting.pop() else {
+                return;
+            };
             match chunk.samples() {
                 Ok(mut samples) => {
                     samples.retain(|sample| self.wanted.contains(self.order.time(&sample.info)));
@@ -260,7 +239,7 @@ impl Merged {
         match self.running[slot].0.next() {
             Some(sample) => {
                 let place = (self.order.position(&sample.info), slot);
-                self.heads.push(Reverse(Head { place, topic, slot, sample }));
+                self.heads.push(Reverse(Head { place, topic, item: sample }));
             }
             None => {
                 // Its payload buffer goes with the last sample that shares it.
@@ -281,12 +260,12 @@ impl Iterator for Merged {
                 return Some(Err(error));
             }
             if let Some(Reverse(head)) = self.heads.pop() {
-                let ty = &self.running[head.slot].1;
+                let ty = &self.running[head.place.1].1;
                 if !self.last_type.as_ref().is_some_and(|last| Arc::ptr_eq(last, ty)) {
                     self.last_type = Some(ty.clone());
                 }
-                self.advance(head.slot, head.topic);
-                return Some(Ok((head.topic, head.sample)));
+                self.advance(head.place.1, head.topic);
+                return Some(Ok((head.topic, head.item)));
             }
             self.next_source()?;
         }

@@ -46,14 +46,11 @@ use std::sync::Arc;
 use tidewire_table::part::Cache;
 
 use crate::StoreError;
-use crate::base::problem::Problem;
+use crate::base::{Manifest, Problem};
 use crate::catalog::TopicMeta;
-use crate::index::remote::RemoteVolumes;
-use crate::manifest::Manifest;
-use crate::rows::remote::Borrowed;
-use crate::rows::snapshot::Tables;
-use crate::rows::state::TableState;
-use crate::v1::path::period_ns;
+use crate::index::RemoteVolumes;
+use crate::rows::{Borrowed, TableState, Tables};
+use crate::v1::period_ns;
 use refresh::Refresher;
 use snapshot::Snapshot;
 
@@ -64,7 +61,7 @@ pub use scan::{Chunk, Chunks, Scan};
 pub use topics::TopicSummary;
 
 /// A reader of one consistent snapshot, which [`Self::open`] takes and [`Self::refresh`] renews. It has exactly the writes up to
-/// [`Self::through`].
+/// [`Self::through`]. Methods that read data fail if a file is unreadable or damaged.
 #[derive(Debug)]
 pub struct StoreReader {
     manifest: Manifest,
@@ -111,7 +108,6 @@ impl StoreReader {
             through: 0,
             dir,
         };
-
         snapshot.tables.borrowed.set_source(source);
         let mut reader = Self {
             manifest,
@@ -149,8 +145,7 @@ impl StoreReader {
         &self.problems
     }
 
-    /// The topics in order of registration, counts exact for the snapshot unless
-    /// [`Self::require_whole`] says otherwise.
+    /// The topics in order of registration, counts exact for the snapshot unless [`Self::require_whole`] says otherwise.
     pub fn topics(&self) -> Vec<TopicSummary> {
         let mut all = topics::summaries(&self.snapshot);
         for (topic, receptions) in all.iter_mut().zip(self.receptions.iter().cycle()) {
@@ -188,7 +183,6 @@ impl StoreReader {
         all.filter(|meta| meta.name == topic).cloned().collect()
     }
 
-    /// All tables as of the snapshot.
     pub fn tables(&self) -> Tables {
         self.snapshot.tables.snapshot(&self.snapshot.registry, &self.snapshot.cache)
     }

@@ -10,9 +10,8 @@ use tidewire_idl::{Guid, SampleInfo};
 
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::samples::remote::SampleSource;
+use crate::samples::SampleSource;
 
-/// The time that orders samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Order {
@@ -52,7 +51,6 @@ impl Order {
     }
 }
 
-/// The first and the last reception time.
 pub type Span = (i64, i64);
 
 /// The reception times of each readable file and topic of a snapshot.

@@ -2,9 +2,8 @@
 //!
 //! 1. Open every journal segment: an open file keeps its bytes when the writer removes it.
 //! 2. Read the index, and the watermarks of every shard of format 1 that has a new commit.
-//! 3. List the journal again and open what is new. If a segment of step 1 is gone, start over: segments are removed oldest first,
-//! so
-//!    another may have come and gone unseen by step 2.
+//! 3. List the journal again and open what is new. If a segment of step 1 is gone, start over: segments are removed oldest
+//!    first, so another may have come and gone unseen by step 2.
 //! 4. Read the journal from where the last refresh stopped.
 //!
 //! The writer removes a segment only after its records are in files. So step 2 finds what step 1 misses, and step 4 finds what step
@@ -24,22 +23,17 @@ use tidewire_table::{TableName, wire};
 
 use super::snapshot::{Missing, ShardState, Snapshot, TailSample, Topic};
 use crate::StoreError;
-use crate::base::layout::{INDEX, JOURNAL};
-use crate::base::problem::Problem;
-use crate::catalog::series::Named;
-use crate::catalog::{self, Catalog, SeriesMeta};
+use crate::base::{INDEX, JOURNAL, Problem};
+use crate::catalog::{self, Catalog, Named, SeriesMeta};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, read_meta};
 use crate::index::lmdb::read::{View, check, read};
-use crate::index::remote_file::TopicName;
-use crate::index::rollup::Rollup;
-use crate::index::volumes::{Content, Volumes};
-use crate::index::{Entry, Kind, Listing};
+use crate::index::{Content, Entry, Kind, Listing, Rollup, TopicName, Volumes};
+use crate::journal::follows;
 use crate::journal::record::{Record, SampleHead};
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
-use crate::v1::path::{self, period_of};
+use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
+use crate::samples::{Plan, SampleFile};
+use crate::v1::{path, period_of};
 
 /// The journal is read in pieces of this size, so that one buffered sample pins no more than that.
 const READ_CHUNK_BYTES: usize = 1 << 20;
@@ -56,12 +50,10 @@ struct OpenSegment {
     path: PathBuf,
     file: File,
     inode: u64,
-    /// Offset of the first byte not read.
     offset: u64,
     last_seq: u64,
 }
 
-/// Where the last refresh stopped.
 #[derive(Debug, Default)]
 pub struct Refresher {
     segments: Vec<OpenSegment>,
@@ -139,8 +131,7 @@ impl Refresher {
         'again: loop {
             let listed = segment::list(&journal)?;
             let mut segments = Vec::with_capacity(listed.len());
-            for found in listed {
-                let path = found.path;
+            for SegmentFile { first_seq, path } in listed {
                 let file = match File::open(&path) {
                     Ok(file) => file,
                     Err(e) if e.kind() == io::ErrorKind::NotFound => {
@@ -165,14 +156,7 @@ impl Refresher {
                         }
                         known
                     }
-                    None => OpenSegment {
-                        first_seq: found.first_seq,
-                        path,
-                        file,
-                        inode,
-                        offset: 0,
-                        last_seq: 0,
-                    },
+                    None => OpenSegment { first_seq, path, file, inode, offset: 0, last_seq: 0 },
                 });
             }
             self.segments = segments;
@@ -247,10 +231,7 @@ impl OpenSegment {
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             Err(e) => return Err(StoreError::io(&self.path, "read")(e)),
         }
-        Ok(match segment::read_header(&header, JOURNAL_MAGIC) {
-            Head::Good { follows, .. } => Some(follows),
-            _ => None,
-        })
+        Ok(follows(&header))
     }
 
     /// Reads to the end, or to a record that is not whole yet.
@@ -510,9 +491,9 @@ fn read_marks(dir: &std::path::Path, new: bool) -> ShardState {
     let marks =
         |view: &View<'_>| Ok(ShardState { txn: view.txn(), marks: view.marks()?, broken: None });
     let checked = if new { check(dir) } else { Ok(()) };
-    checked.and_then(|()| read(dir, marks)).unwrap_or_else(|error| match error {
-        StoreError::Damaged { offset, what, .. } => ShardState::broken(offset, what),
-        other => ShardState::broken(0, other.to_string()),
+    checked.and_then(|()| read(dir, marks)).unwrap_or_else(|error| {
+        let (offset, what) = error.into_damage();
+        ShardState::broken(offset, what)
     })
 }
 

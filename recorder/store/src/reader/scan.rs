@@ -4,19 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tidewire_idl::{Guid, InstanceState, Sample};
+use tidewire_table::stream::Bad;
 
 use super::snapshot::{Snapshot, TailSample};
 use crate::StoreError;
 use crate::catalog::TopicMeta;
 use crate::index::lmdb::DATA;
 use crate::samples::block::decode;
-use crate::samples::block::header::{BlockHeader, Encoding, Stats};
 use crate::samples::block::pick::{self, Leaves};
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
-use crate::samples::remote::SampleSource;
-use crate::v1::key::{BLOCK, BlockKey, INDEX};
-use crate::v1::path::{ShardKey, period_of};
+use crate::samples::{BlockHeader, Encoding, Plan, SampleFile, SampleSource, Stats};
+use crate::v1::key::INDEX;
+use crate::v1::{BLOCK, BlockKey, ShardKey, period_of};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scan {
@@ -30,7 +28,6 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Everything of a topic.
     pub fn topic(name: impl Into<String>) -> Self {
         Self { topic: name.into(), ..Self::default() }
     }
@@ -100,7 +97,6 @@ enum Source {
 }
 
 impl Chunk {
-    /// Topic, type and descriptor of its samples.
     pub fn topic(&self) -> &Arc<TopicMeta> {
         &self.topic
     }
@@ -120,17 +116,9 @@ impl Chunk {
         self.range.covers(self.header.min_time, self.header.max_time)
     }
 
-    /// Statistics by column, nested members as `a.b` and array elements as `a[0]`; empty for the
-    /// journal's tail and for raw blocks.
+    /// Statistics by column, nested members as `a.b` and array elements as `a[0]`; empty for the journal's tail and for raw blocks.
     pub fn stats(&self) -> Vec<(String, Stats)> {
-        let (snapshot, series) = match &self.source {
-            Source::Block { snapshot, key, .. } => (snapshot, key.series),
-            Source::File { snapshot, file, block } => {
-                (snapshot, file.directory.blocks[*block].series)
-            }
-            Source::Tail(_) => return Vec::new(),
-        };
-        let Some(plan) = plan(snapshot, series) else { return Vec::new() };
+        let Some(plan) = self.plan() else { return Vec::new() };
         plan.stat_names().map(str::to_owned).zip(self.header.stats.iter().copied()).collect()
     }
 
@@ -145,15 +133,9 @@ impl Chunk {
                 samples.sort_by_key(|s| s.info.source_time);
                 samples
             }
-            Source::Block { snapshot, shard, key } => {
-                let plan = plan(snapshot, key.series);
-                let decode = |data: &[u8]| decode::rows(&self.header, data, plan);
-                read_block(snapshot, shard, key, decode)?.into_samples(&self.point)
-            }
-            Source::File { snapshot, file, block } => {
-                let plan = plan(snapshot, file.directory.blocks[*block].series);
-                file.rows(*block, plan)?.into_samples(&self.point)
-            }
+            _ => self
+                .read(|data| decode::rows(&self.header, data, self.plan()))?
+                .into_samples(&self.point),
         };
         if !self.is_whole() {
             samples.retain(|s| self.range.contains(s.info.source_time));
@@ -167,28 +149,15 @@ impl Chunk {
     /// `None` means that the caller has to use [`Self::samples`]: for the journal's tail, and for a block that is damaged, has
     /// disposes, or may have a payload that does not decode as its type.
     pub fn leaves(&self, names: &[&str]) -> Option<Leaves> {
-        let header = &self.header;
-        let plan = match &self.source {
-            Source::Tail(_) => return None,
-            Source::Block { snapshot, key, .. } => plan(snapshot, key.series),
-            Source::File { snapshot, file, block } => {
-                plan(snapshot, file.directory.blocks[*block].series)
-            }
-        };
+        let (header, plan) = (&self.header, self.plan());
         let has = |plan: &Plan| header.encoding == Encoding::Columnar && plan.has(names);
         if header.alive != header.count || !(names.is_empty() || plan.is_some_and(has)) {
             return None;
         }
         // Damage is reported when the caller falls back to the samples.
-        let decode = |data: &[u8]| pick::leaves(header, data, plan, names);
         let mut leaves = match &self.source {
             Source::Tail(_) => return None,
-            Source::Block { snapshot, shard, key } => {
-                read_block(snapshot, shard, key, decode).ok()??
-            }
-            Source::File { file, block, .. } => {
-                file.read(*block, |_, data| decode(data)).ok()??
-            }
+            _ => self.read(|data| pick::leaves(header, data, plan, names)).ok()??,
         };
         if !self.is_whole() {
             leaves.within(self.range.low, self.range.high);
@@ -204,12 +173,7 @@ impl Chunk {
                 times.sort_unstable();
                 Ok(times)
             }
-            Source::Block { snapshot, shard, key } => {
-                read_block(snapshot, shard, key, |data| decode::times(&self.header, data))
-            }
-            Source::File { file, block, .. } => {
-                file.read(*block, |block, data| decode::times(&block.header, data))
-            }
+            _ => self.read(|data| decode::times(&self.header, data)),
         }
     }
 
@@ -233,19 +197,30 @@ impl Chunk {
                 let info = tail.iter().map(|tail| &tail.sample.info);
                 Ok(info.map(|info| (info.writer, info.sequence)).collect())
             }
-            Source::Block { snapshot, shard, key } => {
-                read_block(snapshot, shard, key, |data| decode::writers(&self.header, data))
-            }
-            Source::File { file, block, .. } => {
-                file.read(*block, |block, data| decode::writers(&block.header, data))
-            }
+            _ => self.read(|data| decode::writers(&self.header, data)),
         }
     }
-}
 
-fn plan(snapshot: &Snapshot, series: u32) -> Option<&Plan> {
-    let topic = snapshot.series.get(series as usize)?.topic;
-    snapshot.topics.get(topic.0 as usize)?.plan.as_deref()
+    fn plan(&self) -> Option<&Plan> {
+        let (snapshot, series) = match &self.source {
+            Source::Block { snapshot, key, .. } => (snapshot, key.series),
+            Source::File { snapshot, file, block } => {
+                (snapshot, file.directory.blocks[*block].series)
+            }
+            Source::Tail(_) => return None,
+        };
+        let topic = snapshot.series.get(series as usize)?.topic;
+        snapshot.topics.get(topic.0 as usize)?.plan.as_deref()
+    }
+
+    /// Reads and decodes the block. Callers handle the journal's tail themselves.
+    fn read<R>(&self, decode: impl FnOnce(&[u8]) -> Result<R, Bad>) -> Result<R, StoreError> {
+        match &self.source {
+            Source::Block { snapshot, shard, key } => read_block(snapshot, shard, key, decode),
+            Source::File { file, block, .. } => file.read(*block, |_, data| decode(data)),
+            Source::Tail(_) => unreachable!("the journal's tail has no block"),
+        }
+    }
 }
 
 fn read_block<R>(
@@ -333,7 +308,6 @@ pub fn shards_in<'a>(
     shards.map(|(key, _)| key.clone())
 }
 
-/// The blocks of a shard that belong to the snapshot.
 pub fn shard_chunks(
     snapshot: &Arc<Snapshot>,
     shard: &ShardKey,

@@ -3,9 +3,9 @@
 use super::StoreReader;
 use super::scan::{Range, shard_chunks, shards_in};
 use crate::StoreError;
-use crate::index::rollup::Rollup;
+use crate::index::Rollup;
+use crate::samples::SampleSource;
 use crate::samples::block::decode;
-use crate::samples::remote::SampleSource;
 
 /// Skips damage, which reading the samples reports.
 fn skip_damage(times: Result<Vec<i64>, StoreError>) -> Result<Vec<i64>, StoreError> {

@@ -9,16 +9,12 @@ use tidewire_table::Registry;
 use tidewire_table::part::Cache;
 
 use crate::catalog::{SeriesMeta, TopicMeta};
-use crate::index::Entry;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};
-use crate::index::volumes::Stamp;
-use crate::rows::state::TableState;
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
-use crate::samples::remote::RemoteSampleFile;
-use crate::v1::key::Watermark;
-use crate::v1::path::ShardKey;
+use crate::index::{Entry, Stamp};
+use crate::rows::TableState;
+use crate::samples::{Plan, RemoteSampleFile, SampleFile};
+use crate::v1::{ShardKey, Watermark};
 use crate::{PartitionBy, StoreError};
 
 /// A time range of samples in an unavailable volume.
@@ -38,7 +34,6 @@ pub struct TailSample {
     pub sample: Sample,
 }
 
-/// What was read of a shard.
 #[derive(Debug)]
 pub struct ShardState {
     /// LMDB commit it was read at.
@@ -76,7 +71,6 @@ pub struct Snapshot {
     pub series: Vec<SeriesMeta>,
     pub shards: BTreeMap<ShardKey, Arc<ShardState>>,
     pub tail: Tail,
-    /// Files of samples, by seq.
     pub files: Vec<Arc<SampleFile>>,
     /// Sample files of offloaded volumes.
     pub remote_files: Vec<Arc<RemoteSampleFile>>,

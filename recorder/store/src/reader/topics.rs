@@ -19,7 +19,6 @@ pub struct TopicSummary {
     pub bytes: u64,
     /// Smallest source time, ns since the Unix epoch; `None` without samples.
     pub first: Option<i64>,
-    /// Largest source time.
     pub last: Option<i64>,
     /// Collection points, sorted; also those that a shard is for that cannot be read.
     pub points: Vec<String>,

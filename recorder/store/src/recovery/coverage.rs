@@ -11,23 +11,19 @@ use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
 use crate::StoreError;
-use crate::base::layout::PARTS;
-use crate::index::{self, Entry, Kind, Listing};
+use crate::base::PARTS;
+use crate::index::{self, Kind, Listing};
+use crate::journal::follows;
 use crate::journal::record::Record;
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
-use crate::samples::file::SampleFile;
+use crate::journal::segment::{self, HEADER};
+use crate::samples::SampleFile;
 
 /// Exists in `parts/` while a load lists its files. Their samples are in no journal, and the import can be repeated.
 pub const LOADING: &str = "loading.tmp";
 
 /// The last seq before the first segment, if the index does not reach it. The records in between are missing.
 pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
-    match segment::read_header(segments.first()?, JOURNAL_MAGIC) {
-        Head::Good { follows, .. } if follows > listing.through.max(listing.sealed) => {
-            Some(follows)
-        }
-        _ => None,
-    }
+    follows(segments.first()?).filter(|follows| *follows > listing.through.max(listing.sealed))
 }
 
 /// A file that is newer than the index, and whose rows or samples the journal does not have.
@@ -45,11 +41,11 @@ pub fn only_copy(
                 let part = Part::open(&path, number, &Registry::default(), Arc::new(Cache::new(0)));
                 (Kind::Tables, listing.through, part.ok().map(|part| part.seq()))
             }
-            Some("tws") if !is_loading => {
-                let kind = Kind::Samples;
-                let entry = Entry { kind, number, seq: 0, min: 0, max: 0, rows: 0, bytes: 0 };
-                (kind, listing.sealed, SampleFile::at(&path, entry).ok().map(|it| it.entry.seq))
-            }
+            Some("tws") if !is_loading => (
+                Kind::Samples,
+                listing.sealed,
+                SampleFile::at(&path, number).ok().map(|it| it.entry.seq),
+            ),
             _ => continue,
         };
         let is_newer = seq.map_or(number >= listing.next, |seq| seq > in_files);

@@ -9,13 +9,11 @@ use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
 use super::{Recovery, coverage};
-use crate::base::layout::{INDEX, JOURNAL};
-use crate::base::problem::{LIVE_COPY, Problem, UNLISTED};
-use crate::index::volumes::Volumes;
-use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry};
+use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, UNLISTED};
+use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, Volumes};
 use crate::journal::segment;
-use crate::rows::remote::Borrowed;
-use crate::samples::file::SampleFile;
+use crate::rows::Borrowed;
+use crate::samples::SampleFile;
 use crate::{StoreError, StoreOptions};
 
 /// Opens the index and removes unlisted files, which were being written at the crash or had been replaced. If one of them may hold
@@ -131,16 +129,7 @@ impl Listing {
                 continue;
             }
             if is("tws") {
-                let entry = Entry {
-                    kind: Kind::Samples,
-                    number,
-                    seq: 0,
-                    min: 0,
-                    max: 0,
-                    rows: 0,
-                    bytes: 0,
-                };
-                match SampleFile::at(&path, entry) {
+                match SampleFile::at(&path, number) {
                     Ok(file) => {
                         replaced.extend_from_slice(&file.directory.replaces);
                         listing.sealed = listing.sealed.max(file.entry.seq);

@@ -10,21 +10,15 @@ use std::sync::Arc;
 
 use tidewire_table::{Registry, wire};
 
-use crate::base::layout::JOURNAL;
-use crate::base::problem::Problem;
+use crate::base::{JOURNAL, Problem};
 use crate::catalog::{self, Catalog};
-use crate::index::rollup::Rollup;
-use crate::index::volumes::Volumes;
-use crate::index::{Index, Kind};
+use crate::index::{Index, Kind, Rollup, Volumes};
+use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
-use crate::rows::file::Parts;
-use crate::rows::remote::Borrowed;
-use crate::rows::state::TableState;
-use crate::samples::buffer::SampleBuffers;
-use crate::samples::file::SampleFile;
-use crate::v1::path::{ShardKey, period_of};
-use crate::v1::watermarks::{Marks, highest_watermark, last_series};
+use crate::rows::{Borrowed, Parts, TableState};
+use crate::samples::{SampleBuffers, SampleFile};
+use crate::v1::{Marks, ShardKey, highest_watermark, last_series, period_of};
 use crate::{StoreError, StoreOptions};
 use index::open_index;
 
@@ -49,6 +43,11 @@ pub struct Recovered {
     pub tables: TableState,
     pub registry: Arc<Registry>,
     pub index: Index,
+    pub journal: RecoveredJournal,
+    pub report: Recovery,
+}
+
+pub struct RecoveredJournal {
     pub segments: Vec<SegmentFile>,
     /// Segments to keep as evidence once their records are in files.
     pub damaged: Vec<PathBuf>,
@@ -56,7 +55,6 @@ pub struct Recovered {
     pub rewrite_catalog: bool,
     /// Last seq the journal holds.
     pub last_seq: u64,
-    pub report: Recovery,
 }
 
 pub fn recover(
@@ -121,10 +119,7 @@ pub fn recover(
     for (i, segment) in segments.iter().enumerate() {
         let path = &segment.path;
         let (head, bytes) = &files[i];
-        let next_follows = files.get(i + 1).and_then(|(head, _)| match head {
-            Head::Good { follows, .. } => Some(*follows),
-            _ => None,
-        });
+        let next_follows = files.get(i + 1).and_then(|(_, bytes)| follows(bytes));
         match head {
             Head::Good { .. } => {}
             Head::Short => {
@@ -221,19 +216,8 @@ pub fn recover(
     }
 
     catalog.reserved = floor;
-    Ok(Recovered {
-        floor,
-        catalog,
-        samples,
-        tables,
-        registry,
-        index,
-        segments: kept,
-        damaged,
-        rewrite_catalog,
-        last_seq,
-        report,
-    })
+    let journal = RecoveredJournal { segments: kept, damaged, rewrite_catalog, last_seq };
+    Ok(Recovered { floor, catalog, samples, tables, registry, index, journal, report })
 }
 
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \

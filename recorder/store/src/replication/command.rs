@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 use tidewire_idl::Guid;
 use tidewire_table::TableName;
 
-use crate::catalog::TopicMeta;
-use crate::catalog::tables::{Policy, Table};
-use crate::engine::shared::Shared;
-use crate::rows::batch::tags_of;
+use crate::catalog::{Policy, Table, TopicMeta};
+use crate::engine::Shared;
+use crate::rows::tags_of;
 
 /// What one recorder has captured from the bus. Its peers may have captured it too.
 #[derive(Clone, Debug, PartialEq, Eq)]

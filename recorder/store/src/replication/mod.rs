@@ -61,8 +61,7 @@ use std::sync::Arc;
 use tidewire_idl::SampleInfo;
 
 use crate::deletion::predicate::Deletion;
-use crate::index::remote::RemoteVolumes;
-use crate::index::remote_file::RemoteFiles;
+use crate::index::{RemoteFiles, RemoteVolumes};
 use crate::lock::WriterLock;
 use crate::{StoreError, StoreReader};
 

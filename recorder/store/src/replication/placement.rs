@@ -9,7 +9,6 @@ pub struct Placement {
     pub copies: usize,
     /// The age in seconds at which data is put into volumes.
     pub after_s: u64,
-    /// The volumes, the oldest first.
     pub volumes: Vec<VolumePlacement>,
 }
 

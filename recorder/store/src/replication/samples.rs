@@ -8,7 +8,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 
 use crate::StoreError;
 use crate::catalog::{TopicId, TopicMeta, descriptor_crc};
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 
 /// A topic: `0 u8, keyed u8, checksum of the type descriptor u32, name, type name`. Later samples refer to it by its position.
 const TOPIC: u8 = 0;
@@ -17,7 +17,6 @@ const TOPIC: u8 = 0;
 /// bytes, point, payload`. Texts and bytes have their length in front, as u32.
 const SAMPLE: u8 = 1;
 
-/// Bytes of a sample before its point.
 const FIXED: usize = 61;
 
 const BAD: &str = "the encoded samples are malformed";

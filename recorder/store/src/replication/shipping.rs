@@ -5,11 +5,9 @@ use std::sync::Arc;
 use tidewire_table::part::renumber;
 
 use crate::StoreError;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::index::{Entry, Kind, TableEntry};
-use crate::rows::file::{RowFile, table_error};
-use crate::rows::memtable::Memtable;
-use crate::rows::shipping::ShippedFile;
+use crate::rows::{Memtable, RowFile, ShippedFile, table_error};
 
 impl Shared {
     pub fn take_packed(

@@ -5,9 +5,8 @@ use std::ops::Range;
 
 use tidewire_table::TableName;
 
-use crate::index::rollup::{Rollup, Windows};
-use crate::rows::file::table_error;
-use crate::rows::snapshot::Tables;
+use crate::index::{Rollup, Windows};
+use crate::rows::{Tables, table_error};
 use crate::{StoreError, StoreReader};
 
 /// A complete rollup that ends at a time, so that only its open windows count as changed.

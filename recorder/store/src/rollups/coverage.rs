@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 
 use tidewire_table::TableName;
 
-use crate::index::marks::{AllMarks, Marks, rollup_table};
-use crate::index::ranges::Ranges;
-use crate::index::rollup::{Rollup, Windows};
-use crate::rows::snapshot::Tables;
+use crate::index::{AllMarks, Marks, Ranges, Rollup, Windows, rollup_table};
+use crate::rows::Tables;
 use crate::{StoreError, StoreReader};
 
-/// What one rollup of a table or topic has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Coverage {
@@ -35,7 +32,6 @@ pub struct Coverage {
     pub uncounted: Ranges,
 }
 
-/// The windows as ranges.
 pub(super) fn spans(windows: &Windows, every: i64) -> Ranges {
     windows.iter().map(|start| *start..start.saturating_add(every)).collect()
 }
@@ -48,15 +44,11 @@ pub fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r R
 }
 
 impl Tables {
-    /// What is known of the rollups of each table and topic.
     pub fn marks(&self) -> &AllMarks {
         &self.marks
     }
 
     /// The rollups of a table, the longest windows first.
-    ///
-    /// # Errors
-    /// A file cannot be read.
     pub fn coverage(&self, name: &TableName) -> Result<Vec<Coverage>, StoreError> {
         if Rollup::is_one(name) {
             return Ok(Vec::new());

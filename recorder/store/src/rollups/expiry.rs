@@ -7,19 +7,16 @@ use tidewire_table::TableName;
 
 use super::coverage::{configured, spans};
 use crate::StoreError;
-use crate::engine::shared::Shared;
-use crate::index::Kind;
-use crate::index::marks::{add, source_of};
-use crate::index::ranges::Ranges;
-use crate::index::rollup::Rollup;
-use crate::rows::snapshot::Tables;
+use crate::engine::Shared;
+use crate::index::marks::add;
+use crate::index::{Kind, Ranges, Rollup, source_of};
+use crate::rows::Tables;
 
 /// Rows of a table, or samples of a topic, that are about to expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiring {
     /// A topic counts as a table of the default database.
     pub table: TableName,
-    /// Whether they are samples.
     pub is_topic: bool,
     /// Their times, in ns since the Unix epoch.
     pub times: Range<i64>,

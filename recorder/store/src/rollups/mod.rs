@@ -30,8 +30,8 @@ pub struct Built {
     pub version: u64,
     /// Windows that had to be built.
     pub due: Ranges,
-    /// Those that equal their rows now.
+    /// The windows that equal their rows now.
     pub done: Ranges,
-    /// Those of `done` that cannot represent their rows.
+    /// The windows of `done` that cannot represent their rows.
     pub inexact: Ranges,
 }

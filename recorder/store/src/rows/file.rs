@@ -9,8 +9,7 @@ use tidewire_table::part::{Cache, Part};
 use tidewire_table::{Registry, TableError, TableName};
 
 use crate::StoreError;
-use crate::index::remote_file::RemoteFile;
-use crate::index::{Entry, Kind, Listing};
+use crate::index::{Entry, Kind, Listing, RemoteFile};
 
 #[derive(Debug)]
 pub struct RowFile {
@@ -62,7 +61,6 @@ impl RowFile {
         Ok(part.insert(Arc::new(opened.map_err(table_error)?)).clone())
     }
 
-    /// Whether it may have rows between two times.
     pub fn touches(&self, first: i64, last: i64) -> bool {
         self.entry.min <= last && self.entry.max >= first
     }
@@ -106,7 +104,6 @@ impl Parts {
         Self { files }
     }
 
-    /// Files that may have rows between two times.
     pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<RowFile>> {
         self.files.iter().filter(move |file| file.touches(first, last))
     }

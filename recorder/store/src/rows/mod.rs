@@ -1,10 +1,19 @@
 //! Rows of tables: memtables, `.twp` files, and snapshots of both.
 
 pub mod batch;
-pub mod file;
+mod file;
 pub mod memtable;
-pub mod remote;
+mod remote;
 pub mod shipping;
 pub mod snapshot;
 pub mod state;
 pub mod windows;
+
+pub(crate) use batch::{invalid_batch, tags_of, to_bytes};
+pub(crate) use file::{Parts, RowFile, table_error};
+pub(crate) use memtable::Memtable;
+pub(crate) use remote::Borrowed;
+pub(crate) use shipping::{OnPacked, Packed, ShippedFile, Shipping};
+pub(crate) use snapshot::Tables;
+pub(crate) use state::{FlushControl, TableState};
+pub(crate) use windows::{TableRuns, max_days};

@@ -8,11 +8,10 @@ use parking_lot::{Mutex, RwLock};
 
 use super::file::RowFile;
 use crate::StoreError;
-use crate::catalog::series::Named;
-use crate::index::remote::{RemoteVolumes, find};
-use crate::index::remote_file::{RemoteFiles, TopicName};
-use crate::index::volumes::{Content, Volume};
-use crate::samples::remote::RemoteSampleFile;
+use crate::catalog::Named;
+use crate::index::remote::find;
+use crate::index::{Content, RemoteFiles, RemoteVolumes, TopicName, Volume};
+use crate::samples::RemoteSampleFile;
 
 /// Open files by volume, valid while the volume yields the same remote files.
 type OpenFiles<F> = Mutex<HashMap<u64, (RemoteFiles, Vec<Arc<F>>)>>;
@@ -57,7 +56,6 @@ impl Borrowed {
         }
     }
 
-    /// The files of a volume that have rows.
     pub fn tables(
         &self,
         volume: &Volume,

@@ -11,9 +11,7 @@ use super::memtable::Memtable;
 use super::remote::Borrowed;
 use crate::StoreError;
 use crate::catalog::tables::Catalog;
-use crate::index::marks::AllMarks;
-use crate::index::rollup::Rollup;
-use crate::index::volumes::Volumes;
+use crate::index::{AllMarks, Rollup, Volumes};
 
 /// A snapshot of all tables. Later writes do not change it.
 #[derive(Clone, Debug)]
@@ -64,9 +62,6 @@ impl Tables {
 
     /// A table with its rows in a range of time, and maybe some outside of it; `None` if there is
     /// no such table. Its fields and tags are all there ever were: an empty range is enough for them.
-    ///
-    /// # Errors
-    /// A file cannot be read or is damaged.
     pub fn view(
         &self,
         name: &TableName,

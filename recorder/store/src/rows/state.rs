@@ -11,12 +11,10 @@ use super::memtable::Memtable;
 use super::remote::Borrowed;
 use super::snapshot::Tables;
 use crate::StoreOptions;
-use crate::base::worker::WorkerStatus;
-use crate::catalog::retention::Retention;
+use crate::base::WorkerStatus;
+use crate::catalog::Retention;
 use crate::catalog::tables::Catalog;
-use crate::index::marks::AllMarks;
-use crate::index::rollup::Rollup;
-use crate::index::volumes::Volumes;
+use crate::index::{AllMarks, Rollup, Volumes};
 
 /// The current version of the tables: memtables, files and metadata. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]

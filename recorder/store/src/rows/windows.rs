@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tidewire_table::{Run, Table};
 
-use crate::base::time::DAY;
+use crate::base::DAY;
 
 /// Rows that justify a file of their own.
 const DENSE_ROWS: usize = 1 << 18;

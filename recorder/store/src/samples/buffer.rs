@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
-use crate::base::worker::WorkerStatus;
-use crate::index::volumes::Volumes;
+use crate::base::WorkerStatus;
+use crate::index::Volumes;
 use crate::journal::record::SampleHead;
 
 /// No block spans a multiple of this, so that a clock glitch cannot make one span decades.

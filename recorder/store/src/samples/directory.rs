@@ -1,7 +1,7 @@
 //! The directory at the end of a sample file: its series and blocks.
 
 use super::block::header::BlockHeader;
-use crate::catalog::series::Named;
+use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,7 +33,6 @@ pub struct Total {
 }
 
 impl Directory {
-    /// Counts by series.
     pub fn totals(&self) -> Vec<Total> {
         let add = |total: Total, block: &Block| Total {
             samples: total.samples + u64::from(block.header.count),

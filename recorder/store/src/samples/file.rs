@@ -13,8 +13,8 @@ use super::block::encode::Sealed;
 use super::block::plan::Plan;
 use super::directory::{Block, Directory, Total};
 use crate::StoreError;
-use crate::catalog::series::Named;
-use crate::index::Entry;
+use crate::catalog::Named;
+use crate::index::{Entry, Kind};
 use crate::journal::record::{u32_at, u64_at};
 
 /// First and last bytes of a file.
@@ -67,7 +67,6 @@ pub fn image(
     (out, times)
 }
 
-/// What a file begins with.
 pub fn start() -> [u8; HEADER] {
     let mut out = [0; HEADER];
     out[..8].copy_from_slice(&MAGIC);
@@ -99,7 +98,7 @@ impl SampleFile {
     }
 
     /// Opens an unlisted file and derives its index entry from its directory.
-    pub fn at(path: &Path, entry: Entry) -> Result<Self, StoreError> {
+    pub fn at(path: &Path, number: u64) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(StoreError::io(path, "open"))?;
         let bytes = file.metadata().map_err(StoreError::io(path, "read"))?.len();
         let directory = read_directory(path, &file)?;
@@ -107,7 +106,8 @@ impl SampleFile {
         let min = totals.iter().map(|total| total.min).min().unwrap_or_default();
         let max = totals.iter().map(|total| total.max).max().unwrap_or_default();
         let rows = totals.iter().map(|total| total.samples).sum();
-        let entry = Entry { seq: directory.seq, min, max, rows, bytes, ..entry };
+        let entry =
+            Entry { kind: Kind::Samples, number, seq: directory.seq, min, max, rows, bytes };
         Ok(Self { entry, path: path.to_owned(), directory, totals, file: Some(Arc::new(file)) })
     }
 

@@ -14,7 +14,6 @@ use super::file::SampleFile;
 use crate::StoreError;
 use crate::journal::record::{SampleHead, array_at};
 
-/// The samples of a block, one by one.
 pub fn unpack(
     rows: &Decoded,
     series: u32,

@@ -3,10 +3,22 @@
 //! A block holds samples of one series, and a file holds blocks of many series. `docs/format.md` has the bytes.
 
 pub mod block;
-pub mod buffer;
-pub mod directory;
+mod buffer;
+mod directory;
 pub mod file;
-pub mod merge;
+mod merge;
 pub mod packer;
-pub mod remote;
-pub mod topics;
+mod remote;
+mod topics;
+
+pub(crate) use block::encode::{Sealed, encode_uncompressed};
+pub(crate) use block::framed::{Encoded, Framed, FramedSample};
+pub(crate) use block::header::{BlockHeader, Encoding, Stats};
+pub(crate) use block::plan::Plan;
+pub(crate) use block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
+pub(crate) use buffer::{BLOCK_PERIOD_NS, SampleBuffers, rows_cost};
+pub(crate) use directory::{Block, Directory};
+pub(crate) use file::{SampleFile, image, mend};
+pub(crate) use merge::{merge_blocks, select, unpack};
+pub(crate) use remote::{RemoteSampleFile, SampleSource};
+pub(crate) use topics::Topics;

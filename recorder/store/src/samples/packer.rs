@@ -8,11 +8,9 @@ use super::block::encode::{Sealed, encode};
 use super::block::plan::Plan;
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use super::file::image;
-use crate::catalog::TopicMeta;
-use crate::catalog::series::Named;
+use crate::catalog::{Named, TopicMeta};
 use crate::journal::record::SampleHead;
 
-/// Payload bytes of a block.
 const BLOCK_BYTES: usize = 256 << 10;
 
 /// Makes the bytes of a file that has samples of one topic, which is number 0 in it.

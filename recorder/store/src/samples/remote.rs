@@ -6,9 +6,8 @@ use std::sync::{Arc, OnceLock};
 use super::directory::Total;
 use super::file::SampleFile;
 use crate::StoreError;
-use crate::catalog::series::Named;
-use crate::index::Entry;
-use crate::index::remote_file::{RemoteFile, SeriesSummary, TopicName};
+use crate::catalog::Named;
+use crate::index::{Entry, RemoteFile, SeriesSummary, TopicName};
 
 #[derive(Debug)]
 pub struct RemoteSampleFile {

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::block::plan::Plan;
 use crate::StoreError;
-use crate::catalog::series::Named;
-use crate::catalog::{Catalog, SeriesMeta, TopicId, TopicMeta, put_topic};
+use crate::catalog::{Catalog, Named, SeriesMeta, TopicId, TopicMeta, put_topic};
 use crate::journal::record;
 
 /// Seqs are reserved in the catalog in steps of this many, one fdatasync each.

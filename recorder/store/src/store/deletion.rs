@@ -37,18 +37,12 @@ impl Store {
     }
 
     /// Applies a committed deletion.
-    ///
-    /// # Errors
-    /// The disk fails, or an affected file is damaged.
     pub fn apply_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
         self.shared.delete_where(&Predicate::new(deletion)?, true).map(drop)
     }
 
     /// Removes the samples of a topic in a range of source times, and returns their number. The topic and its type stay registered.
     /// It is not replicated.
-    ///
-    /// # Errors
-    /// The disk fails, or an affected file is damaged.
     pub fn delete_samples(
         &self,
         topic: &str,

@@ -9,8 +9,8 @@ use tidewire_table::TableName;
 
 use super::Store;
 use crate::StoreError;
-use crate::base::problem::Problem;
-use crate::catalog::retention::Retention;
+use crate::base::Problem;
+use crate::catalog::Retention;
 use crate::maintenance::compaction::Compactor;
 use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;

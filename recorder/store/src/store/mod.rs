@@ -42,18 +42,15 @@ use tidewire_idl::Sample;
 use tidewire_table::part::Cache;
 use tidewire_table::{Batch, TableName};
 
-use crate::catalog::tables::{Catalog, Policy};
-use crate::catalog::{TopicId, TopicMeta};
-use crate::engine::Engine;
-use crate::engine::create::prepare;
-use crate::engine::shared::Shared;
+use crate::base::Manifest;
+use crate::catalog::tables::Catalog;
+use crate::catalog::{Policy, TopicId, TopicMeta};
+use crate::engine::{Engine, Shared, prepare};
 use crate::lock::WriterLock;
 use crate::maintenance::compaction::Compactor;
-use crate::manifest::Manifest;
 use crate::replication::Replicator;
 use crate::replication::command::Change;
-use crate::rows::batch::to_bytes;
-use crate::rows::snapshot::Tables;
+use crate::rows::{Tables, to_bytes};
 use crate::{StoreError, StoreOptions};
 use write_hook::Hooks;
 
@@ -69,7 +66,8 @@ pub const CACHE: usize = Cache::SHARED_BYTES;
 
 /// A recording that is open for writing. Writes go to the journal and into memory, and from there to data files in the background.
 ///
-/// All methods may be called from several threads. Those that write fail if the disk does. Dropping the store closes it.
+/// All methods may be called from several threads. They fail if the disk does, or if a file that they need is damaged. Dropping the
+/// store closes it.
 #[derive(Debug)]
 pub struct Store {
     engine: Engine,
@@ -178,9 +176,6 @@ impl Store {
     }
 
     /// Returns once everything up to a journal seq is on disk.
-    ///
-    /// # Errors
-    /// The disk refuses, or the store is closed.
     pub fn wait(&self, seq: u64) -> Result<(), StoreError> {
         self.shared.sync_to(seq).map(drop)
     }
@@ -191,7 +186,6 @@ impl Store {
         state.topics.all().iter().skip(skipped).map(|topic| topic.meta.clone()).collect()
     }
 
-    /// Whether a topic of this name was recorded.
     pub fn has_topic(&self, name: &str) -> bool {
         self.shared.state.lock().topics.all().iter().any(|topic| topic.meta.name == name)
     }
@@ -319,15 +313,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        let mut findings = None;
-        let passes = self.inspect(topic, sample, &mut findings)?;
-        if let Some(findings) = findings {
-            let seq = self.shared.write(findings)?;
-            if !passes {
-                return Ok(seq);
-            }
-        }
-        self.shared.append(topic, sample, false)
+        self.screen(topic, sample)?.map_or_else(|| self.shared.append(topic, sample, false), Ok)
     }
 
     /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].

@@ -10,13 +10,12 @@ use tidewire_table::{Batch, TableName};
 use super::Store;
 use crate::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
-use crate::engine::write::Origin;
-use crate::index::remote::RemoteVolumes;
+use crate::engine::Origin;
+use crate::index::RemoteVolumes;
 use crate::replication::Replicator;
 use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
 use crate::replication::samples::Samples;
-use crate::rows::batch::to_bytes;
-use crate::rows::shipping::{OnPacked, ShippedFile};
+use crate::rows::{OnPacked, ShippedFile, to_bytes};
 
 impl Store {
     /// Sends every later write through the replicator before it is applied. `None` turns replication off.
@@ -146,9 +145,6 @@ impl Store {
     /// Installs files that another replica has flushed, with the rows up to this store's seq `through`. They must have all rows
     /// after the seq `after`, or with `None` all rows that are in no file here. Returns `false` if they do not match the memtable
     /// or are not needed.
-    ///
-    /// # Errors
-    /// The disk fails, or a file is damaged.
     pub fn take_packed(
         &self,
         after: Option<u64>,

@@ -7,13 +7,12 @@ use std::sync::atomic::Ordering;
 use tidewire_table::{Batch, TableName};
 
 use super::Store;
-use crate::catalog::retention::Retention;
-use crate::index::marks::{AllMarks, Marks, Rolled, add, rollup_table};
-use crate::index::ranges::Ranges;
-use crate::index::rollup::{ROWS, Rollup};
+use crate::catalog::Retention;
+use crate::index::marks::add;
+use crate::index::{AllMarks, Marks, ROWS, Ranges, Rolled, Rollup, rollup_table};
 use crate::rollups::coverage::configured;
 use crate::rollups::{Basis, Built};
-use crate::rows::batch::to_bytes;
+use crate::rows::to_bytes;
 use crate::{StoreError, StoreReader};
 
 impl Store {

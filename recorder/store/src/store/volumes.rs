@@ -4,9 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::Store;
 use crate::StoreError;
-use crate::index::Entry;
-use crate::index::remote_file::{Item, RemoteFiles};
-use crate::index::volumes::{Content, VolumeState};
+use crate::index::{Content, Entry, Item, RemoteFiles, VolumeState};
 use crate::replication::volumes::local::Present;
 
 impl Store {
@@ -80,9 +78,6 @@ impl Store {
     }
 
     /// Opens the files of a ready volume for a peer. They stay readable while they are open.
-    ///
-    /// # Errors
-    /// A file cannot be opened.
     pub fn serve_volume(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
         self.shared.serve_volume(id)
     }
@@ -102,9 +97,6 @@ impl Store {
     }
 
     /// Opens a local volume. `None` if it does not exist or is not ready.
-    ///
-    /// # Errors
-    /// A file is unreadable or damaged.
     pub fn open_volume(&self, id: u64) -> Result<Option<Present>, StoreError> {
         self.shared.open_volume(id)
     }

@@ -83,10 +83,20 @@ impl Store {
         Ok(passes)
     }
 
+    /// Inspects a sample and writes the findings. Returns their seq if the sample is rejected.
+    #[inline]
+    pub(crate) fn screen(
+        &self,
+        topic: TopicId,
+        sample: &Sample,
+    ) -> Result<Option<u64>, StoreError> {
+        let mut findings = None;
+        let passes = self.inspect(topic, sample, &mut findings)?;
+        let seq = findings.map(|findings| self.shared.write(findings)).transpose()?;
+        Ok(seq.filter(|_| !passes))
+    }
+
     /// Passes a batch through the write hook, as [`Store::write`] does, unless that has happened already.
-    ///
-    /// # Errors
-    /// The hook fails.
     pub fn run_write_hook(&self, mut batch: Batch) -> Result<Batch, StoreError> {
         if let Some(hook) = self.hooks.hook.get() {
             let rows = batch.release();

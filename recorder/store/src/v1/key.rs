@@ -10,7 +10,7 @@
 //! Numbers are big-endian so that bytes sort as numbers; `start` has its sign bit flipped.
 
 use crate::journal::record::{array_at, u64_at};
-use crate::samples::block::header::BlockHeader;
+use crate::samples::BlockHeader;
 
 /// Tag of a block's data.
 pub const BLOCK: u8 = b'B';
@@ -21,7 +21,6 @@ pub const SERIES: u8 = b'S';
 /// Tag of a series' watermark.
 pub const WATERMARK: u8 = b'W';
 
-/// Bytes of a block key.
 pub const BLOCK_KEY: usize = 21;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,7 +106,6 @@ impl Watermark {
         })
     }
 
-    /// Counts another block in.
     pub fn add(&mut self, header: &BlockHeader) {
         self.seq = self.seq.max(header.last_seq);
         self.samples += u64::from(header.count);

@@ -4,5 +4,10 @@
 
 pub mod key;
 pub mod path;
-pub mod shard;
-pub mod watermarks;
+mod shard;
+mod watermarks;
+
+pub(crate) use key::{BLOCK, BlockKey, SERIES, WATERMARK, Watermark, series_of};
+pub(crate) use path::{ShardKey, period_ns, period_of};
+pub(crate) use shard::{Content, content};
+pub(crate) use watermarks::{Marks, highest_watermark, last_series};

@@ -7,13 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::StoreError;
-use crate::base::time::{format_utc, parse_utc};
+use crate::base::{Manifest, format_utc, parse_utc};
 use crate::index::lmdb::DATA;
-use crate::manifest::Manifest;
 
 pub const SHARDS: &str = "shards";
 
-/// Identifies a shard inside its recording.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShardKey {
     /// Source time divided by the period, rounded down.
@@ -28,7 +26,6 @@ impl ShardKey {
     }
 }
 
-/// The period a source time falls into.
 pub fn period_of(source_time: i64, period_ns: i64) -> i64 {
     source_time.div_euclid(period_ns)
 }

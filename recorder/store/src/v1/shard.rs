@@ -10,7 +10,7 @@ use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};
 use crate::index::lmdb::write::EnvWriter;
-use crate::samples::block::header::BlockHeader;
+use crate::samples::BlockHeader;
 
 /// The contents of a shard.
 #[derive(Default)]
@@ -68,7 +68,6 @@ impl Content {
 }
 
 impl View<'_> {
-    /// The watermarks of all series.
     pub fn marks(&self) -> Result<HashMap<u32, Watermark>, StoreError> {
         let mut marks = HashMap::new();
         self.range(&[WATERMARK], &[WATERMARK + 1], |key, value| {

@@ -61,3 +61,11 @@ pub fn readable(dir: &Path) -> (u64, u64) {
     }
     (samples, values)
 }
+
+/// Everything in `parts/`, sorted.
+pub fn parts(dir: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir.join("parts")).unwrap();
+    let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
+    files.sort();
+    files
+}

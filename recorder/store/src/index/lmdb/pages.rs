@@ -33,7 +33,6 @@ const NO_PAGE: u64 = u64::MAX;
 /// B-trees of 4 KiB pages with more levels than this do not exist.
 const MAX_DEPTH: usize = 24;
 
-/// The newest commit an LMDB file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     pub txn: u64,
@@ -53,7 +52,6 @@ pub struct BadPage {
     pub what: String,
 }
 
-/// Why a file could not be walked.
 #[derive(Debug)]
 pub enum PageError {
     Io(io::Error),
@@ -70,7 +68,6 @@ fn bad<T>(offset: u64, what: impl Into<String>) -> Result<T, PageError> {
     Err(PageError::Bad(BadPage { offset, what: what.into() }))
 }
 
-/// An LMDB data file open for plain reads of one commit.
 pub struct PageFile {
     file: File,
     len: u64,
@@ -99,7 +96,6 @@ impl Span<'_> {
     }
 }
 
-/// An entry of a tree page.
 struct Node<'a> {
     /// Length of a leaf's value, or a child's page number without its top 16 bits.
     low: u64,
@@ -114,7 +110,6 @@ pub fn read_meta(path: &Path) -> Result<Meta, PageError> {
     Ok(PageFile::open(path)?.meta)
 }
 
-/// What a walk has seen so far.
 #[derive(Default)]
 struct Walked {
     pages: HashSet<u64>,

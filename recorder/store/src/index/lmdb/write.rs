@@ -72,7 +72,6 @@ impl EnvWriter {
         written
     }
 
-    /// Returns once the file is closed.
     pub fn close(self) {
         if let Some((env, _)) = self.open {
             env.prepare_for_closing().wait();

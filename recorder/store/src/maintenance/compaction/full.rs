@@ -5,14 +5,12 @@ use std::path::Path;
 
 use super::Compactor;
 use super::picker::Threshold;
-use crate::base::layout::{INDEX, disk_bytes};
-use crate::engine::Engine;
-use crate::engine::shared::Shared;
+use crate::base::{INDEX, Manifest, disk_bytes};
+use crate::engine::{Engine, Shared};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::write::shrink;
 use crate::lock::WriterLock;
-use crate::manifest::Manifest;
-use crate::v1::path::{self, period_ns};
+use crate::v1::{path, period_ns};
 use crate::{StoreError, StoreOptions};
 
 /// The size of a recording before and after a compaction.

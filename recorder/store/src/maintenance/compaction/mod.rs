@@ -11,13 +11,10 @@ use std::time::Duration;
 
 use super::retention::RetentionMemo;
 use crate::StoreError;
-use crate::engine::shared::Shared;
-use crate::index::volumes::Volumes;
-use crate::index::{Entry, Kind};
-use crate::rows::file::RowFile;
-use crate::rows::state::TableState;
-use crate::samples::file::SampleFile;
-use crate::samples::merge::merge_blocks;
+use crate::engine::Shared;
+use crate::index::{Entry, Kind, Volumes};
+use crate::rows::{RowFile, TableState};
+use crate::samples::{SampleFile, merge_blocks};
 use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
 
 /// How often an idle thread checks for work.
@@ -169,7 +166,6 @@ impl Compactor {
         let merged = merge_blocks(&chosen, enough, plan, &interrupted);
         let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
         let Some(blocks) = merged else { return Ok(false) };
-        let blocks: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
         let old: Vec<Entry> = chosen.iter().map(|file| file.entry).collect();
         let numbers: Vec<u64> = old.iter().map(|entry| entry.number).collect();
         let seq = old.iter().map(|entry| entry.seq).max().unwrap_or_default();
@@ -177,13 +173,7 @@ impl Compactor {
         if shared.is_abandoned() {
             return Ok(false);
         }
-        shared.publish(
-            |listing| {
-                listing.parts.retain(|entry| !old.contains(entry));
-                listing.parts.extend(entries);
-            },
-            |_| {},
-        )?;
+        shared.replace_files(&old, entries)?;
         Ok(true)
     }
 }

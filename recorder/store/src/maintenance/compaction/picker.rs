@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use crate::base::time::DAY;
-use crate::index::Entry;
-use crate::index::volumes::Volumes;
-use crate::rows::windows::max_days;
+use crate::base::DAY;
+use crate::index::{Entry, Volumes};
+use crate::rows::max_days;
 
 /// When files are worth merging.
 #[derive(Clone, Copy, Debug)]

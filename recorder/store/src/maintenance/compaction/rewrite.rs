@@ -6,9 +6,9 @@ use std::sync::Arc;
 use tidewire_table::{Layer, Table, part};
 
 use crate::StoreError;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::index::Entry;
-use crate::rows::file::{RowFile, table_error};
+use crate::rows::{RowFile, table_error};
 
 /// The rows of a table that a rewrite omits: all, or those of some series in a time range.
 pub enum Omit<'a> {
@@ -31,13 +31,7 @@ impl Shared {
             return Ok(false);
         };
         let old: Vec<Entry> = files.iter().map(|file| file.entry).collect();
-        self.publish(
-            |listing| {
-                listing.parts.retain(|entry| !old.contains(entry));
-                listing.parts.extend(entry);
-            },
-            |_| {},
-        )?;
+        self.replace_files(&old, Vec::from_iter(entry))?;
         Ok(true)
     }
 

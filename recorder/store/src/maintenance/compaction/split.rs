@@ -4,13 +4,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::StoreError;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::index::{Entry, Kind};
-use crate::rows::file::RowFile;
-use crate::samples::block::encode::{Sealed, encode};
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
-use crate::samples::merge::select;
+use crate::rows::RowFile;
+use crate::samples::block::encode::encode;
+use crate::samples::{Plan, SampleFile, Sealed, select};
 
 impl Shared {
     /// The next file to split, and the time to split it at. It skips `excluded` files.
@@ -27,13 +25,7 @@ impl Shared {
             Kind::Tables => self.split_rows(entry, time),
             Kind::Samples => self.split_samples(entry, time),
         }?;
-        self.publish(
-            |listing| {
-                listing.parts.retain(|other| *other != entry);
-                listing.parts.extend(halves);
-            },
-            |_| {},
-        )
+        self.replace_files(&[entry], halves)
     }
 
     fn split_rows(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
@@ -76,8 +68,7 @@ impl Shared {
         }
         let mut entries = Vec::new();
         for half in &halves {
-            let blocks: Vec<_> = half.iter().map(|(series, sealed)| (*series, sealed)).collect();
-            let written = self.write_samples(entry.seq, &[entry.number], &blocks);
+            let written = self.write_samples(entry.seq, &[entry.number], half);
             entries.extend(written.inspect_err(|_| self.discard(&entries))?);
         }
         Ok(entries)

@@ -45,7 +45,6 @@ impl Quarantine {
         Ok(new)
     }
 
-    /// The folder, if something is in it.
     pub fn dir(&self) -> Option<&Path> {
         self.dir.as_deref()
     }

@@ -3,20 +3,19 @@
 use std::fs;
 use std::io::ErrorKind;
 
-use super::journal::{FLIPPED, Segment};
+use super::journal::FLIPPED;
 use super::{Damage, Repair, log};
 use crate::StoreError;
-use crate::catalog::series::Named;
-use crate::catalog::{self, Catalog};
+use crate::catalog::{self, Catalog, Named};
 use crate::files::{OsFiles, replace};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::PageFile;
 use crate::index::{Kind, Listing};
 use crate::journal::record::{Record, array_at};
 use crate::journal::segment::{self, CATALOG_MAGIC, HEADER, Head};
-use crate::samples::file::SampleFile;
-use crate::v1::key::{SERIES, WATERMARK, Watermark, series_of};
-use crate::v1::path;
+use crate::maintenance::verify::journal::Segment;
+use crate::samples::SampleFile;
+use crate::v1::{SERIES, WATERMARK, Watermark, path, series_of};
 
 impl Repair<'_> {
     pub fn catalog(&mut self, segments: &[Segment], listing: &Listing) -> Result<(), StoreError> {

@@ -12,13 +12,12 @@ use super::index::{Listed, whole};
 use super::journal::FLIPPED;
 use super::{Damage, Repair};
 use crate::StoreError;
-use crate::base::layout::PARTS;
+use crate::base::PARTS;
 use crate::files::{OsFiles, sync_names};
 use crate::index::{Entry, Kind};
 use crate::maintenance::verify::shard::check_rows;
-use crate::rows::file::table_error;
-use crate::samples::block::header::Encoding;
-use crate::samples::file::{SampleFile, image, mend as mend_samples};
+use crate::rows::table_error;
+use crate::samples::{Encoding, SampleFile, image, mend as mend_samples};
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
@@ -152,10 +151,7 @@ impl Repair<'_> {
                 }
                 continue;
             }
-            let rows = file.rows(number, plan.as_ref()).map_err(|error| match error {
-                StoreError::Damaged { what, .. } => what,
-                other => other.to_string(),
-            });
+            let rows = file.rows(number, plan.as_ref()).map_err(|error| error.into_damage().1);
             match rows.and_then(|rows| check_rows(&block.header, &rows)) {
                 Ok(_) if out.is_some() => kept.push((block.series, file.copy(number)?)),
                 Ok(_) => {}
@@ -196,10 +192,7 @@ fn rows(
         for block in 0..table.blocks() {
             let (first, last) = table.block_times(block);
             let run = table.salvage(block, &mut |error, cost| {
-                let (offset, what) = match table_error(error) {
-                    StoreError::Damaged { offset, what, .. } => (offset, what),
-                    other => (0, other.to_string()),
-                };
+                let (offset, what) = table_error(error).into_damage();
                 let mut damage = Damage::new(path, offset, what);
                 damage.names.push(table.table().name.to_string());
                 (damage.first, damage.last) = (Some(first), Some(last));

@@ -9,13 +9,13 @@ use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Repair};
 use crate::StoreError;
-use crate::base::layout::INDEX;
+use crate::base::INDEX;
 use crate::catalog::Catalog;
 use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::check;
 use crate::index::{self, Entry, Index, Listing, number};
-use crate::samples::file::mend as mend_samples;
+use crate::samples::mend as mend_samples;
 
 /// The listing, and the index once it has to be changed.
 pub struct Listed {
@@ -71,8 +71,7 @@ impl Repair<'_> {
             Err(other) => return Err(other),
         };
         let is_whole = listing.is_some() || old.is_some();
-        let mut damage =
-            vec![Damage::new(&path, 0, format!("{what}; it is rebuilt from the files"))];
+        let damage = vec![Damage::new(&path, 0, format!("{what}; it is rebuilt from the files"))];
         let known = if is_whole { Listing::default() } else { Listing::salvage(self.dir) };
         let listing = match listing {
             Some(listing) => listing,
@@ -107,7 +106,6 @@ impl Repair<'_> {
                 new
             }
         };
-        damage.truncate(1);
         if self.quarantine(&path, damage)? {
             self.write_index(&listing)?;
         }

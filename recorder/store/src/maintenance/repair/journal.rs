@@ -2,27 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
 
 use super::{Damage, Repair, log};
 use crate::StoreError;
-use crate::base::layout::JOURNAL;
+use crate::base::JOURNAL;
 use crate::files::{OsFiles, replace};
+use crate::journal::follows;
 use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
-
-/// A segment with its flipped bits corrected.
-pub struct Segment {
-    path: PathBuf,
-    first_seq: u64,
-    pub bytes: Vec<u8>,
-}
-
-impl Segment {
-    fn head(&self) -> Head {
-        segment::read_header(&self.bytes, JOURNAL_MAGIC)
-    }
-}
+use crate::maintenance::verify::journal::Segment;
 
 impl Repair<'_> {
     pub fn read_journal(&mut self) -> Result<Vec<Segment>, StoreError> {
@@ -45,7 +33,7 @@ impl Repair<'_> {
         let mut last_seq = 0;
         for (at, segment) in segments.iter().enumerate() {
             let mut damage = Vec::new();
-            match segment.head() {
+            match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
                 Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
                 Head::Good { .. } => {
                     let what = "the file has another name than its header says";
@@ -54,10 +42,7 @@ impl Repair<'_> {
                 Head::Short => continue,
                 Head::Bad(what) => damage.push(Damage::new(&segment.path, 0, what)),
             }
-            let follows = segments.get(at + 1).and_then(|next| match next.head() {
-                Head::Good { follows, .. } => Some(follows),
-                _ => None,
-            });
+            let follows = segments.get(at + 1).and_then(|next| follows(&next.bytes));
             let before = last_seq.max(segment.first_seq.saturating_sub(1));
             let mut lost: BTreeMap<u32, Damage> = BTreeMap::new();
             let walk = segment::walk(&segment.bytes, HEADER, before, follows, |offset, record| {

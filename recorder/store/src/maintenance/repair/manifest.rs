@@ -3,10 +3,8 @@
 use std::path::Path;
 
 use super::Damage;
-use crate::base::layout::{INDEX, JOURNAL, MANIFEST, PARTS};
-use crate::base::time::now_ns;
+use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, PARTS, WITH_EXCERPTS, now_ns};
 use crate::catalog::CATALOG;
-use crate::manifest::{Manifest, WITH_EXCERPTS};
 use crate::{StoreError, StoreOptions};
 
 /// The manifest, and what was wrong with it.

@@ -39,13 +39,12 @@ use tidewire_idl::TypeDescriptor;
 
 use super::compaction::Compactor;
 use super::verify::{Progress, verify};
-use crate::base::layout::{JOURNAL, PARTS, disk_bytes};
-use crate::base::problem::Problem;
+use crate::base::{JOURNAL, PARTS, Problem, disk_bytes};
 use crate::catalog::Catalog;
 use crate::engine::Engine;
 use crate::files::OsFiles;
 use crate::lock::WriterLock;
-use crate::v1::path::period_ns;
+use crate::v1::period_ns;
 use crate::{StoreError, StoreOptions};
 use aside::Quarantine;
 
@@ -67,13 +66,11 @@ pub struct Damage {
     pub what: String,
     /// The affected topics and tables. Empty if they are unknown.
     pub names: Vec<String>,
-    /// Samples that are lost.
     pub samples: u64,
-    /// Rows that are lost.
     pub rows: u64,
-    /// Values that are lost of rows that stay.
+    /// Values lost from rows that remain.
     pub values: u64,
-    /// More is lost than can be counted.
+    /// The loss is larger than the counts.
     #[serde(default)]
     pub uncounted: bool,
     /// The first and the last time of the loss, in ns since the Unix epoch, if known.
@@ -102,7 +99,7 @@ pub struct Repaired {
     pub damage: Vec<Damage>,
     /// The folder that has all damaged files as they were. `None` if there are none, or nothing was to be written.
     pub aside: Option<PathBuf>,
-    /// What [`verify`](fn@verify) finds afterwards.
+    /// The problems that [`verify`](fn@verify) still finds.
     pub left: Vec<Problem>,
 }
 

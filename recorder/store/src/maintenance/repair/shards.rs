@@ -13,10 +13,11 @@ use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::maintenance::verify::VerifyReport;
 use crate::maintenance::verify::shard::{check_rows, verify as verify_shard};
 use crate::samples::block::decode;
-use crate::samples::block::header::{BlockHeader, Encoding};
-use crate::v1::key::{BLOCK, BlockKey, INDEX, SERIES, WATERMARK, Watermark, series_of};
-use crate::v1::path::{self, ShardKey};
-use crate::v1::shard::Content;
+use crate::samples::{BlockHeader, Encoding};
+use crate::v1::key::INDEX;
+use crate::v1::{
+    BLOCK, BlockKey, Content, SERIES, ShardKey, WATERMARK, Watermark, path, series_of,
+};
 
 impl Repair<'_> {
     pub fn shards(&mut self) -> Result<(), StoreError> {

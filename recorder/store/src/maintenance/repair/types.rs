@@ -10,12 +10,8 @@ use crate::catalog::TopicMeta;
 use crate::index::{Kind, Listing};
 use crate::maintenance::verify::shard::check_rows;
 use crate::samples::block::decode;
-use crate::samples::block::encode::Sealed;
-use crate::samples::block::header::Encoding;
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
-use crate::v1::path;
-use crate::v1::shard::content;
+use crate::samples::{Encoding, Plan, SampleFile, Sealed};
+use crate::v1::{content, path};
 
 /// Blocks of a topic that a candidate type has to decode.
 const SAMPLED_BLOCKS: usize = 32;

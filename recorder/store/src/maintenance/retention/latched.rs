@@ -1,13 +1,10 @@
 //! Retention keeps the last samples of latched topics.
 
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::index::Kind;
 use crate::reader::latched::Latest;
-use crate::samples::block::encode::{Sealed, encode};
-use crate::samples::block::rows::OpenBlock;
-use crate::samples::directory::Block;
-use crate::samples::file::SampleFile;
-use crate::samples::merge::unpack;
+use crate::samples::block::encode::encode;
+use crate::samples::{Block, OpenBlock, SampleFile, Sealed, unpack};
 
 impl Shared {
     /// New blocks with the latched samples in those blocks of a file that expire. A series with later samples has none.

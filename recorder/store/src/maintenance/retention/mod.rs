@@ -13,20 +13,15 @@ use tidewire_table::part::Without;
 
 use super::compaction::rewrite::Omit;
 use crate::StoreError;
-use crate::base::layout::disk_bytes;
-use crate::base::time::{DAY, format_utc};
-use crate::catalog::retention::{Free, Retention, cutoff};
-use crate::catalog::series::Named;
-use crate::engine::shared::Shared;
+use crate::base::{DAY, disk_bytes, format_utc};
+use crate::catalog::{Free, Named, Retention, cutoff};
+use crate::engine::Shared;
 use crate::index::lmdb::read::read;
-use crate::index::rollup::Rollup;
-use crate::index::{Entry, Kind};
+use crate::index::{Entry, Kind, Rollup};
 use crate::rollups::expiry::Expiring;
-use crate::rows::file::RowFile;
-use crate::samples::block::encode::Sealed;
-use crate::samples::directory::Block;
-use crate::samples::file::SampleFile;
-use crate::v1::path::{self, ShardKey};
+use crate::rows::RowFile;
+use crate::samples::{Block, SampleFile, Sealed};
+use crate::v1::{ShardKey, path};
 
 /// For this long, removed files that are still open count as free space.
 const PENDING_SPACE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -244,19 +239,6 @@ impl Shared {
         }
     }
 
-    /// Replaces a file by one with these blocks.
-    fn replace(&self, entry: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
-        let kept: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
-        let entries = self.write_samples(entry.seq, &[entry.number], &kept)?;
-        self.publish(
-            |listing| {
-                listing.parts.retain(|other| *other != entry);
-                listing.parts.extend(entries);
-            },
-            |_| {},
-        )
-    }
-
     fn remove(
         &self,
         old: Candidate,
@@ -274,7 +256,7 @@ impl Shared {
             }
             (Target::File(entry), Action::Remove) => {
                 names = self.names(entry);
-                self.replace(entry, latched)?;
+                self.replace_blocks(entry, latched)?;
             }
             (Target::File(entry), Action::Trim(before)) => {
                 names = self.names(entry);
@@ -315,10 +297,7 @@ impl Shared {
             Kind::Samples => {
                 let file = SampleFile::open(&self.dir, entry, false);
                 let series = file.iter().flat_map(|file| &file.directory.series);
-                let mut names: Vec<String> = series.map(|series| series.name.clone()).collect();
-                names.sort();
-                names.dedup();
-                names
+                BTreeSet::from_iter(series.map(|series| series.name.clone())).into_iter().collect()
             }
             Kind::Tables => {
                 let file = parts.files.iter().find(|file| file.entry == entry);
@@ -349,7 +328,7 @@ impl Shared {
             for (number, block) in all().filter(|(_, it)| !expires(it)) {
                 blocks.push((block.series, file.copy(number)?));
             }
-            return self.replace(entry, &blocks).map(|()| true);
+            return self.replace_blocks(entry, &blocks).map(|()| true);
         }
         let parts = self.state.lock().tables.parts.clone();
         let Some(file) = parts.files.iter().find(|file| file.entry == entry) else {
@@ -362,7 +341,7 @@ impl Shared {
             series.sort_unstable();
             (table.table().id, series)
         });
-        let own: std::collections::HashMap<u32, Vec<u32>> = own.collect();
+        let own: HashMap<u32, Vec<u32>> = own.collect();
         let gone = |table: &tidewire_table::Table| {
             let series = own.get(&table.id)?;
             let before = before.max(cutoff(self.age(&retention, &table.name), now));
@@ -553,10 +532,8 @@ fn plan_removals(
     }
     let (mut actions, count) = (Vec::new(), all.len());
     for (at, old) in all.into_iter().enumerate() {
-        let age = old.age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
-        let cutoff = age.map(|age| now.saturating_sub(age));
         let aged = "older than it is kept";
-        if cutoff.is_some_and(|cutoff| old.max < cutoff) {
+        if old.max < cutoff(old.age, now) {
             excess = excess.saturating_sub(old.bytes);
             actions.push((old, Action::Remove, aged));
         } else if excess > 0 {

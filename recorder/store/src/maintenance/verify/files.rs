@@ -9,13 +9,11 @@ use tidewire_table::part::{Cache, Part};
 use super::VerifyReport;
 use super::shard::check_rows;
 use crate::StoreError;
-use crate::base::problem::Problem;
+use crate::base::Problem;
 use crate::catalog::Catalog;
 use crate::index::{Entry, Kind, Listing};
-use crate::rows::file::table_error;
-use crate::samples::block::header::Encoding;
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
+use crate::rows::table_error;
+use crate::samples::{Encoding, Plan, SampleFile};
 
 const RESTORE: &str =
     "restore the file from a copy, or run `tidewire repair`: the rest can be read";
@@ -84,10 +82,7 @@ fn samples(
         let meta = topic.and_then(|topic| catalog?.topics.get(topic.topic as usize));
         let plan = meta.and_then(|meta| meta.descriptor.as_ref()).and_then(Plan::new);
         count += u64::from(block.header.count);
-        let rows = file.rows(number, plan.as_ref()).map_err(|error| match error {
-            StoreError::Damaged { what, .. } => what,
-            other => other.to_string(),
-        });
+        let rows = file.rows(number, plan.as_ref()).map_err(|error| error.into_damage().1);
         match rows.and_then(|rows| check_rows(&block.header, &rows)) {
             Ok(samples) => {
                 report.blocks += 1;
@@ -120,10 +115,7 @@ fn tables(path: &Path, entry: Entry, report: &mut VerifyReport) -> Result<(), St
                     report.rows += table.block_len(block);
                 }
                 Err(error) => {
-                    let (offset, what) = match table_error(error) {
-                        StoreError::Damaged { offset, what, .. } => (offset, what),
-                        other => (0, other.to_string()),
-                    };
+                    let (offset, what) = table_error(error).into_damage();
                     report.problems.push(Problem::new(path, offset, what, RESTORE));
                 }
             }

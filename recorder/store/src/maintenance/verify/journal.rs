@@ -6,20 +6,19 @@ use std::{fs, io};
 use super::VerifyReport;
 use super::shard::Marks;
 use crate::StoreError;
-use crate::base::layout::JOURNAL;
-use crate::base::problem::{LIVE_COPY, Problem, UNLISTED};
+use crate::base::{JOURNAL, LIVE_COPY, Manifest, Problem, UNLISTED};
 use crate::catalog::Catalog;
 use crate::index::Listing;
+use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
 use crate::lock::WriterLock;
-use crate::manifest::Manifest;
 use crate::recovery::coverage;
-use crate::v1::path::{ShardKey, period_ns, period_of};
+use crate::v1::{ShardKey, period_ns, period_of};
 
 pub struct Segment {
-    path: PathBuf,
-    first_seq: u64,
+    pub path: PathBuf,
+    pub first_seq: u64,
     pub bytes: Vec<u8>,
 }
 
@@ -97,11 +96,7 @@ pub fn verify(
                 report.problems.push(Problem::new(path, 0, what, remedy));
             }
         }
-        let next = segments.get(i + 1);
-        let next_follows = next.and_then(|s| match segment::read_header(&s.bytes, JOURNAL_MAGIC) {
-            Head::Good { follows, .. } => Some(follows),
-            _ => None,
-        });
+        let next_follows = segments.get(i + 1).and_then(|next| follows(&next.bytes));
         let before = last_seq.max(segment.first_seq.saturating_sub(1));
         let (mut waiting, mut unknown) = (0, None);
         let each = |offset, record: Record<'_>| {

@@ -5,12 +5,10 @@ use std::path::{Path, PathBuf};
 
 use serde::de::IgnoredAny;
 
-use crate::base::layout::MANIFEST;
-use crate::base::problem::Problem;
+use crate::base::{MANIFEST, Problem};
 use crate::index::volumes;
 use crate::json;
 
-/// Folders with such files.
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
 
 /// Checks that each is well-formed, and its checksum if it has one.

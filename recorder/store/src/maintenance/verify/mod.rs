@@ -15,7 +15,7 @@
 //! ```
 
 pub(crate) mod files;
-mod journal;
+pub(crate) mod journal;
 mod metadata;
 pub(crate) mod scrub;
 pub(crate) mod shard;
@@ -23,16 +23,14 @@ pub(crate) mod shard;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
-use crate::base::layout::{JOURNAL, PARTS, disk_bytes};
+use crate::base::{JOURNAL, Manifest, PARTS, disk_bytes};
 use crate::catalog::{self, Catalog};
-use crate::manifest::Manifest;
-use crate::v1::path::{self, period_ns};
+use crate::v1::{path, period_ns};
 use crate::{StoreError, index};
 
 pub use crate::base::problem::Problem;
 pub use scrub::Scrub;
 
-/// What a verification has read and found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifyReport {
     /// Samples in sealed blocks, each decoded.
@@ -44,7 +42,6 @@ pub struct VerifyReport {
     pub rows: u64,
     /// Files of samples and of tables read.
     pub files: u64,
-    /// Shards of format 1 read.
     pub shards: u64,
     pub segments: u64,
     /// Bytes after the journal's last whole record: a write that a crash tore and that was never
@@ -58,13 +55,11 @@ impl VerifyReport {
         self.problems.is_empty()
     }
 
-    /// All samples that can be read.
     pub fn samples(&self) -> u64 {
         self.sealed_samples + self.journal_samples
     }
 }
 
-/// How far a verification has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     pub done: u64,
@@ -186,12 +181,9 @@ fn read_catalog(dir: &Path, report: &mut VerifyReport) -> Option<Catalog> {
             report.torn_bytes += catalog.torn;
             Some(catalog)
         }
-        Err(StoreError::Damaged { offset, what, .. }) => {
-            report.problems.push(Problem::new(&path, offset, what, remedy));
-            None
-        }
         Err(error) => {
-            report.problems.push(Problem::new(&path, 0, error.to_string(), remedy));
+            let (offset, what) = error.into_damage();
+            report.problems.push(Problem::new(&path, offset, what, remedy));
             None
         }
     }

@@ -8,18 +8,17 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::{VerifyReport, files, metadata, set_aside};
-use crate::base::problem::Problem;
+use crate::base::Problem;
 use crate::catalog::Catalog;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::index::Entry;
 
 /// The scrub rests this many times as long as it works: it takes 1 % of a CPU.
 const REST_FACTOR: u32 = 99;
 
-/// Pause before each pass.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Scrubs a store until it is dropped. [`Store::damage`] has the findings.
+/// Scrubs a store until it is dropped. [`Store::damage`](crate::Store::damage) has the findings.
 ///
 /// ```
 /// use tidewire_store::{Scrub, Store, StoreOptions};

@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 use super::VerifyReport;
-use crate::base::problem::Problem;
+use crate::base::Problem;
 use crate::catalog::Catalog;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::samples::block::decode::{self, Decoded};
-use crate::samples::block::header::BlockHeader;
-use crate::samples::block::plan::Plan;
-use crate::v1::key::{BLOCK, BlockKey, INDEX, SERIES, WATERMARK, Watermark, series_of};
-use crate::v1::path::ShardKey;
+use crate::samples::{BlockHeader, Plan};
+use crate::v1::key::INDEX;
+use crate::v1::{BLOCK, BlockKey, SERIES, ShardKey, WATERMARK, Watermark, series_of};
 
 /// Journal seq up to which a series is sealed, per shard.
 pub type Marks = HashMap<(ShardKey, u32), u64>;
@@ -22,7 +21,6 @@ const RESTORE: &str = "the other blocks can still be read; restore the shard's f
 /// A live writer may recycle pages under the walk: then it is repeated on the newer commit.
 const MAX_ATTEMPTS: usize = 20;
 
-/// What one attempt found.
 #[derive(Default)]
 struct ShardScan {
     index: BTreeMap<BlockKey, BlockHeader>,

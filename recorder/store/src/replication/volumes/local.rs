@@ -9,13 +9,11 @@ use tidewire_table::{Layer, Table};
 
 use crate::StoreError;
 use crate::catalog::TopicMeta;
-use crate::engine::shared::Shared;
-use crate::index::volumes::Volume;
-use crate::index::{Entry, Kind};
-use crate::rows::file::RowFile;
+use crate::engine::Shared;
+use crate::index::{Entry, Kind, Volume};
+use crate::rows::RowFile;
 use crate::samples::block::decode;
-use crate::samples::block::plan::Plan;
-use crate::samples::file::SampleFile;
+use crate::samples::{Plan, SampleFile};
 
 /// An open local volume. It stays readable whatever happens to its files.
 #[derive(Debug)]
@@ -29,7 +27,6 @@ pub struct Present {
     samples: Vec<Arc<SampleFile>>,
 }
 
-/// A topic with samples in a volume.
 #[derive(Debug)]
 pub struct Topic {
     pub meta: Arc<TopicMeta>,
@@ -98,9 +95,6 @@ impl Shared {
 
 impl Present {
     /// The windows of `every` ns, counted from the Unix epoch, in which a topic has samples.
-    ///
-    /// # Errors
-    /// A block is unreadable or damaged.
     pub fn windows(&self, topic: &Topic, every: i64) -> Result<BTreeSet<i64>, StoreError> {
         let mut windows = BTreeSet::new();
         for (file, block) in topic.series.iter().flat_map(|(series, _)| self.blocks(*series)) {
@@ -117,9 +111,6 @@ impl Present {
 
     /// Calls `take` with batches of a topic's samples in a range of source times, until it breaks. They come point by point,
     /// roughly in time order.
-    ///
-    /// # Errors
-    /// A block is unreadable or damaged.
     pub fn samples(
         &self,
         topic: &Topic,

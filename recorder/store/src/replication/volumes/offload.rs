@@ -7,18 +7,16 @@ use std::sync::atomic::Ordering;
 
 use super::local::Present;
 use crate::StoreError;
-use crate::base::layout::PARTS;
+use crate::base::{Manifest, PARTS, WITH_VOLUMES};
 use crate::catalog::TopicMeta;
-use crate::engine::shared::Shared;
+use crate::engine::Shared;
 use crate::files::sync_names;
-use crate::index::remote_file::{Item, RemoteFiles, TopicName};
-use crate::index::volumes::{Content, Volume, VolumeState, Volumes};
-use crate::index::{Entry, Kind, TableEntry};
+use crate::index::{
+    Content, Entry, Item, Kind, RemoteFiles, TableEntry, TopicName, Volume, VolumeState, Volumes,
+};
 use crate::maintenance::compaction::picker::MAX_FILE_ROWS;
-use crate::manifest::{Manifest, WITH_VOLUMES};
-use crate::rows::file::RowFile;
-use crate::samples::block::encode::Sealed;
-use crate::samples::file::SampleFile;
+use crate::rows::RowFile;
+use crate::samples::SampleFile;
 
 impl Shared {
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
@@ -132,7 +130,7 @@ impl Shared {
             |_| {},
         )?;
         if let Err(error) = volumes.write(&self.dir, &*self.options.files) {
-            self.publish(|listing| listing.parts.retain(|it| !entries.contains(it)), |_| {})?;
+            self.replace_files(&entries, Vec::new())?;
             return Err(error);
         }
         self.state.lock().tables.volumes = volumes.into();
@@ -174,8 +172,6 @@ impl Shared {
             let blocks = 0..file.directory.blocks.len();
             let blocks = blocks.map(|at| Ok((file.directory.blocks[at].series, file.copy(at)?)));
             let blocks = blocks.collect::<Result<Vec<_>, StoreError>>()?;
-            let blocks: Vec<(u32, &Sealed)> =
-                blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
             entries.extend(self.write_samples(volume.seq, &[], &blocks)?);
         }
         if self.options.fsync {
@@ -186,7 +182,6 @@ impl Shared {
         Ok(tables.into_values().collect())
     }
 
-    /// The number of a topic's series at a point.
     fn series_of(&self, topic: &TopicName, point: &str) -> Result<u32, StoreError> {
         let TopicName { name, type_name, keyed, sum } = topic;
         let meta = TopicMeta { keyed: *keyed, ..TopicMeta::raw(name.clone(), type_name.clone()) };

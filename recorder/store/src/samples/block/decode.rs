@@ -12,7 +12,6 @@ use super::plan::Plan;
 use super::rows::MAX_BLOCK_SAMPLES;
 use crate::journal::record::array_at;
 
-/// A block's arrays, in (source time, arrival) order.
 #[derive(Debug)]
 pub struct Decoded {
     pub source: Vec<i64>,

@@ -9,7 +9,7 @@ use super::rows::OpenBlock;
 
 /// Row kinds in a columnar block's first payload column.
 pub const SPLIT: u8 = 0;
-/// The payload stands in the column of whole payloads.
+/// The payload is in the column of whole payloads.
 pub const WHOLE: u8 = 1;
 
 /// An encoded block.
@@ -34,7 +34,6 @@ pub fn encode(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
 }
 
-/// Encodes rows with their payloads as they are.
 pub fn encode_uncompressed(rows: &OpenBlock) -> Sealed {
     let sorted = rows.sorted();
     let (rows, mut data) = (sorted.as_ref().unwrap_or(rows), Vec::new());

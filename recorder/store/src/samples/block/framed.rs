@@ -31,7 +31,6 @@ pub struct Framed {
     plain: Bytes,
 }
 
-/// Blocks, and whether payloads in them are excerpts.
 #[derive(Debug)]
 pub struct Encoded {
     pub blocks: Vec<Sealed>,

@@ -6,7 +6,6 @@ const VERSION: u8 = 1;
 const FIXED: usize = 64;
 const STAT: usize = 28;
 
-/// How a block's payloads are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
     /// Payload bytes, compressed.
@@ -15,7 +14,6 @@ pub enum Encoding {
     Columnar,
 }
 
-/// Statistics of one numeric column of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Default)]
 pub struct Stats {
     /// Values: one per data sample.
@@ -45,13 +43,10 @@ pub struct BlockHeader {
     pub max_time: i64,
     /// Sum of the payload sizes.
     pub payload_bytes: u64,
-    /// Size of the encoded block.
     pub data_len: u32,
-    /// CRC-32 of the encoded block.
     pub data_crc: u32,
     pub encoding: Encoding,
-    /// Statistics, in the order of the type's numeric columns; empty where they do not cover every
-    /// data sample of the block.
+    /// Statistics, in the order of the type's numeric columns; empty where they do not cover every data sample of the block.
     pub stats: Vec<Stats>,
 }
 

@@ -17,7 +17,6 @@ pub struct Leaves {
     pub values: Vec<Leaf>,
 }
 
-/// The values of one leaf.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Leaf {
     Bool(Vec<bool>),
@@ -123,7 +122,6 @@ struct Block<'a> {
     streams: Vec<&'a [u8]>,
 }
 
-/// The streams of a block, none of them decoded.
 fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, Bad> {
     let mut streams = Vec::new();
     while !data.is_empty() {
@@ -270,7 +268,6 @@ fn each<'a>(ends: &'a [u32], bytes: &'a [u8]) -> impl Iterator<Item = &'a [u8]> 
     ends.iter().map(move |end| &bytes[std::mem::replace(&mut start, *end as usize)..*end as usize])
 }
 
-/// Texts without the NUL that ends them.
 fn texts(ends: &[u32], bytes: &[u8], numbers: Vec<u32>) -> Option<Texts> {
     let mut texts = Texts { numbers, ..Texts::default() };
     for text in each(ends, bytes) {

@@ -1,7 +1,5 @@
 //! The open block of a series: samples as they arrive, one array per field.
 
-use std::time::Instant;
-
 use tidewire_idl::{Guid, KeyHash};
 
 use crate::journal::record::SampleHead;
@@ -10,7 +8,7 @@ use crate::journal::record::SampleHead;
 pub const MAX_BLOCK_SAMPLES: usize = 1 << 16;
 
 /// Samples of one series and one period that are not encoded yet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct OpenBlock {
     pub series: u32,
     /// Samples of different periods share no block.
@@ -18,7 +16,6 @@ pub struct OpenBlock {
     /// Journal seq of the first and the last sample.
     pub first_seq: u64,
     pub last_seq: u64,
-    pub opened: Instant,
     pub source: Vec<i64>,
     pub reception: Vec<i64>,
     pub sequence: Vec<u64>,
@@ -33,29 +30,13 @@ pub struct OpenBlock {
 
 impl OpenBlock {
     pub fn new(series: u32, period: (i64, i64)) -> Self {
-        Self {
-            series,
-            period,
-            first_seq: 0,
-            last_seq: 0,
-            opened: Instant::now(),
-            source: Vec::new(),
-            reception: Vec::new(),
-            sequence: Vec::new(),
-            writer: Vec::new(),
-            key: Vec::new(),
-            state: Vec::new(),
-            ends: Vec::new(),
-            payload: Vec::new(),
-            sorted: true,
-        }
+        Self { series, period, sorted: true, ..Self::default() }
     }
 
     /// Empties it for another series. The buffers keep their capacity.
     pub fn reset(&mut self, series: u32, period: (i64, i64)) {
         self.series = series;
         self.period = period;
-        self.opened = Instant::now();
         self.sorted = true;
         self.source.clear();
         self.reception.clear();

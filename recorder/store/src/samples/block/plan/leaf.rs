@@ -29,9 +29,9 @@ pub enum LeafKind {
 pub enum Check {
     /// Each byte 0 or 1.
     Flags,
-    /// Each text ends in NUL, after so many bytes at most. One without any bytes is empty.
+    /// Each string has at most this many bytes before its NUL. One without any bytes is empty.
     Text(usize),
-    /// At most so many bytes or elements.
+    /// The maximum number of bytes or elements.
     MaxLen(usize),
 }
 

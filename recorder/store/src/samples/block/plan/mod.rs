@@ -25,7 +25,6 @@ pub use leaf::{Check, Leaf, LeafKind};
 pub(in crate::samples::block) use values::Column;
 pub use values::Columns;
 
-/// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     U8,
@@ -46,16 +45,16 @@ enum Op {
     Number {
         column: usize,
     },
-    /// A length and as many bytes.
+    /// A length, then that many bytes.
     Text {
         column: usize,
     },
-    /// So many bytes.
+    /// A fixed number of bytes.
     Octets {
         len: usize,
         column: usize,
     },
-    /// A length column, then the body so many times.
+    /// A length column, then the body that many times.
     Sequence {
         length: usize,
         body: Vec<Op>,
@@ -73,8 +72,7 @@ struct StatColumn {
     column: usize,
 }
 
-/// The columns of a type.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Plan {
     ops: Vec<Op>,
     kinds: Vec<Kind>,
@@ -96,15 +94,7 @@ const MAX_UNROLLED: u64 = 16;
 impl Plan {
     /// `None` where the type has no plan; its payloads are then kept as bytes.
     pub fn new(descriptor: &TypeDescriptor) -> Option<Self> {
-        let mut plan = Self {
-            ops: Vec::new(),
-            kinds: Vec::new(),
-            stats: Vec::new(),
-            leaves: Vec::new(),
-            checks: Vec::new(),
-            is_checkable: true,
-            xcdr1_only: false,
-        };
+        let mut plan = Self { is_checkable: true, ..Self::default() };
         let root = TypeRef::Named(descriptor.name.clone());
         let mut ops = Vec::new();
         plan.compile(descriptor, &root, Some(String::new()), 0, &mut ops)?;
@@ -285,7 +275,6 @@ impl Plan {
         self.stats.iter().map(|named| columns.columns[named.column].stats()).collect()
     }
 
-    /// Reads the columns of `rows` payloads.
     pub fn read(&self, streams: &mut Streams<'_>, rows: usize) -> Result<Reader<'_>, Bad> {
         // A column inside sequences is as long as their lengths add up to.
         let mut columns: Vec<Column> = self.kinds.iter().map(|&kind| Column::new(kind)).collect();
@@ -333,7 +322,6 @@ fn indices(mut i: u64, dims: &[u32]) -> String {
     parts.into_iter().rev().collect()
 }
 
-/// The encapsulation header of a payload that was split.
 pub fn head_of(payload: &[u8]) -> [u8; 4] {
     array_at(payload, 0)
 }

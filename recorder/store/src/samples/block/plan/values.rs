@@ -19,7 +19,6 @@ pub(in crate::samples::block) enum Column {
     Text(Vec<u32>, Vec<u8>),
 }
 
-/// The columns of a block while it is taken apart.
 #[derive(Debug)]
 pub struct Columns {
     pub(super) columns: Vec<Column>,
