@@ -3,19 +3,22 @@
 use std::sync::Arc;
 
 use tidewire_idl::Sample;
+use tidewire_table::Batch;
 
+use crate::base::StoreError;
+use crate::catalog::{Retention, TopicId};
 use crate::deletion::Deletion;
+use crate::replication::volumes::{Content, Item, Present, RemoteFiles};
 use crate::replication::{Change, Replicator};
-use crate::tables::Retention;
-use crate::volumes::{Content, Item, Present, RemoteFiles};
-use crate::{Batch, Feed, Store, StoreError, TopicId, WriteHook};
+use crate::store::write_hook::WriteHook;
+use crate::store::{Feed, Store};
 
 #[doc(hidden)]
 #[deprecated(note = "use `FeedEvent`")]
-pub use crate::FeedEvent as News;
+pub use crate::store::FeedEvent as News;
 #[doc(hidden)]
 #[deprecated(note = "use `WriteHook`")]
-pub use crate::WriteHook as Gate;
+pub use crate::store::write_hook::WriteHook as Gate;
 
 #[doc(hidden)]
 #[deprecated(note = "use `tidewire_store::replication`")]

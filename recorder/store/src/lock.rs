@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
-use crate::StoreError;
+use crate::base::StoreError;
 
 /// Held while a [`crate::Store`] is open; the kernel releases it when the process dies.
 #[derive(Debug)]

@@ -98,7 +98,7 @@ impl Manifest {
 
     pub(crate) fn write(&self, files: &dyn Files, dir: &Path) -> Result<(), StoreError> {
         let path = path(dir);
-        let text = crate::json::encode_pretty(self);
+        let text = crate::base::json::encode_pretty(self);
         files::replace(files, &path, text.as_bytes()).map_err(StoreError::io(&path, "write"))
     }
 }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tidewire_idl::TypeDescriptor;
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::journal::record::{self, Record};
 use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, Head};
 

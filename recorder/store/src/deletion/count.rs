@@ -7,9 +7,10 @@ use tidewire_table::{TableName, Want};
 use super::keys::SampleFilter;
 use super::matching;
 use super::predicate::{Deletion, Predicate};
+use crate::base::StoreError;
+use crate::reader::StoreReader;
 use crate::reader::scan::Scan;
 use crate::rows::table_error;
-use crate::{StoreError, StoreReader};
 
 impl Deletion {
     /// The rows of one table, or samples of one topic, that have its times and pass its condition.

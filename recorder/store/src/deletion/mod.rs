@@ -41,8 +41,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::MutexGuard;
 use tidewire_table::{DATABASE, POLICY, TableName, TableView};
 
-use crate::StoreError;
-use crate::base::now_ns;
+use crate::base::{StoreError, now_ns};
 use crate::engine::Shared;
 use crate::index::marks::add;
 use crate::index::{Ranges, source_of};

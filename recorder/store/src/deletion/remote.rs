@@ -1,6 +1,6 @@
 //! Deleting from offloaded volumes.
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Content, Removal, Volumes};
 

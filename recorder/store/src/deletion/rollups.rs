@@ -11,7 +11,7 @@ use tidewire_table::{TableName, Value, Want};
 
 use super::predicate::{Deletion, Predicate};
 use super::{Selected, matching};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
 use crate::index::{ROWS, Ranges, floor, rollup_table, source_of};

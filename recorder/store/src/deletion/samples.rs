@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
 use crate::index::{Kind, Removal, SampleTest};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidewire_table::{POLICY, TableName, part};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Ranges, Removal, Rolled, rollup_table, source_of};
 use crate::maintenance::compaction::rewrite::Omit;

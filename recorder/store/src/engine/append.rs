@@ -7,7 +7,7 @@ use tidewire_idl::Sample;
 
 use super::shared::Shared;
 use super::state::State;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_len};
 

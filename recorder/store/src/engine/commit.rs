@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::base::{JOURNAL, Refusal};
+use crate::base::{JOURNAL, Refusal, StoreOptions};
+use crate::catalog;
 use crate::files::{self, LogFile};
 use crate::journal::queue::{Batch, MARK};
 use crate::journal::record;
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
 use crate::recovery::RecoveredJournal;
-use crate::{StoreOptions, catalog};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A smaller obsolete segment stays open.

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::{JOURNAL, MANIFEST, Manifest, now_ns};
-use crate::{StoreError, StoreOptions, files};
+use crate::base::{JOURNAL, MANIFEST, Manifest, StoreError, StoreOptions, now_ns};
+use crate::files;
 
 /// Creates the folder if needed, and returns whether it is a recording already.
 pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {

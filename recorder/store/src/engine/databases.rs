@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::shared::Shared;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{Database, Policy, put_database};
 
 impl Shared {

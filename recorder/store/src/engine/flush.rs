@@ -7,8 +7,7 @@ use std::time::Duration;
 use tidewire_table::{Run, combine_in_parts};
 
 use super::shared::Shared;
-use crate::StoreError;
-use crate::base::Refusal;
+use crate::base::{Refusal, StoreError};
 use crate::index::{Entry, TableEntry};
 use crate::rows::windows::{cut, windows};
 use crate::rows::{Memtable, Packed, TableRuns, TableState};

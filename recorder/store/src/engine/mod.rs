@@ -28,13 +28,14 @@ use std::{fs, io};
 use parking_lot::{Condvar, Mutex};
 use tidewire_table::part::Cache;
 
-use crate::base::{FORMAT_VERSION, JOURNAL, Manifest, PARTS, WorkerStatus};
+use crate::base::{
+    FORMAT_VERSION, JOURNAL, Manifest, PARTS, StoreError, StoreOptions, WorkerStatus, mount,
+};
 use crate::journal::queue::CommitQueue;
 use crate::lock::WriterLock;
 use crate::recovery::{Recovery, log_recovery, recover};
 use crate::samples::Topics;
 use crate::v1::period_ns;
-use crate::{StoreError, StoreOptions, mount};
 use commit::Committer;
 use create::create;
 use flush::Flusher;

@@ -8,8 +8,7 @@ use std::sync::atomic::Ordering;
 use tidewire_table::part::PartWriter;
 
 use super::shared::Shared;
-use crate::StoreError;
-use crate::base::PARTS;
+use crate::base::{PARTS, StoreError};
 use crate::files::LogFile;
 use crate::index::{AllMarks, Entry, Kind, Listing};
 use crate::rows::TableState;

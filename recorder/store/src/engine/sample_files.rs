@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::shared::Shared;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::{Entry, Kind};
 use crate::samples::{Sealed, image};
 

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::StoreError;
-use crate::base::Refusal;
+use crate::base::{Refusal, StoreError};
 use crate::samples::block::encode::encode;
 use crate::samples::{OpenBlock, Plan, Sealed, encode_uncompressed};
 

@@ -12,12 +12,11 @@ use tidewire_table::{DATABASE, Registry, TableName};
 
 use super::rewrite_lock::RewriteLock;
 use super::state::State;
-use crate::base::{Problem, WorkerStatus, now_ns};
+use crate::base::{Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
 use crate::index::{Index, Rollup};
 use crate::rows::{RowFile, Shipping, Tables};
 use crate::samples::Plan;
-use crate::{StoreError, StoreOptions};
 
 #[derive(Debug)]
 pub struct Shared {

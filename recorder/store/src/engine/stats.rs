@@ -3,8 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::shared::Shared;
-use crate::StoreError;
-use crate::base::disk_bytes;
+use crate::base::{StoreError, disk_bytes};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {

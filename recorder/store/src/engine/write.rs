@@ -7,7 +7,7 @@ use tidewire_table::{Batch, Run, Table, wire};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::journal::record::{batch_crc, rows_head, rows_len};
 use crate::rows::batch::encode;
 use crate::rows::invalid_batch;

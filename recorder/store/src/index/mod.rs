@@ -19,8 +19,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{Column, Registry, Table, TableName};
 
-use crate::StoreError;
-use crate::base::{INDEX, PARTS, format_utc};
+use crate::base::{INDEX, PARTS, StoreError, format_utc};
 use crate::catalog::tables::Catalog;
 use crate::catalog::{Database, Table as FullName, put_database};
 use crate::files::Files;

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{POLICY, TableName};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::selects;
 use crate::files::{self, Files};
 
@@ -145,13 +145,13 @@ impl Rollup {
     /// Reads the progress of a recording's rollups. An unreadable file counts as empty, since rollups can be rebuilt.
     pub(crate) fn read(dir: &Path) -> Vec<Self> {
         let Ok(bytes) = std::fs::read(dir.join(FILE)) else { return Vec::new() };
-        let all: Vec<Self> = crate::json::decode_each(&bytes).unwrap_or_default();
+        let all: Vec<Self> = crate::base::json::decode_each(&bytes).unwrap_or_default();
         all.into_iter().filter(|rollup| rollup.every > 0).collect()
     }
 
     pub(crate) fn write(all: &[Self], dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
         let path = dir.join(FILE);
-        files::replace(files, &path, &crate::json::encode_each(all))
+        files::replace(files, &path, &crate::base::json::encode_each(all))
             .map_err(StoreError::io(&path, "write"))
     }
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::{Entry, Kind};
+use crate::base::{StoreError, json};
 use crate::files::{self, Files};
-use crate::{StoreError, json};
 
 pub(crate) const FILE: &str = "volumes.json";
 

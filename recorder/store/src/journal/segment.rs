@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::record::{Record, Step, resync, step, u32_at, u64_at};
-use crate::StoreError;
+use crate::base::StoreError;
 
 /// Bytes in front of the first record.
 pub const HEADER: usize = 40;

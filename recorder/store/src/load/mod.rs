@@ -13,10 +13,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidewire_idl::Sample;
 
+use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
 use crate::samples::{BLOCK_PERIOD_NS, FramedSample, MAX_BLOCK_SAMPLES, OpenBlock, Plan};
-use crate::{Store, StoreError};
+use crate::store::Store;
 use workers::{Job, Workers};
 
 /// Reading one sample decompresses its whole frame, so a larger frame is kept only if it has a single sample.

@@ -1,6 +1,6 @@
 //! A sample file that is written block by block.
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::{NewFile, Shared};
 use crate::index::{Entry, Kind};
 use crate::samples::file::{end, start};

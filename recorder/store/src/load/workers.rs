@@ -9,7 +9,7 @@ use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use parking_lot::{Condvar, Mutex};
 
 use super::writer::Writer;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::samples::block::encode::encode;
 use crate::samples::{Encoded, Framed, FramedSample, OpenBlock, Plan, rows_cost};

@@ -9,8 +9,7 @@ use crossbeam_channel::Receiver;
 
 use super::output::Output;
 use super::workers::{Budget, PendingBlocks};
-use crate::StoreError;
-use crate::base::{Manifest, PARTS, Refusal, WITH_EXCERPTS};
+use crate::base::{Manifest, PARTS, Refusal, StoreError, WITH_EXCERPTS};
 use crate::engine::Shared;
 use crate::index::Entry;
 use crate::recovery::coverage::LOADING;

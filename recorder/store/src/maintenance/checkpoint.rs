@@ -21,8 +21,7 @@ use std::path::{Path, PathBuf};
 
 use super::verify::files::verify as verify_file;
 use super::verify::{VerifyReport, logs_and_metadata};
-use crate::StoreError;
-use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, Problem};
+use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, Problem, StoreError};
 use crate::catalog::{self, Catalog};
 use crate::files::OsFiles;
 use crate::index::lmdb::DATA;

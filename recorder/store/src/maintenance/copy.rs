@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::{INDEX, JOURNAL, Manifest, PARTS};
+use crate::base::{INDEX, JOURNAL, Manifest, PARTS, StoreError};
+use crate::catalog;
 use crate::engine::Shared;
 use crate::index::Index;
-use crate::{StoreError, catalog};
 
 impl Shared {
     pub fn copy_to(&self, dir: &Path) -> Result<(), StoreError> {

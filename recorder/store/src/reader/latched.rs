@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use tidewire_idl::{Guid, InstanceState, Sample};
 
 use super::StoreReader;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 
 /// The deepest history of a latched topic: retention keeps this many samples of one collection point, and replay sends them to late

@@ -10,7 +10,7 @@ use tidewire_idl::Sample;
 use super::order::{Order, Position, Receptions};
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::samples::SampleSource;
 use crate::v1::ShardKey;

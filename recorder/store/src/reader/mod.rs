@@ -45,8 +45,7 @@ use std::sync::Arc;
 
 use tidewire_table::part::Cache;
 
-use crate::StoreError;
-use crate::base::{Manifest, Problem};
+use crate::base::{Manifest, Problem, StoreError};
 use crate::catalog::TopicMeta;
 use crate::index::RemoteVolumes;
 use crate::rows::{Borrowed, TableState, Tables};

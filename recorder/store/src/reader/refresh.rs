@@ -22,8 +22,7 @@ use tidewire_idl::{Sample, SampleInfo};
 use tidewire_table::{TableName, wire};
 
 use super::snapshot::{Missing, ShardState, Snapshot, TailSample, Topic};
-use crate::StoreError;
-use crate::base::{INDEX, JOURNAL, Problem};
+use crate::base::{INDEX, JOURNAL, Problem, StoreError};
 use crate::catalog::{self, Catalog, Named, SeriesMeta};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, read_meta};
@@ -218,7 +217,7 @@ impl Refresher {
     }
 }
 
-fn topic(meta: Arc<crate::TopicMeta>) -> Topic {
+fn topic(meta: Arc<crate::catalog::TopicMeta>) -> Topic {
     let plan = meta.descriptor.as_ref().and_then(Plan::new).map(Arc::new);
     Topic { meta, plan }
 }

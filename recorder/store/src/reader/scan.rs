@@ -7,7 +7,7 @@ use tidewire_idl::{Guid, InstanceState, Sample};
 use tidewire_table::stream::Bad;
 
 use super::snapshot::{Snapshot, TailSample};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::index::lmdb::DATA;
 use crate::samples::block::decode;

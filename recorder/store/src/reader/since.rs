@@ -2,7 +2,7 @@
 
 use super::StoreReader;
 use super::scan::{Range, shard_chunks, shards_in};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::Rollup;
 use crate::samples::SampleSource;
 use crate::samples::block::decode;

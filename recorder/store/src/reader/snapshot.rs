@@ -8,6 +8,7 @@ use tidewire_idl::Sample;
 use tidewire_table::Registry;
 use tidewire_table::part::Cache;
 
+use crate::base::{PartitionBy, StoreError};
 use crate::catalog::{SeriesMeta, TopicMeta};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};
@@ -15,7 +16,6 @@ use crate::index::{Entry, Stamp};
 use crate::rows::TableState;
 use crate::samples::{Plan, RemoteSampleFile, SampleFile};
 use crate::v1::{ShardKey, Watermark};
-use crate::{PartitionBy, StoreError};
 
 /// A time range of samples in an unavailable volume.
 #[derive(Clone, Debug)]

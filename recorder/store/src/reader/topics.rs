@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::snapshot::Snapshot;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 
 #[derive(Clone, Debug, PartialEq)]

@@ -10,8 +10,7 @@ use std::sync::Arc;
 use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
-use crate::StoreError;
-use crate::base::PARTS;
+use crate::base::{PARTS, StoreError};
 use crate::index::{self, Kind, Listing};
 use crate::journal::follows;
 use crate::journal::record::Record;

@@ -9,12 +9,11 @@ use tidewire_table::Registry;
 use tidewire_table::part::{Cache, Part};
 
 use super::{Recovery, coverage};
-use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, UNLISTED};
+use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, StoreError, StoreOptions, UNLISTED};
 use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, Volumes};
 use crate::journal::segment;
 use crate::rows::Borrowed;
 use crate::samples::SampleFile;
-use crate::{StoreError, StoreOptions};
 
 /// Opens the index and removes unlisted files, which were being written at the crash or had been replaced. If one of them may hold
 /// the only copy of rows, the index is rebuilt instead.

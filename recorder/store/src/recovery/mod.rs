@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use tidewire_table::{Registry, wire};
 
-use crate::base::{JOURNAL, Problem};
+use crate::base::{JOURNAL, Problem, StoreError, StoreOptions};
 use crate::catalog::{self, Catalog};
 use crate::index::{Index, Kind, Rollup, Volumes};
 use crate::journal::follows;
@@ -19,7 +19,6 @@ use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
 use crate::rows::{Borrowed, Parts, TableState};
 use crate::samples::{SampleBuffers, SampleFile};
 use crate::v1::{Marks, ShardKey, highest_watermark, last_series, period_of};
-use crate::{StoreError, StoreOptions};
 use index::open_index;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -60,10 +60,11 @@ use std::sync::Arc;
 
 use tidewire_idl::SampleInfo;
 
+use crate::base::StoreError;
 use crate::deletion::predicate::Deletion;
 use crate::index::{RemoteFiles, RemoteVolumes};
 use crate::lock::WriterLock;
-use crate::{StoreError, StoreReader};
+use crate::reader::StoreReader;
 
 pub use crate::catalog::tables::Table;
 pub use crate::rows::batch::tags_of;

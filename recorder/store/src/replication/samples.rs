@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta, descriptor_crc};
 use crate::engine::Shared;
 

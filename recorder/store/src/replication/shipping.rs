@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidewire_table::part::renumber;
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind, TableEntry};
 use crate::rows::{Memtable, RowFile, ShippedFile, table_error};

@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use tidewire_table::TableName;
 
+use crate::base::StoreError;
 use crate::index::{Rollup, Windows};
+use crate::reader::StoreReader;
 use crate::rows::{Tables, table_error};
-use crate::{StoreError, StoreReader};
 
 /// A complete rollup that ends at a time, so that only its open windows count as changed.
 fn up_to(every: i64, until: i64) -> Rollup {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use tidewire_table::TableName;
 
+use crate::base::StoreError;
 use crate::index::{AllMarks, Marks, Ranges, Rollup, Windows, rollup_table};
+use crate::reader::StoreReader;
 use crate::rows::Tables;
-use crate::{StoreError, StoreReader};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use tidewire_table::TableName;
 
 use super::coverage::{configured, spans};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
 use crate::index::{Kind, Ranges, Rollup, source_of};

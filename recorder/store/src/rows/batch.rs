@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidewire_table::{Batch, Run, Series, Table, wire};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::journal::record::{MAX_BODY, PREFIX, rows_len};
 
 /// Encodes a batch and returns the bytes with its rows. `None` if it is empty.

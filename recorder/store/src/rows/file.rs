@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tidewire_table::part::{Cache, Part};
 use tidewire_table::{Registry, TableError, TableName};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::{Entry, Kind, Listing, RemoteFile};
 
 #[derive(Debug)]

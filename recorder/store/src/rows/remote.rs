@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 
 use super::file::RowFile;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::Named;
 use crate::index::remote::find;
 use crate::index::{Content, RemoteFiles, RemoteVolumes, TopicName, Volume};

@@ -9,7 +9,7 @@ use tidewire_table::{Layer, Registry, Run, TableName, TableView};
 use super::file::{Parts, RowFile};
 use super::memtable::Memtable;
 use super::remote::Borrowed;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::tables::Catalog;
 use crate::index::{AllMarks, Rollup, Volumes};
 

@@ -12,7 +12,7 @@ use super::block::decode::{self, Decoded};
 use super::block::encode::Sealed;
 use super::block::plan::Plan;
 use super::directory::{Block, Directory, Total};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::Named;
 use crate::index::{Entry, Kind};
 use crate::journal::record::{u32_at, u64_at};

@@ -11,7 +11,7 @@ use super::block::plan::Plan;
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use super::directory::Block;
 use super::file::SampleFile;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::journal::record::{SampleHead, array_at};
 
 pub fn unpack(

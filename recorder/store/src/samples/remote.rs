@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::directory::Total;
 use super::file::SampleFile;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::Named;
 use crate::index::{Entry, RemoteFile, SeriesSummary, TopicName};
 

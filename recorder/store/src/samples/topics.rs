@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::block::plan::Plan;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{Catalog, Named, SeriesMeta, TopicId, TopicMeta, put_topic};
 use crate::journal::record;
 

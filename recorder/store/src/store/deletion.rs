@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tidewire_table::TableName;
 
 use super::Store;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::deletion::Selected;
 use crate::deletion::predicate::{Deletion, Predicate};
 use crate::replication::command::deletion as resolved;

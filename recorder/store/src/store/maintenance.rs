@@ -8,8 +8,7 @@ use std::sync::atomic::Ordering;
 use tidewire_table::TableName;
 
 use super::Store;
-use crate::StoreError;
-use crate::base::Problem;
+use crate::base::{Problem, StoreError};
 use crate::catalog::Retention;
 use crate::maintenance::compaction::Compactor;
 use crate::maintenance::verify::scrub::Scrub;

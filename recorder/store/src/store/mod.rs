@@ -42,7 +42,7 @@ use tidewire_idl::Sample;
 use tidewire_table::part::Cache;
 use tidewire_table::{Batch, TableName};
 
-use crate::base::Manifest;
+use crate::base::{Manifest, StoreError, StoreOptions};
 use crate::catalog::tables::Catalog;
 use crate::catalog::{Policy, TopicId, TopicMeta};
 use crate::engine::{Engine, Shared, prepare};
@@ -51,7 +51,6 @@ use crate::maintenance::compaction::Compactor;
 use crate::replication::Replicator;
 use crate::replication::command::Change;
 use crate::rows::{Tables, to_bytes};
-use crate::{StoreError, StoreOptions};
 use write_hook::Hooks;
 
 pub use crate::base::layout::{JOURNAL, disk_bytes};

@@ -8,7 +8,7 @@ use tidewire_idl::Sample;
 use tidewire_table::{Batch, TableName};
 
 use super::Store;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::engine::Origin;
 use crate::index::RemoteVolumes;

@@ -7,13 +7,14 @@ use std::sync::atomic::Ordering;
 use tidewire_table::{Batch, TableName};
 
 use super::Store;
+use crate::base::StoreError;
 use crate::catalog::Retention;
 use crate::index::marks::add;
 use crate::index::{AllMarks, Marks, ROWS, Ranges, Rolled, Rollup, rollup_table};
+use crate::reader::StoreReader;
 use crate::rollups::coverage::configured;
 use crate::rollups::{Basis, Built};
 use crate::rows::to_bytes;
-use crate::{StoreError, StoreReader};
 
 impl Store {
     /// Sets the rollups, as patterns and window lengths in ns, together with the retention. From then on no row expires before it

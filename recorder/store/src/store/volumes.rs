@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Store;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::{Content, Entry, Item, RemoteFiles, VolumeState};
 use crate::replication::volumes::local::Present;
 

@@ -9,7 +9,7 @@ use tidewire_idl::Sample;
 use tidewire_table::{Batch, Rows, TableName};
 
 use super::Store;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 
 /// Checks and may rewrite the rows of some tables before they are written. It can also filter the samples of topics.

@@ -6,8 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::StoreError;
-use crate::base::{Manifest, format_utc, parse_utc};
+use crate::base::{Manifest, StoreError, format_utc, parse_utc};
 use crate::index::lmdb::DATA;
 
 pub const SHARDS: &str = "shards";

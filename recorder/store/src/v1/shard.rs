@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use super::key::{BLOCK, BlockKey, INDEX, SERIES, WATERMARK, Watermark, series_of};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{View, read};

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::key::Watermark;
 use super::path::{self, ShardKey};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::{check, read};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::DATA;
 use super::pages::{PageError, PageFile};
-use crate::StoreError;
+use crate::base::StoreError;
 
 /// More than the fastest writer can invalidate.
 const MAX_ATTEMPTS: u32 = 1000;

@@ -9,7 +9,7 @@ use heed::{CommitOrAbort, Env, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
 
 use super::pages::PageFile;
 use super::{DATA, read};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::files::{Files, OsFiles, sync_names};
 
 type Database = heed::Database<'static, Bytes, Bytes>;

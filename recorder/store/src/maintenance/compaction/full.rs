@@ -5,13 +5,12 @@ use std::path::Path;
 
 use super::Compactor;
 use super::picker::Threshold;
-use crate::base::{INDEX, Manifest, disk_bytes};
+use crate::base::{INDEX, Manifest, StoreError, StoreOptions, disk_bytes};
 use crate::engine::{Engine, Shared};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::write::shrink;
 use crate::lock::WriterLock;
 use crate::v1::{path, period_ns};
-use crate::{StoreError, StoreOptions};
 
 /// The size of a recording before and after a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::retention::RetentionMemo;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volumes};
 use crate::rows::{RowFile, TableState};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidewire_table::{Layer, Table, part};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::Entry;
 use crate::rows::{RowFile, table_error};

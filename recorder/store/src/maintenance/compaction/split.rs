@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind};
 use crate::rows::RowFile;

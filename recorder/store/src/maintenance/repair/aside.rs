@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use super::Damage;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::files::{OsFiles, sync_names};
 
 /// Folder inside a recording: each repair has a numbered one in it.

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 
 use super::journal::FLIPPED;
 use super::{Damage, Repair, log};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::{self, Catalog, Named};
 use crate::files::{OsFiles, replace};
 use crate::index::lmdb::DATA;

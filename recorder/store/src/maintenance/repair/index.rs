@@ -8,8 +8,7 @@ use tidewire_table::part::{Mended, mend};
 use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Repair};
-use crate::StoreError;
-use crate::base::INDEX;
+use crate::base::{INDEX, StoreError};
 use crate::catalog::Catalog;
 use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use super::{Damage, Repair, log};
-use crate::StoreError;
-use crate::base::JOURNAL;
+use crate::base::{JOURNAL, StoreError};
 use crate::files::{OsFiles, replace};
 use crate::journal::follows;
 use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use super::Damage;
-use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, PARTS, WITH_EXCERPTS, now_ns};
+use crate::base::{
+    INDEX, JOURNAL, MANIFEST, Manifest, PARTS, StoreError, StoreOptions, WITH_EXCERPTS, now_ns,
+};
 use crate::catalog::CATALOG;
-use crate::{StoreError, StoreOptions};
 
 /// The manifest, and what was wrong with it.
 pub fn read(dir: &Path) -> Result<(Manifest, Option<Damage>), StoreError> {

@@ -39,13 +39,12 @@ use tidewire_idl::TypeDescriptor;
 
 use super::compaction::Compactor;
 use super::verify::{Progress, verify};
-use crate::base::{JOURNAL, PARTS, Problem, disk_bytes};
+use crate::base::{JOURNAL, PARTS, Problem, StoreError, StoreOptions, disk_bytes};
 use crate::catalog::Catalog;
 use crate::engine::Engine;
 use crate::files::OsFiles;
 use crate::lock::WriterLock;
 use crate::v1::period_ns;
-use crate::{StoreError, StoreOptions};
 use aside::Quarantine;
 
 pub use aside::ASIDE;
@@ -131,7 +130,7 @@ pub fn repair(
         read: Progress { done: 0, total: disk_bytes(dir) },
     };
     if let Some(damage) = damage
-        && repair.quarantine(&dir.join(crate::manifest::MANIFEST), vec![damage])?
+        && repair.quarantine(&dir.join(crate::base::manifest::MANIFEST), vec![damage])?
     {
         manifest.write(&OsFiles, dir)?;
     }

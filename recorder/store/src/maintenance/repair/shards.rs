@@ -7,7 +7,7 @@ use tidewire_table::part::flipped;
 
 use super::journal::spread;
 use super::{Damage, Repair};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::maintenance::verify::VerifyReport;
@@ -52,7 +52,7 @@ impl Repair<'_> {
                 (Content::default(), vec![lost])
             }
         };
-        let lacks_type = |it: &crate::Problem| it.what.contains("its topic has no type");
+        let lacks_type = |it: &crate::base::Problem| it.what.contains("its topic has no type");
         if damage.is_empty() && report.problems.iter().all(lacks_type) {
             return Ok(());
         }

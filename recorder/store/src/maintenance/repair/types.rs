@@ -5,7 +5,7 @@ use std::path::Path;
 use tidewire_idl::{Codec, TypeDescriptor};
 
 use super::{Damage, Repair};
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::index::{Kind, Listing};
 use crate::maintenance::verify::shard::check_rows;

@@ -12,8 +12,7 @@ use tidewire_table::TableName;
 use tidewire_table::part::Without;
 
 use super::compaction::rewrite::Omit;
-use crate::StoreError;
-use crate::base::{DAY, disk_bytes, format_utc};
+use crate::base::{DAY, StoreError, disk_bytes, format_utc};
 use crate::catalog::{Free, Named, Retention, cutoff};
 use crate::engine::Shared;
 use crate::index::lmdb::read::read;

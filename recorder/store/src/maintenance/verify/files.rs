@@ -8,8 +8,7 @@ use tidewire_table::part::{Cache, Part};
 
 use super::VerifyReport;
 use super::shard::check_rows;
-use crate::StoreError;
-use crate::base::Problem;
+use crate::base::{Problem, StoreError};
 use crate::catalog::Catalog;
 use crate::index::{Entry, Kind, Listing};
 use crate::rows::table_error;

@@ -5,8 +5,7 @@ use std::{fs, io};
 
 use super::VerifyReport;
 use super::shard::Marks;
-use crate::StoreError;
-use crate::base::{JOURNAL, LIVE_COPY, Manifest, Problem, UNLISTED};
+use crate::base::{JOURNAL, LIVE_COPY, Manifest, Problem, StoreError, UNLISTED};
 use crate::catalog::Catalog;
 use crate::index::Listing;
 use crate::journal::follows;

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use serde::de::IgnoredAny;
 
-use crate::base::{MANIFEST, Problem};
+use crate::base::{MANIFEST, Problem, json};
 use crate::index::volumes;
-use crate::json;
 
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
 

@@ -23,10 +23,10 @@ pub(crate) mod shard;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
-use crate::base::{JOURNAL, Manifest, PARTS, disk_bytes};
+use crate::base::{JOURNAL, Manifest, PARTS, StoreError, disk_bytes};
 use crate::catalog::{self, Catalog};
+use crate::index;
 use crate::v1::{path, period_ns};
-use crate::{StoreError, index};
 
 pub use crate::base::problem::Problem;
 pub use scrub::Scrub;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tidewire_idl::Sample;
 use tidewire_table::{Layer, Table};
 
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volume};

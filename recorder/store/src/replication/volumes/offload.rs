@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::local::Present;
-use crate::StoreError;
-use crate::base::{Manifest, PARTS, WITH_VOLUMES};
+use crate::base::{Manifest, PARTS, StoreError, WITH_VOLUMES};
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
 use crate::files::sync_names;
