@@ -163,7 +163,7 @@ fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
     let ballast = disk.fill();
     until("the full disk is told", || log(&errors).contains("disk is full"));
     let told = log(&errors);
-    assert!(told.contains(text(&dir)) && told.contains("make room"), "{told}");
+    assert!(told.contains(text(&dir)) && told.contains("free some space"), "{told}");
     let safe = samples(&dir, "vibration");
     say(&["verify", text(&dir)]).fine();
     say(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).fine();
@@ -197,7 +197,7 @@ fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
     assert_eq!(status.code(), Some(1), "{told}");
     let last = told.rsplit("error: ").next().unwrap_or_default();
     assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{told}");
-    assert!(last.contains("make room"), "no remedy: {told}");
+    assert!(last.contains("free some space"), "no remedy: {told}");
     pump.signal(libc::SIGINT);
     pump.wait(PATIENCE);
     say(&["verify", text(&dir)]).fine();

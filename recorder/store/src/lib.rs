@@ -1,10 +1,14 @@
-//! Keeps samples safe and finds them again: a checksummed journal with group commit in front of
-//! LMDB shards of compressed blocks, one shard per collection point and period.
+//! The storage engine of Tidewire, a time-series database.
 //!
-//! It may use `tidewire-idl` and `tidewire-qos` only, and opens with no bus and no network.
-//! [`Store`] is the writing end and [`StoreReader`] the reading end, in this process or another;
-//! [`fn@verify`] reads everything back. The bytes on disk and why a crash at any point loses nothing
-//! acknowledged are drawn in `docs/format.md`: start there, then `store/mod.rs`.
+//! A recording is a folder with samples of DDS topics and rows of tables. Writes go to a write-ahead log, the *journal*, and into
+//! memory. Background threads flush them to immutable columnar files, which an LMDB index lists. Compaction merges small files, and
+//! retention removes old ones.
+//!
+//! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and [`fn@verify`] checks it.
+//! `docs/format.md` has the bytes on disk, and shows why a crash loses nothing that was acknowledged.
+//!
+//! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`, `catalog`, `index`, `samples`,
+//! `v1`, `rows`, `recovery`, `reader`, `engine`, `rollups`, `maintenance`, `deletion`, `replication`, `store`, `load`.
 //!
 //! ```
 //! use tidewire_store::{Store, StoreOptions, TopicMeta};
@@ -16,50 +20,97 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-pub mod agree;
-mod block;
+mod base;
 pub mod catalog;
-pub mod checkpoint;
 pub mod deletion;
-pub mod error;
+mod deprecated;
+mod engine;
 pub mod files;
 #[doc(hidden)]
 pub mod fuzzing;
-mod gate;
+mod index;
 mod journal;
-pub mod json;
 mod load;
 mod lock;
-pub mod manifest;
-pub mod mount;
-pub mod options;
+mod maintenance;
 pub mod reader;
-pub mod repair;
+mod recovery;
+pub mod replication;
 pub mod rollups;
-pub(crate) mod samples;
-mod shard;
+mod rows;
+mod samples;
 pub mod store;
-pub mod tables;
-mod topic;
-pub mod verify;
-pub mod volumes;
+mod v1;
 
-pub use block::header::{BlockHeader, Encoding, Stats};
+pub use base::{error, json, manifest, mount, options};
+pub use maintenance::{checkpoint, repair};
+pub use replication::volumes;
+
+pub use base::error::StoreError;
+pub use base::manifest::{FORMAT_VERSION, Manifest};
+pub use base::options::{PartitionBy, StoreOptions};
+pub use catalog::offers::Offers;
+pub use catalog::schema::Schema;
 pub use catalog::{TopicId, TopicMeta};
-pub use error::StoreError;
-pub use gate::{Gate, Inspect};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use load::Load;
-pub use manifest::{FORMAT_VERSION, Manifest};
-pub use options::{PartitionBy, StoreOptions};
+pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
+pub use reader::latched::MAX_LATCHED_DEPTH;
 pub use reader::{
     Chunk, Leaf, Leaves, Merged, Order, Position, Scan, StoreReader, Texts, TopicSummary,
 };
 pub use rollups::Rollup;
-pub use store::{Feed, News, Recovery, Store, StoreStats, TopicStats};
+pub use samples::block::header::{BlockHeader, Encoding, Stats};
+pub use store::write_hook::{Inspect, WriteHook};
+pub use store::{Feed, FeedEvent, Recovery, Store, StoreStats, TopicStats};
 pub use tables::Tables;
 pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
-pub use topic::{MAX_LATCHED_DEPTH, Offers, Schema};
-pub use verify::{Problem, Scrub, VerifyReport, verify};
+
+/// Tables: snapshots, databases, retention and compaction.
+///
+/// ```
+/// use tidewire_store::{Store, StoreOptions, TableName, Value};
+///
+/// let dir = tempfile::tempdir()?;
+/// let store = Store::open(dir.path(), StoreOptions::default())?;
+/// let mut batch = store.batch();
+/// let rows = batch.rows(&TableName::new("weather"));
+/// let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
+/// rows.set(degrees, Value::Float(21.5));
+/// rows.end(oslo, 1_700_000_000_000_000_000);
+/// let seq = store.write(batch)?;
+/// store.wait(seq)?; // now it is on disk
+///
+/// // A reader needs no lock.
+/// let reader = tidewire_store::StoreReader::open(dir.path())?;
+/// assert_eq!(reader.tables().catalog(), store.tables().catalog());
+/// let view = store.tables().view(&TableName::new("weather"), &(i64::MIN..=i64::MAX))?;
+/// assert_eq!(view.expect("it has a row").series_in(&(0..=i64::MAX)), [oslo]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub mod tables {
+    pub use crate::catalog::retention::{Free, Retention, Rule, matches_pattern, names_database};
+    pub use crate::catalog::tables::{Catalog, Database, Named, Policy};
+    pub use crate::maintenance::compaction::full::{Compacted, compact};
+    pub use crate::rows::memtable::Memtable;
+    pub use crate::rows::shipping::{OnPacked, Packed, PackedFile, ShippedFile};
+    pub use crate::rows::snapshot::Tables;
+    pub use crate::rows::state::TableState;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Retention`")]
+    pub type Keep = Retention;
+    #[doc(hidden)]
+    #[deprecated(note = "use `Memtable`")]
+    pub type Memory = Memtable;
+    #[doc(hidden)]
+    #[deprecated(note = "use `ShippedFile`")]
+    pub type Parcel = ShippedFile;
+    #[doc(hidden)]
+    #[deprecated(note = "use `matches_pattern`")]
+    pub use matches_pattern as fits;
+}

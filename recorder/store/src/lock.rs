@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tidewire_log::{FolderLock, LockError};
 
-use crate::StoreError;
+use crate::base::StoreError;
 
 /// Held while a [`crate::Store`] is open.
 #[derive(Debug)]

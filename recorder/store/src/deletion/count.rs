@@ -5,10 +5,12 @@ use std::ops::ControlFlow;
 use tidewire_table::{TableName, Want};
 
 use super::keys::SampleFilter;
-use super::predicate::Predicate;
-use super::{Deletion, matching};
-use crate::tables::failed;
-use crate::{Scan, StoreError, StoreReader};
+use super::matching;
+use super::predicate::{Deletion, Predicate};
+use crate::base::StoreError;
+use crate::reader::StoreReader;
+use crate::reader::scan::Scan;
+use crate::rows::table_error;
 
 impl Deletion {
     /// The rows of one table, or samples of one topic, that have its times and pass its condition.
@@ -41,7 +43,7 @@ fn rows(
         count += piece.rows.len() as u64;
         ControlFlow::Continue(())
     });
-    read.map(|_| count).map_err(failed)
+    read.map(|_| count).map_err(table_error)
 }
 
 fn samples(

@@ -1,22 +1,21 @@
-//! What a deletion does to rollups.
+//! The effect of a deletion on rollups.
 //!
-//! Windows that it covers are deleted. One that it cuts is deleted and built again from the rows that are left. If rows of that
-//! window have expired, this is not possible: then it counts where it begins, as in queries, and is marked as lost. Queries prefer
-//! another rollup there, and have a note if there is none.
+//! Windows that it covers are deleted. One that it cuts is deleted and rebuilt from the remaining rows. If rows of that window have
+//! expired, the window instead counts where it begins, as in queries, and is marked as lost. Queries prefer another rollup there,
+//! or warn.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use tidewire_table::{TableName, Value, Want};
 
-use super::predicate::Predicate;
-use super::{Deletion, Selected, matching};
-use crate::StoreError;
-use crate::agree::tags_of;
-use crate::rollups::marks::{add, rollup_table, source_of};
-use crate::rollups::{ROWS, Ranges, floor};
-use crate::store::state::Shared;
-use crate::tables::{Tables, failed};
+use super::predicate::{Deletion, Predicate};
+use super::{Selected, matching};
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::marks::add;
+use crate::index::{ROWS, Ranges, floor, rollup_table, source_of};
+use crate::rows::{Tables, table_error, tags_of};
 
 impl Shared {
     /// Before anything is removed: marks the windows dirty, or the rows as expired where their rollups stay.
@@ -171,7 +170,7 @@ fn with_all_rows(
         }
         ControlFlow::Continue(())
     });
-    read.map_err(failed)?;
+    read.map_err(table_error)?;
     let mut whole = Vec::new();
     for (series, tags) in series.iter().zip(tags_of(windows.all_series(), series)) {
         let own = rows.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
@@ -181,7 +180,7 @@ fn with_all_rows(
             left += piece.rows.len() as i64;
             ControlFlow::Continue(())
         });
-        read.map_err(failed)?;
+        read.map_err(table_error)?;
         whole.extend(counted.get(series).filter(|count| left >= **count).map(|_| *series));
     }
     Ok(whole)

@@ -1,4 +1,4 @@
-//! All topics as one stream in order of time: what replay plays.
+//! A k-way merge of topics into one stream in time order, for replay.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BinaryHeap, VecDeque};
@@ -8,93 +8,68 @@ use std::vec;
 use tidewire_idl::Sample;
 
 use super::order::{Order, Position, Receptions};
-use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
+use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::shard::path::ShardKey;
-use crate::volumes::Stored;
-use crate::{StoreError, TopicMeta};
+use crate::base::StoreError;
+use crate::catalog::TopicMeta;
+use crate::samples::SampleSource;
+use crate::v1::ShardKey;
 
-/// Samples in order of time; see [`crate::StoreReader::merged`].
+/// Samples in time order: see [`crate::StoreReader::merged`].
 ///
-/// A block is decoded when the stream reaches its first sample. Files are looked at when it reaches
-/// theirs, and periods (of shards of format 1, and of the journal) when they begin. An error leaves
-/// out the block, file or shard that it names and the stream goes on.
+/// A block is decoded, and a file or period opened, when the stream reaches its first time. After an error the stream continues
+/// without the block, file or shard that it names.
 #[derive(Debug)]
 pub struct Merged {
     snapshot: Arc<Snapshot>,
     /// Series wanted with the index of their topic.
     series: Vec<(u32, usize)>,
     order: Order,
-    /// Of the time that orders.
+    /// The range of the ordering time.
     wanted: Range,
-    /// Of the source time.
+    /// The range of source times.
     range: Range,
     periods: VecDeque<(i64, Vec<ShardKey>)>,
     /// Each with its first time.
-    files: VecDeque<(i64, Stored)>,
+    files: VecDeque<(i64, SampleSource)>,
     /// Chunks that have not begun, the one that begins first on top.
     waiting: BinaryHeap<Reverse<Waiting>>,
     heads: BinaryHeap<Reverse<Head>>,
     /// The rest of each chunk that has begun, with its type.
     running: Vec<(vec::IntoIter<Sample>, Arc<TopicMeta>)>,
-    /// The type of the last sample.
     last_type: Option<Arc<TopicMeta>>,
     free: Vec<usize>,
     errors: VecDeque<StoreError>,
 }
 
-/// A chunk that has not begun: its first time, and its place among those of the same.
+/// An entry of a heap, ordered by `place` alone.
 #[derive(Debug)]
-struct Waiting {
-    place: (i64, u64, usize),
+struct Ordered<P, T> {
+    place: P,
     topic: usize,
-    chunk: Chunk,
+    item: T,
 }
 
-impl PartialEq for Waiting {
+/// A chunk that has not begun, ordered by its first time and then by arrival.
+type Waiting = Ordered<(i64, u64, usize), Chunk>;
+/// The next sample of a running chunk, ordered by its position and then by the chunk's slot.
+type Head = Ordered<(Position, usize), Sample>;
+
+impl<P: Ord, T> PartialEq for Ordered<P, T> {
     fn eq(&self, other: &Self) -> bool {
         self.place == other.place
     }
 }
 
-impl Eq for Waiting {}
+impl<P: Ord, T> Eq for Ordered<P, T> {}
 
-impl PartialOrd for Waiting {
+impl<P: Ord, T> PartialOrd for Ordered<P, T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Waiting {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.place.cmp(&other.place)
-    }
-}
-
-/// The next sample of a running chunk.
-#[derive(Debug)]
-struct Head {
-    place: (Position, usize),
-    topic: usize,
-    slot: usize,
-    sample: Sample,
-}
-
-impl PartialEq for Head {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Head {}
-
-impl PartialOrd for Head {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Head {
+impl<P: Ord, T> Ord for Ordered<P, T> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.place.cmp(&other.place)
     }
@@ -149,12 +124,12 @@ impl Merged {
         }
     }
 
-    /// What the topic of the last sample was when that was recorded: one of [`crate::StoreReader::types`].
+    /// The description that the last sample's topic had when it was recorded: one of [`crate::StoreReader::types`].
     pub fn last_type(&self) -> Option<&Arc<TopicMeta>> {
         self.last_type.as_ref()
     }
 
-    /// The first time of what has not been looked at yet.
+    /// The first time of the files and periods that are not open yet.
     fn next_source(&self) -> Option<i64> {
         self.next_period().into_iter().chain(self.files.front().map(|(first, _)| *first)).min()
     }
@@ -167,7 +142,6 @@ impl Merged {
         })
     }
 
-    /// Lists the chunks of the next file or period.
     fn begin(&mut self) {
         let ids: Vec<u32> = self.series.iter().map(|(id, _)| *id).collect();
         let chunks = match self.files.front() {
@@ -186,7 +160,7 @@ impl Merged {
                 let Some((period, shards)) = self.periods.pop_front() else { return };
                 let mut chunks = tail_chunks(&self.snapshot, &ids, self.range, Some(period));
                 for shard in shards {
-                    match sealed_chunks(&self.snapshot, &shard, &ids, self.range) {
+                    match shard_chunks(&self.snapshot, &shard, &ids, self.range) {
                         Ok(sealed) => chunks.extend(sealed),
                         Err(error) => self.errors.push_back(error),
                     }
@@ -209,7 +183,7 @@ impl Merged {
             };
             let place = (first, chunk.header().first_seq, self.waiting.len());
             let topic = self.topic_of(&chunk);
-            self.waiting.push(Reverse(Waiting { place, topic, chunk }));
+            self.waiting.push(Reverse(Waiting { place, topic, item: chunk }));
         }
     }
 
@@ -236,7 +210,9 @@ impl Merged {
             if chunk.is_none() || next.is_some_and(|next| chunk.is_some_and(|chunk| chunk > next)) {
                 return;
             }
-            let Some(Reverse(Waiting { topic, chunk, .. })) = self.waiting.pop() else { return };
+            let Some(Reverse(Waiting { topic, item: chunk, .. })) = self.waiting.pop() else {
+                return;
+            };
             match chunk.samples() {
                 Ok(mut samples) => {
                     samples.retain(|sample| self.wanted.contains(self.order.time(&sample.info)));
@@ -263,7 +239,7 @@ impl Merged {
         match self.running[slot].0.next() {
             Some(sample) => {
                 let place = (self.order.position(&sample.info), slot);
-                self.heads.push(Reverse(Head { place, topic, slot, sample }));
+                self.heads.push(Reverse(Head { place, topic, item: sample }));
             }
             None => {
                 // Its payload buffer goes with the last sample that shares it.
@@ -284,12 +260,12 @@ impl Iterator for Merged {
                 return Some(Err(error));
             }
             if let Some(Reverse(head)) = self.heads.pop() {
-                let ty = &self.running[head.slot].1;
+                let ty = &self.running[head.place.1].1;
                 if !self.last_type.as_ref().is_some_and(|last| Arc::ptr_eq(last, ty)) {
                     self.last_type = Some(ty.clone());
                 }
-                self.advance(head.slot, head.topic);
-                return Some(Ok((head.topic, head.sample)));
+                self.advance(head.place.1, head.topic);
+                return Some(Ok((head.topic, head.item)));
             }
             self.next_source()?;
         }

@@ -1,13 +1,12 @@
-//! What a recording holds, told from watermarks and tail without reading a block.
+//! Summarises topics from file directories, watermarks and the journal's tail, without reading a block.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::snapshot::Snapshot;
-use crate::StoreError;
+use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 
-/// A topic of a recording.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSummary {
     /// Name, type and QoS; where the type changed while recording, the last one.
@@ -20,7 +19,6 @@ pub struct TopicSummary {
     pub bytes: u64,
     /// Smallest source time, ns since the Unix epoch; `None` without samples.
     pub first: Option<i64>,
-    /// Largest source time.
     pub last: Option<i64>,
     /// Collection points, sorted; also those that a shard is for that cannot be read.
     pub points: Vec<String>,
@@ -53,7 +51,7 @@ pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
     };
     for (key, state) in &snapshot.shards {
         if state.broken.is_some() {
-            // Nobody knows what it held. Who reads point by point has to meet the damage.
+            // Its contents are unknown. List its points, so that a scan by point reports the damage.
             let is_for = |s: &u32| snapshot.shard_of(*s, key.period).as_ref() == Some(key);
             let held = (0..snapshot.series.len() as u32).filter(is_for);
             for (at, series) in held.filter_map(at) {
@@ -71,8 +69,8 @@ pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
             summary.see(mark.max_time);
         }
     }
-    let lent = snapshot.borrowed.iter().flat_map(|file| &file.totals);
-    for total in snapshot.files.iter().flat_map(|file| &file.totals).chain(lent) {
+    let remote = snapshot.remote_files.iter().flat_map(|file| &file.totals);
+    for total in snapshot.files.iter().flat_map(|file| &file.totals).chain(remote) {
         let Some((at, series)) = at(total.series) else { continue };
         points[at].insert(series.point.to_string());
         let summary = &mut summaries[at];

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 
 use tidewire_table::TableName;
 
-use super::marks::{AllMarks, Marks, rollup_table};
-use super::{Ranges, Rollup, Windows};
-use crate::tables::Tables;
-use crate::{StoreError, StoreReader};
+use crate::base::StoreError;
+use crate::index::{AllMarks, Marks, Ranges, Rollup, Windows, rollup_table};
+use crate::reader::StoreReader;
+use crate::rows::Tables;
 
-/// What one rollup of a table or topic has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Coverage {
-    /// The table with its rows.
     pub table: TableName,
     /// The length of a window in ns.
     pub every: i64,
@@ -35,28 +33,23 @@ pub struct Coverage {
     pub uncounted: Ranges,
 }
 
-/// The windows as ranges.
 pub(super) fn spans(windows: &Windows, every: i64) -> Ranges {
     windows.iter().map(|start| *start..start.saturating_add(every)).collect()
 }
 
 /// The rollups that are configured for a name, by the length of their windows.
-pub(super) fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
+pub fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
     let mut found: Vec<&Rollup> = rollups.iter().filter(|it| it.is_for(title)).collect();
     found.sort_by_key(|rollup| rollup.through);
     found.into_iter().map(|rollup| (rollup.every, rollup)).collect()
 }
 
 impl Tables {
-    /// What is known of the rollups of each table and topic.
     pub fn marks(&self) -> &AllMarks {
         &self.marks
     }
 
     /// The rollups of a table, the longest windows first.
-    ///
-    /// # Errors
-    /// A file cannot be read.
     pub fn coverage(&self, name: &TableName) -> Result<Vec<Coverage>, StoreError> {
         if Rollup::is_one(name) {
             return Ok(Vec::new());
@@ -66,8 +59,8 @@ impl Tables {
         self.coverage_of((name, &title, false), &changed, &|| self.first_time(name))
     }
 
-    /// The time of a table's first row. `None` if it has none, or that cannot be told.
-    pub(super) fn first_time(&self, name: &TableName) -> Option<i64> {
+    /// The time of a table's first row. `None` if it has none or is unreadable.
+    pub(crate) fn first_time(&self, name: &TableName) -> Option<i64> {
         let view = self.view(name, &(i64::MIN..=i64::MAX)).ok()??;
         Some(Ranges::of(&view).hull()?.start)
     }
@@ -133,16 +126,13 @@ impl Tables {
 
 impl StoreReader {
     /// As [`Tables::coverage`], for a topic.
-    ///
-    /// # Errors
-    /// A file cannot be read.
     pub fn coverage(&self, topic: &str) -> Result<Vec<Coverage>, StoreError> {
         let changed = |rollup: &Rollup| self.changed(topic, rollup, i64::MAX);
         let source = (&TableName::new(topic), topic, true);
         self.tables().coverage_of(source, &changed, &|| self.first_time(topic))
     }
 
-    pub(super) fn first_time(&self, topic: &str) -> Option<i64> {
+    pub(crate) fn first_time(&self, topic: &str) -> Option<i64> {
         self.topics().iter().find(|it| it.meta.name == topic)?.first
     }
 }

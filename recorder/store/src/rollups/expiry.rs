@@ -6,19 +6,17 @@ use std::sync::atomic::Ordering;
 use tidewire_table::TableName;
 
 use super::coverage::{configured, spans};
-use super::marks::{add, source_of};
-use super::{Ranges, Rollup};
-use crate::store::state::Shared;
-use crate::tables::Tables;
-use crate::tables::index::Kind;
-use crate::{Store, StoreError};
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::marks::add;
+use crate::index::{Kind, Ranges, Rollup, source_of};
+use crate::rows::Tables;
 
 /// Rows of a table, or samples of a topic, that are about to expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiring {
     /// A topic counts as a table of the default database.
     pub table: TableName,
-    /// Whether they are samples.
     pub is_topic: bool,
     /// Their times, in ns since the Unix epoch.
     pub times: Range<i64>,
@@ -27,7 +25,7 @@ pub struct Expiring {
 }
 
 impl Tables {
-    /// The lengths of the windows of the rollups that are configured for some rows, and whether each one has them.
+    /// The window lengths of the rollups that are configured for some rows, and whether each one has them.
     pub(crate) fn rolled_up(&self, rows: &Expiring) -> Result<Vec<(i64, bool)>, StoreError> {
         let Expiring { table, is_topic, times, seq } = rows;
         let rolled = self.marks.get(table);
@@ -54,25 +52,8 @@ impl Tables {
     }
 }
 
-impl Store {
-    /// Rows of a table before this time are older than they are kept: ns since the Unix epoch.
-    pub fn table_expired_before(&self, table: &TableName) -> i64 {
-        let keep = self.shared.state.lock().tables.keep.clone();
-        self.shared.cutoff(self.shared.age(&keep, table))
-    }
-
-    /// Marks rows as expired before they are removed. `false` if they have to stay: a rollup still needs them, or they may
-    /// have overwritten rows that still exist.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file cannot be read.
-    pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
-        Ok(!self.shared.hides_older(rows, self.now()) && self.shared.release(rows, false)?)
-    }
-}
-
 impl Shared {
-    /// As [`Store::release`]. With `must`, rows that a rollup lacks are marked as lost.
+    /// Marks rows as expired unless a rollup still needs them. With `must`, such rows are marked as lost.
     pub fn release(&self, all: &[Expiring], must: bool) -> Result<bool, StoreError> {
         let tables = self.tables();
         let mut rolled_up = Vec::with_capacity(all.len());
@@ -129,9 +110,9 @@ impl Shared {
             })
     }
 
-    /// Marks what is older than it is kept in the volumes of other recorders: they remove it without a word.
-    pub fn mark_expired_elsewhere(&self) -> Result<(), StoreError> {
-        let (tables, keep) = (self.tables(), self.state.lock().tables.keep.clone());
+    /// Marks data in other recorders' volumes that is past its retention. They remove it without notice.
+    pub fn mark_expired_offloaded(&self) -> Result<(), StoreError> {
+        let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
         let away = tables.volumes.away().map(|(_, it)| it.first..it.last.saturating_add(1));
         let away: Ranges = away.collect();
         if away.is_empty() || !self.is_replica.load(Ordering::Acquire) {
@@ -139,8 +120,11 @@ impl Shared {
         }
         let mut changes = Vec::new();
         for (source, rolled) in tables.marks.iter() {
-            let age =
-                if rolled.is_topic { keep.age(&source.name) } else { self.age(&keep, source) };
+            let age = if rolled.is_topic {
+                retention.age(&source.name)
+            } else {
+                self.age(&retention, source)
+            };
             let Some(age) = age else { continue };
             // Rounded up, so that the marks change seldom.
             let step = i64::try_from(age.as_nanos() / 64).unwrap_or(i64::MAX).max(1);

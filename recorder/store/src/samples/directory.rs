@@ -1,31 +1,20 @@
-//! The end of a file of samples: which blocks it has, and whose they are.
+//! The directory at the end of a sample file: its series and blocks.
 
-use crate::block::header::BlockHeader;
+use super::block::header::BlockHeader;
+use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
 
-/// What a file says about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
     /// Last journal seq whose samples may be in it.
     pub seq: u64,
-    /// Numbers of the files whose samples it took over.
+    /// Numbers of the files that it replaces.
     pub replaces: Vec<u64>,
-    /// Its series by number.
     pub series: Vec<Named>,
     /// By series, time and arrival.
     pub blocks: Vec<Block>,
 }
 
-/// A series as the catalog had it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
-    pub id: u32,
-    pub topic: u32,
-    pub name: String,
-    pub point: String,
-}
-
-/// Where a block lies, and what is known of it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     pub series: u32,
@@ -33,7 +22,6 @@ pub struct Block {
     pub header: BlockHeader,
 }
 
-/// What a file has of one series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Total {
     pub series: u32,
@@ -45,7 +33,6 @@ pub struct Total {
 }
 
 impl Directory {
-    /// Counts by series.
     pub fn totals(&self) -> Vec<Total> {
         let add = |total: Total, block: &Block| Total {
             samples: total.samples + u64::from(block.header.count),
@@ -61,7 +48,6 @@ impl Directory {
         own.map(|own| own.iter().fold(none(own[0].series), add)).collect()
     }
 
-    /// The blocks of a series.
     pub fn of(&self, series: u32) -> std::ops::Range<usize> {
         let start = self.blocks.partition_point(|block| block.series < series);
         start..self.blocks.partition_point(|block| block.series <= series)
@@ -115,7 +101,6 @@ impl Directory {
     }
 }
 
-/// Bytes that are not read yet.
 struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {
@@ -146,7 +131,7 @@ impl<'a> Rest<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::header::Encoding;
+    use crate::samples::block::header::Encoding;
 
     #[test]
     fn comes_back_and_refuses_what_is_cut() {

@@ -1,15 +1,24 @@
-//! Files of samples: blocks of many topics and points, written together and never changed.
+//! Samples of topics: their buffers, their blocks and the immutable `.tws` files.
 //!
-//! A block holds samples of one series. `docs/format.md` draws the bytes.
+//! A block holds samples of one series, and a file holds blocks of many series. `docs/format.md` has the bytes.
 
-mod delete;
+pub mod block;
+mod buffer;
 mod directory;
-mod file;
-mod join;
-mod output;
-mod write;
+pub mod file;
+mod merge;
+pub mod packer;
+mod remote;
+mod topics;
 
-pub use directory::{Block, Named, Total};
-pub use file::{SampleFile, image, mend};
-pub use join::{join, select, unpack};
-pub use output::Output;
+pub(crate) use block::encode::{Sealed, encode_uncompressed};
+pub(crate) use block::framed::{Encoded, Framed, FramedSample};
+pub(crate) use block::header::{BlockHeader, Encoding, Stats};
+pub(crate) use block::plan::Plan;
+pub(crate) use block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
+pub(crate) use buffer::{BLOCK_PERIOD_NS, SampleBuffers, rows_cost};
+pub(crate) use directory::{Block, Directory};
+pub(crate) use file::{SampleFile, image, mend};
+pub(crate) use merge::{merge_blocks, select, unpack};
+pub(crate) use remote::{RemoteSampleFile, SampleSource};
+pub(crate) use topics::Topics;

@@ -1,0 +1,102 @@
+//! Retention limits, and the patterns that select tables and topics.
+
+use std::time::Duration;
+
+use tidewire_qos::names::{matches, ros_topic};
+
+/// Limits by age and size. Retention removes whole files, the oldest first. The default keeps everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// Limits by age. The first rule that matches a table applies.
+    pub rules: Vec<Rule>,
+    /// The limit for all data files, without the journal.
+    pub max_bytes: Option<u64>,
+    /// The free space to keep on the disk.
+    pub min_free: Option<Free>,
+}
+
+/// The retention of some tables and topics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// Names of topics and tables, as a shell pattern.
+    pub tables: String,
+    /// Older rows may be removed.
+    pub age: Duration,
+}
+
+/// An amount of free space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Free {
+    Bytes(u64),
+    /// Of the file system's size.
+    Percent(u8),
+}
+
+impl Retention {
+    /// The retention of a table. `None` is unlimited.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use tidewire_store::tables::{Retention, Rule};
+    ///
+    /// let days = |days: u64| Duration::from_secs(days * 86_400);
+    /// let rules = vec![
+    ///     Rule { tables: "plant/*".into(), age: days(7) },
+    ///     Rule { tables: "*".into(), age: days(30) },
+    /// ];
+    /// let retention = Retention { rules, ..Retention::default() };
+    /// assert_eq!(retention.age("plant/pump"), Some(days(7)));
+    /// assert_eq!(retention.age("weather"), Some(days(30)));
+    /// ```
+    pub fn age(&self, table: &str) -> Option<Duration> {
+        self.rule(table).map(|rule| rule.age)
+    }
+
+    /// The retention of a table that has other names too. Changing the default retention policy changes a table's name, which must
+    /// not expose it to a shorter rule for `*`.
+    pub(crate) fn age_by_any(
+        &self,
+        title: &str,
+        others: impl FnOnce() -> [String; 2],
+    ) -> Option<Duration> {
+        let own = self.rule(title)?;
+        if own.tables != "*" || self.rules.len() == 1 {
+            return Some(own.age);
+        }
+        others().iter().filter_map(|name| self.age(name)).chain([own.age]).max()
+    }
+
+    fn rule(&self, table: &str) -> Option<&Rule> {
+        self.rules.iter().find(|rule| selects(&rule.tables, table))
+    }
+}
+
+/// Whether a name, or a shell pattern as `tidewire record` takes it, selects a topic or table.
+pub(crate) fn selects(pattern: &str, name: &str) -> bool {
+    pattern == "*" || matches(pattern, name)
+}
+
+/// Whether a table pattern names a database: it is `*`, or its part before a dot matches.
+///
+/// ```
+/// use tidewire_store::tables::names_database;
+///
+/// assert!(names_database("*", "plant") && names_database("plant.cpu*", "plant"));
+/// assert!(!names_database("pl*", "plant"));
+/// ```
+pub fn names_database(pattern: &str, database: &str) -> bool {
+    pattern == "*"
+        || pattern.match_indices('.').any(|(at, _)| matches_pattern(&pattern[..at], database))
+}
+
+/// Whether a pattern with `*` matches the name of a topic or table, or its name in ROS 2.
+pub fn matches_pattern(pattern: &str, name: &str) -> bool {
+    let name = ros_topic(name).filter(|_| pattern.starts_with('/')).unwrap_or(name);
+    tidewire_text::pattern::star_match(pattern, name)
+}
+
+/// The oldest time that is retained now.
+pub fn cutoff(age: Option<Duration>, now: i64) -> i64 {
+    let age = age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
+    age.map_or(i64::MIN, |age| now.saturating_sub(age))
+}

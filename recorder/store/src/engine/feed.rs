@@ -1,0 +1,139 @@
+//! A change feed of committed rows and samples, in journal order.
+//!
+//! A subscriber never blocks a writer. One that falls behind loses events, and can read how many.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidewire_idl::Sample;
+use tidewire_table::{Run, Table};
+
+use crate::catalog::TopicMeta;
+
+/// Commits that are queued for each subscriber.
+const MAX_QUEUED_COMMITS: usize = 64;
+
+/// Rows or a sample that have been committed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum FeedEvent {
+    Rows(Arc<Table>, Arc<Run>),
+    Sample(Arc<TopicMeta>, Sample),
+}
+
+impl FeedEvent {
+    /// How many rows or samples it has.
+    pub fn count(&self) -> u64 {
+        match self {
+            Self::Rows(_, run) => run.len() as u64,
+            Self::Sample(..) => 1,
+        }
+    }
+}
+
+/// A subscription to a store's commits. Dropping it unsubscribes.
+///
+/// ```
+/// use std::time::Duration;
+/// use tidewire_store::{FeedEvent, Store, StoreOptions, TableName, Value};
+///
+/// let dir = tempfile::tempdir()?;
+/// let store = Store::open(dir.path(), StoreOptions::default())?;
+/// let feed = store.subscribe();
+/// let mut batch = store.batch();
+/// let rows = batch.rows(&TableName::new("weather"));
+/// let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
+/// rows.set(degrees, Value::Float(21.5));
+/// rows.end(oslo, 1_700_000_000_000_000_000);
+/// store.write(batch)?;
+///
+/// let events = feed.next(Duration::from_secs(10)).expect("it is on disk soon");
+/// assert!(matches!(&events[0], FeedEvent::Rows(table, run) if table.name.name == "weather" && run.len() == 1));
+/// assert_eq!(feed.take_lost(), 0);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+pub struct Feed {
+    commits: Receiver<Arc<[FeedEvent]>>,
+    lost: Arc<AtomicU64>,
+}
+
+impl Feed {
+    /// The events of the next commit. `None` on timeout, or if the store is closed.
+    pub fn next(&self, timeout: Duration) -> Option<Arc<[FeedEvent]>> {
+        self.commits.recv_timeout(timeout).ok()
+    }
+
+    /// How many rows and samples were dropped since the last call.
+    pub fn take_lost(&self) -> u64 {
+        self.lost.swap(0, Ordering::Relaxed)
+    }
+}
+
+#[derive(Debug)]
+struct Subscriber {
+    commits: SyncSender<Arc<[FeedEvent]>>,
+    lost: Arc<AtomicU64>,
+}
+
+/// The feed's part of the engine state: subscribers, and events that are not on disk yet.
+#[derive(Debug, Default)]
+pub struct Subscribers {
+    all: Vec<Subscriber>,
+    waiting: VecDeque<(u64, FeedEvent)>,
+}
+
+impl Subscribers {
+    pub fn add(&mut self) -> Feed {
+        let (sender, commits) = sync_channel(MAX_QUEUED_COMMITS);
+        let lost = Arc::new(AtomicU64::new(0));
+        self.all.push(Subscriber { commits: sender, lost: lost.clone() });
+        Feed { commits, lost }
+    }
+
+    /// Queues rows that have just been given a seq.
+    pub fn rows(&mut self, seq: u64, runs: &[(Arc<Table>, Arc<Run>)]) {
+        if !self.all.is_empty() {
+            let events = |(table, run): &(Arc<Table>, Arc<Run>)| {
+                (seq, FeedEvent::Rows(table.clone(), run.clone()))
+            };
+            self.waiting.extend(runs.iter().map(events));
+        }
+    }
+
+    /// Queues a sample. Its payload is copied, since it may be a loan from shared memory.
+    #[inline]
+    pub fn sample(&mut self, seq: u64, topic: &Arc<TopicMeta>, sample: &Sample) {
+        if !self.all.is_empty() {
+            let payload = Bytes::copy_from_slice(&sample.payload);
+            let sample = Sample { info: sample.info.clone(), payload };
+            self.waiting.push_back((seq, FeedEvent::Sample(topic.clone(), sample)));
+        }
+    }
+
+    /// Sends the events that are on disk by now.
+    pub fn publish(&mut self, acknowledged: u64) {
+        let count = self.waiting.partition_point(|(seq, _)| *seq <= acknowledged);
+        if count == 0 {
+            return;
+        }
+        let events: Arc<[FeedEvent]> =
+            self.waiting.drain(..count).map(|(_, events)| events).collect();
+        self.all.retain(|subscriber| match subscriber.commits.try_send(events.clone()) {
+            Ok(()) => true,
+            Err(TrySendError::Full(events)) => {
+                let lost = events.iter().map(FeedEvent::count).sum();
+                subscriber.lost.fetch_add(lost, Ordering::Relaxed);
+                true
+            }
+            Err(TrySendError::Disconnected(_)) => false,
+        });
+        if self.all.is_empty() {
+            self.waiting = VecDeque::new();
+        }
+    }
+}

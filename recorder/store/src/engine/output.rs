@@ -1,0 +1,198 @@
+//! Writes data files and publishes them in the index.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tidewire_table::part::PartWriter;
+
+use super::shared::Shared;
+use crate::base::{PARTS, StoreError};
+use crate::files::LogFile;
+use crate::index::{AllMarks, Entry, Kind, Listing};
+use crate::rows::TableState;
+use crate::samples::Sealed;
+
+const WRITE_BUFFER_BYTES: usize = 4 << 20;
+
+/// A data file under its temporary name. Dropping it before [`Self::finish`] removes it.
+pub struct NewFile<'a> {
+    shared: &'a Shared,
+    number: u64,
+    path: PathBuf,
+    file: Box<dyn LogFile>,
+    len: u64,
+    /// The first error of [`Self::drain`].
+    error: Option<StoreError>,
+    is_finished: bool,
+}
+
+impl<'a> NewFile<'a> {
+    pub fn create(shared: &'a Shared) -> Result<Self, StoreError> {
+        shared.confirm_index()?;
+        let number = shared.next_part.fetch_add(1, Ordering::Relaxed);
+        let dir = shared.dir.join(PARTS);
+        std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
+        let path = dir.join(format!("{number}.tmp"));
+        let file = shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
+        Ok(Self { shared, number, path, file, len: 0, error: None, is_finished: false })
+    }
+
+    /// Appends bytes and returns their offset.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<u64, StoreError> {
+        self.file.append(bytes).map_err(StoreError::io(&self.path, "write"))?;
+        self.len += bytes.len() as u64;
+        Ok(self.len - bytes.len() as u64)
+    }
+
+    /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the store is abandoned.
+    pub fn drain(&mut self, writer: &mut PartWriter) -> ControlFlow<()> {
+        if writer.waiting() >= WRITE_BUFFER_BYTES && self.error.is_none() {
+            self.error = self.append(&writer.take()).err();
+        }
+        let stops = self.error.is_some() || self.shared.is_abandoned();
+        if stops { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Syncs the file and gives it its final name, without listing it.
+    pub fn finish(
+        mut self,
+        kind: Kind,
+        seq: u64,
+        rows: u64,
+        (min, max): (i64, i64),
+    ) -> Result<Entry, StoreError> {
+        let Shared { dir, options, .. } = self.shared;
+        if options.fsync {
+            self.file.sync().map_err(StoreError::io(&self.path, "write"))?;
+        }
+        let entry = Entry { kind, number: self.number, seq, min, max, rows, bytes: self.len };
+        let path = entry.path(dir);
+        options.files.rename(&self.path, &path).map_err(StoreError::io(&path, "rename"))?;
+        // IMPORTANT: the name must be durable before the index lists it.
+        if options.fsync {
+            for dir in [&dir.join(PARTS), dir] {
+                options.files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
+            }
+        }
+        self.is_finished = true;
+        Ok(entry)
+    }
+}
+
+impl Drop for NewFile<'_> {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // If this fails too, the next opening removes the file.
+            let _ = self.shared.options.files.remove(&self.path);
+        }
+    }
+}
+
+impl Shared {
+    /// Writes a row file durably, without listing it. `None` if it would have no rows.
+    pub fn write_part(
+        &self,
+        seq: u64,
+        replaces: Vec<u64>,
+        fill: impl FnOnce(&mut PartWriter, &mut NewFile<'_>) -> Result<(), StoreError>,
+    ) -> Result<Option<Entry>, StoreError> {
+        let (mut file, mut writer) = (NewFile::create(self)?, PartWriter::new(seq, replaces));
+        fill(&mut writer, &mut file)?;
+        file.error.take().map_or(Ok(()), Err)?;
+        let finished = writer.finish();
+        let Some(times) = finished.times else { return Ok(None) };
+        file.append(&finished.bytes)?;
+        file.finish(Kind::Tables, seq, finished.rows, times).map(Some)
+    }
+
+    /// Writes a data file in one piece and durably, without listing it.
+    pub fn write_file(
+        &self,
+        kind: Kind,
+        seq: u64,
+        rows: u64,
+        times: (i64, i64),
+        bytes: &[u8],
+    ) -> Result<Entry, StoreError> {
+        let mut file = NewFile::create(self)?;
+        file.append(bytes)?;
+        file.finish(kind, seq, rows, times)
+    }
+
+    /// Checks that the index accepts commits again. Files that cannot be listed would only fill the disk.
+    fn confirm_index(&self) -> Result<(), StoreError> {
+        let unconfirmed = self.index.lock().unconfirmed.is_some();
+        if unconfirmed { self.publish(|_| {}, |_| {}) } else { Ok(()) }
+    }
+
+    /// Removes files that are not listed.
+    pub fn discard(&self, entries: &[Entry]) {
+        for entry in entries {
+            // If this fails too, the next opening removes the file.
+            let _ = self.options.files.remove(&entry.path(&self.dir));
+        }
+    }
+
+    /// Lists `new` files in place of `old` ones.
+    pub fn replace_files(&self, old: &[Entry], new: Vec<Entry>) -> Result<(), StoreError> {
+        let change = |listing: &mut Listing| {
+            listing.parts.retain(|entry| !old.contains(entry));
+            listing.parts.extend(new);
+        };
+        self.publish(change, |_| {})
+    }
+
+    /// Replaces a sample file by files with these blocks.
+    pub fn replace_blocks(&self, old: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
+        self.replace_files(&[old], self.write_samples(old.seq, &[old.number], blocks)?)
+    }
+
+    /// Commits a change to the index, then makes it visible to new snapshots.
+    pub fn publish(
+        &self,
+        change: impl FnOnce(&mut Listing),
+        settle: impl FnOnce(&mut TableState),
+    ) -> Result<(), StoreError> {
+        let mut index = self.index.lock();
+        let mut listing = index.listing.clone();
+        change(&mut listing);
+        listing.next = self.next_part.load(Ordering::Relaxed);
+        listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
+        let old = index.listing.parts.clone();
+        let added = listing.parts.iter().filter(|entry| !old.contains(entry)).copied();
+        let added: Vec<Entry> = added.collect();
+        if let Err(error) = index.commit(listing) {
+            index.unconfirmed.get_or_insert_default().extend(added);
+            return Err(error);
+        }
+        self.discard(&index.unconfirmed.take().unwrap_or_default());
+        let gone = old.iter().filter(|entry| !index.listing.parts.contains(entry));
+        for entry in gone.filter(|entry| entry.kind == Kind::Samples) {
+            // Readers hold the file open. If this fails, the next opening removes it.
+            let _ = self.options.files.remove(&entry.path(&self.dir));
+        }
+        let mut state = self.state.lock();
+        let before = state.tables.parts.clone();
+        let new = before.next(&self.dir, &index.listing.parts);
+        for file in before.files.iter().filter(|file| !index.listing.parts.contains(&file.entry)) {
+            file.remove();
+        }
+        state.tables.parts = new.into();
+        state.tables.marks = index.listing.marks.clone();
+        settle(&mut state.tables);
+        let below = state.first_unsealed();
+        drop(state);
+        if self.sealed_below.swap(below, Ordering::AcqRel) != below {
+            self.commit.notify_one();
+        }
+        self.progress.notify_all();
+        Ok(())
+    }
+
+    /// Changes the rollup marks durably.
+    pub fn update_marks(&self, change: impl FnOnce(&mut AllMarks)) -> Result<(), StoreError> {
+        self.publish(|listing| change(Arc::make_mut(&mut listing.marks)), |_| {})
+    }
+}

@@ -1,0 +1,70 @@
+//! Statistics of an open store.
+
+use std::sync::atomic::Ordering;
+
+use super::shared::Shared;
+use crate::base::{StoreError, disk_bytes};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoreStats {
+    /// Samples appended since the store was opened.
+    pub samples: u64,
+    pub bytes_in: u64,
+    /// Size of the whole recording on disk, journal included.
+    pub bytes_on_disk: u64,
+    /// Samples appended but not yet acknowledged.
+    pub lag: u64,
+    /// Bytes of samples that are buffered until they are in a file.
+    pub unsealed_bytes: u64,
+    /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
+    pub rows: u64,
+    /// Why appends are refused right now, if they are.
+    pub refusal: Option<String>,
+    /// In order of registration.
+    pub topics: Vec<TopicStats>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicStats {
+    pub name: String,
+    /// Samples appended since the store was opened.
+    pub samples: u64,
+    pub bytes_in: u64,
+    /// Collection points it has come from, earlier sessions included.
+    pub points: usize,
+}
+
+impl Shared {
+    pub fn refusal(&self) -> Option<StoreError> {
+        let state = self.state.lock();
+        let refusal = state.journal.refusal(false);
+        refusal.map(|refusal| refusal.error(self.options.min_free_bytes))
+    }
+
+    pub fn stats(&self) -> StoreStats {
+        let state = self.state.lock();
+        let reserve = self.options.min_free_bytes;
+        let refusal = state.journal.refusal(false).or(state.samples.worker.refusal());
+        let refusal = refusal.or(state.flush.worker.refusal());
+        let topics = state.topics.all().iter().map(|topic| TopicStats {
+            name: topic.meta.name.clone(),
+            samples: topic.samples,
+            bytes_in: topic.payload_bytes,
+            points: topic.series.len(),
+        });
+        let acknowledged = self.acknowledged.load(Ordering::Acquire);
+        let mut stats = StoreStats {
+            samples: state.topics.all().iter().map(|topic| topic.samples).sum(),
+            bytes_in: state.topics.all().iter().map(|topic| topic.payload_bytes).sum(),
+            bytes_on_disk: 0,
+            lag: state.journal.last_seq().saturating_sub(acknowledged),
+            unsealed_bytes: state.samples.bytes() as u64,
+            rows: state.tables.rows(),
+            refusal: refusal.map(|r| r.error(reserve).to_string()),
+            topics: topics.collect(),
+        };
+        drop(state);
+        stats.bytes_on_disk = disk_bytes(&self.dir);
+        stats
+    }
+}

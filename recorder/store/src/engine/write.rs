@@ -1,0 +1,120 @@
+//! The write path of rows: one journal record, and the same rows in the memtable.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tidewire_table::{Batch, Run, Table, wire};
+
+use super::shared::Shared;
+use super::state::State;
+use crate::base::StoreError;
+use crate::journal::record::{batch_crc, rows_head, rows_len};
+use crate::rows::batch::encode;
+use crate::rows::invalid_batch;
+
+/// How long a writer waits under backpressure before it gets [`StoreError::Busy`].
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Where rows come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A client of this store, which may refuse them.
+    Client,
+    /// This replica alone, which has to accept them.
+    Local,
+    /// The replicated log.
+    Replicated,
+}
+
+impl Shared {
+    /// Writes rows and returns their seq.
+    pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
+        self.write_from(Origin::Client, batch)
+    }
+
+    pub fn write_from(&self, origin: Origin, batch: Batch) -> Result<u64, StoreError> {
+        match encode(batch)? {
+            Some((batch, runs)) => self.insert(&batch, runs, origin),
+            None => Ok(self.state.lock().journal.last_seq()),
+        }
+    }
+
+    /// Applies a committed batch.
+    pub fn write_bytes(&self, batch: &[u8]) -> Result<u64, StoreError> {
+        let runs = wire::get(batch, &self.registry).map_err(invalid_batch)?;
+        self.insert(batch, runs, Origin::Replicated)
+    }
+
+    fn insert(
+        &self,
+        batch: &[u8],
+        runs: Vec<(Arc<Table>, Run)>,
+        origin: Origin,
+    ) -> Result<u64, StoreError> {
+        let rows = runs.iter().map(|(_, run)| run.len()).sum();
+        let crc = batch_crc(batch);
+        let mut runs: Vec<_> =
+            runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
+        let mut state =
+            self.wait_for_row_capacity(rows_len(batch.len()), origin != Origin::Client)?;
+        if runs.iter().any(|(table, _)| table.is_dropped()) {
+            // A table was dropped since the batch was begun. These rows create a new one.
+            let again = wire::get(batch, &self.registry).map_err(invalid_batch)?;
+            runs = again.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
+        }
+        let seq = state.take_seqs(1);
+        let head = rows_head(seq, batch.len(), rows, &crc);
+        let wake = state.journal.push(seq, self.options.commit_bytes, |out| {
+            out.extend_from_slice(&head);
+            out.extend_from_slice(batch);
+        });
+        if state.tables.active.first_seq.is_none() {
+            let journalled = state.journal.total_bytes();
+            Arc::make_mut(&mut state.tables.active).journalled = journalled;
+        }
+        state.subscribers.rows(seq, &runs);
+        state.tables.add(seq, runs);
+        if origin != Origin::Replicated {
+            Arc::make_mut(&mut state.tables.active).is_own = true;
+        }
+        let full = state.tables.active.bytes >= state.tables.limits(&self.options).0;
+        if full && state.tables.frozen.is_none() {
+            self.flush.notify_one();
+        }
+        if wake {
+            self.commit.notify_one();
+        }
+        Ok(seq)
+    }
+
+    /// Backpressure for rows. Unlike that for samples it times out, since a client can retry.
+    fn wait_for_row_capacity(
+        &self,
+        bytes: usize,
+        is_committed: bool,
+    ) -> Result<parking_lot::MutexGuard<'_, State>, StoreError> {
+        let until = Instant::now() + WRITE_TIMEOUT;
+        loop {
+            let mut state = self.wait_for_capacity(bytes, is_committed)?;
+            let full = state.tables.bytes() > state.tables.limits(&self.options).1;
+            if !state.flush.is_paused() && !full {
+                return Ok(state);
+            }
+            if let Some(refusal) = state.flush.worker.refusal().filter(|_| full) {
+                return Err(refusal.error(self.options.min_free_bytes));
+            }
+            self.flush.notify_one();
+            if self.progress.wait_until(&mut state, until).timed_out() {
+                return Err(StoreError::Busy { dir: self.dir.clone() });
+            }
+        }
+    }
+
+    /// Returns once all rows written so far are in files.
+    pub fn flush_all(&self) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        state.flush.worker.request();
+        self.flush.notify_all();
+        self.await_worker(state, |state| &state.flush.worker)
+    }
+}

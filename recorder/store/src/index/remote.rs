@@ -1,0 +1,89 @@
+//! The interface to whatever holds offloaded volumes: a cluster or an object store.
+
+use std::fmt::Debug;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use tidewire_table::TableName;
+
+use super::remote_file::RemoteFiles;
+use super::volumes::Content;
+use crate::catalog::TopicMeta;
+
+/// Provides the files of offloaded volumes.
+pub trait RemoteVolumes: Debug + Send + Sync {
+    /// The files of a volume. An unchanged volume yields the same files again.
+    ///
+    /// # Errors
+    /// Why they are unavailable.
+    #[doc(alias = "fetch")]
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String>;
+
+    /// Whether a volume may have rows of a table. It must not block.
+    fn may_have(&self, volume: u64, table: &TableName) -> bool {
+        let _ = (volume, table);
+        true
+    }
+
+    /// Removes data from a volume and returns the remaining content. `None` if its holders apply the removal themselves.
+    fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
+        let _ = (volume, what);
+        Ok(None)
+    }
+}
+
+/// What to remove. `first` and `last` are inclusive, in ns since the Unix epoch.
+pub enum Removal<'a> {
+    Tables(&'a dyn Fn(&TableName) -> bool),
+    /// Rows of some series, each named by its tags.
+    Rows {
+        table: &'a TableName,
+        series: &'a [Vec<(String, String)>],
+        first: i64,
+        last: i64,
+    },
+    /// Samples of a topic, by source time.
+    Samples {
+        topic: &'a str,
+        first: i64,
+        last: i64,
+    },
+    /// The samples of a topic that pass a test.
+    SomeSamples {
+        topic: &'a str,
+        first: i64,
+        last: i64,
+        which: &'a SampleTest<'a>,
+    },
+}
+
+/// Takes the topic, the collection point and the payload of a sample.
+pub type SampleTest<'a> = dyn Fn(&TopicMeta, &str, &[u8]) -> bool + 'a;
+
+impl Removal<'_> {
+    /// Whether a volume may have some of it.
+    pub(crate) fn touches(&self, content: &Content) -> bool {
+        let within = |first: i64, last: i64| first <= content.last && last >= content.first;
+        match self {
+            Self::Tables(_) => content.rows > 0,
+            Self::Rows { first, last, .. } => content.rows > 0 && within(*first, *last),
+            Self::Samples { first, last, .. } | Self::SomeSamples { first, last, .. } => {
+                content.samples > 0 && within(*first, *last)
+            }
+        }
+    }
+}
+
+/// Finds the holder of the offloaded volumes of a recording that is not in a cluster.
+pub type Find = fn(&Path) -> Option<Arc<dyn RemoteVolumes>>;
+
+static FIND: OnceLock<Find> = OnceLock::new();
+
+/// Sets the finder for all recordings that this process opens. Only the first call counts.
+pub fn set_remote_finder(find: Find) {
+    FIND.get_or_init(|| find);
+}
+
+pub fn find(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
+    FIND.get().and_then(|find| find(dir))
+}

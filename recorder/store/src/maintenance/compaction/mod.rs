@@ -1,0 +1,179 @@
+//! Compaction, and the maintenance thread that runs it together with retention.
+
+pub mod full;
+pub mod picker;
+pub mod rewrite;
+mod split;
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::retention::RetentionMemo;
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::{Entry, Kind, Volumes};
+use crate::rows::{RowFile, TableState};
+use crate::samples::{SampleFile, merge_blocks};
+use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
+
+/// How often an idle thread checks for work.
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The limit for a merged sample file, which is built in memory.
+const MAX_SAMPLE_FILE_BYTES: u64 = 128 << 20;
+
+pub struct Compactor {
+    shared: Arc<Shared>,
+    /// Files that are not compacted, because one of them is damaged.
+    excluded: HashSet<u64>,
+    pub threshold: Threshold,
+}
+
+impl Compactor {
+    pub fn new(shared: Arc<Shared>) -> Self {
+        Self { shared, excluded: HashSet::new(), threshold: Threshold::BACKGROUND }
+    }
+
+    /// The body of the maintenance thread.
+    pub fn run_on(shared: Arc<Shared>) {
+        let mut this = Self::new(shared.clone());
+        let mut memo = RetentionMemo::default();
+        while !this.is_stopping() && shared.clock.is_none() {
+            let work = shared.rewrite.background();
+            let merged = this.compact_step().unwrap_or_else(|error| {
+                tracing::error!(%error, "compaction failed and will be retried");
+                false
+            });
+            if let Err(error) = shared.expire(&mut memo) {
+                tracing::error!(%error, "retention failed and will be retried");
+            }
+            drop(work);
+            if !merged {
+                let mut state = shared.state.lock();
+                if !state.closing {
+                    shared.maintenance.wait_for(&mut state, IDLE_INTERVAL);
+                }
+            }
+        }
+    }
+
+    /// Compacts until no files are worth merging, then applies retention.
+    pub fn maintain(mut self) -> Result<(), StoreError> {
+        let shared = self.shared.clone();
+        let _work = shared.rewrite.background();
+        while self.compact_step()? {}
+        shared.expire(&mut RetentionMemo::default())
+    }
+
+    /// Splits one file and merges one set of each kind, if needed. The caller holds the rewrite lock.
+    pub fn compact_step(&mut self) -> Result<bool, StoreError> {
+        let split = self.split()?;
+        let merged = self.compact_rows()?;
+        Ok(self.compact_samples()? || merged || split)
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.shared.is_abandoned() || self.shared.state.lock().closing
+    }
+
+    /// The entry as the picker sees it: an excluded file counts as full.
+    fn entry(&self, volumes: &Volumes, entry: Entry) -> Entry {
+        // A file that spans two volumes has to be split first.
+        let is_excluded =
+            self.excluded.contains(&entry.number) || volumes.split_time(&entry).is_some();
+        let rows = if is_excluded { MAX_FILE_ROWS } else { entry.rows };
+        Entry { rows, ..entry }
+    }
+
+    /// Excludes the files from now on if one of them is damaged, so that they block no others.
+    fn exclude_damaged<T>(
+        &mut self,
+        files: impl Iterator<Item = u64>,
+        result: Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        if matches!(result, Err(StoreError::Damaged { .. })) {
+            self.excluded.extend(files);
+        }
+        result
+    }
+
+    /// Splits a file that spans two volumes, if there is one.
+    fn split(&mut self) -> Result<bool, StoreError> {
+        let Some((entry, time)) = self.shared.next_split(&self.excluded) else { return Ok(false) };
+        let split = self.shared.split_at(entry, time);
+        self.exclude_damaged([entry.number].into_iter(), split).map(|()| true)
+    }
+
+    /// Merges one set of row files, if any is worth it.
+    fn compact_rows(&mut self) -> Result<bool, StoreError> {
+        let shared = self.shared.clone();
+        let TableState { parts, volumes, .. } = shared.state.lock().tables.clone();
+        let own = |file: &Arc<RowFile>| self.entry(&volumes, file.entry);
+        let entries: Vec<Entry> = parts.files.iter().map(own).collect();
+        let (mut near, mut files) = (Vec::new(), Vec::new());
+        for at in shortlist(&entries, &volumes, u64::MAX, self.threshold) {
+            let file = parts.files[at].clone();
+            let candidate = match file.open(&shared.registry, &shared.cache) {
+                Ok(part) => {
+                    let tables = part.tables().iter().map(|table| table.table().id).collect();
+                    let age = shared.age_of(&file)?;
+                    Candidate::new(&volumes, entries[at], age, Some(tables))
+                }
+                Err(_) => {
+                    self.excluded.insert(file.entry.number);
+                    Candidate::new(&volumes, self.entry(&volumes, file.entry), None, None)
+                }
+            };
+            files.push(candidate);
+            near.push(file);
+        }
+        let Some(chosen) = pick(&files, u64::MAX, self.threshold) else { return Ok(false) };
+        let chosen: Vec<Arc<RowFile>> = chosen.into_iter().map(|at| near[at].clone()).collect();
+        let merged = shared
+            .rewrite(&chosen, |_| None, &|| self.is_stopping() || shared.rewrite.has_waiters());
+        self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)
+    }
+
+    /// Merges one set of sample files, if any is worth it.
+    fn compact_samples(&mut self) -> Result<bool, StoreError> {
+        let shared = self.shared.clone();
+        let listed = shared.index.lock().listing.parts.clone();
+        let listed: Vec<Entry> =
+            listed.into_iter().filter(|entry| entry.kind == Kind::Samples).collect();
+        let volumes = shared.state.lock().tables.volumes.clone();
+        let known: Vec<Entry> = listed.iter().map(|entry| self.entry(&volumes, *entry)).collect();
+        let mut files = Vec::new();
+        for at in shortlist(&known, &volumes, MAX_SAMPLE_FILE_BYTES, self.threshold) {
+            match SampleFile::open(&shared.dir, listed[at], false) {
+                Ok(file) => files.push(file),
+                Err(_) => drop(self.excluded.insert(listed[at].number)),
+            }
+        }
+        let candidate = |file: &Arc<SampleFile>| {
+            let (entry, age) = (self.entry(&volumes, file.entry), shared.age_of_samples(file));
+            // Samples never overwrite each other.
+            Candidate::new(&volumes, entry, age, Some(Vec::new()))
+        };
+        let candidates: Vec<Candidate> = files.iter().map(candidate).collect();
+        let Some(chosen) = pick(&candidates, MAX_SAMPLE_FILE_BYTES, self.threshold) else {
+            return Ok(false);
+        };
+        let chosen: Vec<Arc<SampleFile>> = chosen.into_iter().map(|at| files[at].clone()).collect();
+        let plan = |series: u32| shared.plan_of(series);
+        let enough = shared.options.block_bytes;
+        let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
+        let merged = merge_blocks(&chosen, enough, plan, &interrupted);
+        let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
+        let Some(blocks) = merged else { return Ok(false) };
+        let old: Vec<Entry> = chosen.iter().map(|file| file.entry).collect();
+        let numbers: Vec<u64> = old.iter().map(|entry| entry.number).collect();
+        let seq = old.iter().map(|entry| entry.seq).max().unwrap_or_default();
+        let entries = shared.write_samples(seq, &numbers, &blocks)?;
+        if shared.is_abandoned() {
+            return Ok(false);
+        }
+        shared.replace_files(&old, entries)?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,59 @@
+//! The members of a cluster.
+
+use std::fmt::Debug;
+
+use serde::{Deserialize, Serialize};
+
+/// Is called with the name of a failed peer.
+pub type OnPeerDown = Box<dyn Fn(&str) + Send + Sync>;
+
+/// A recorder in a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its address for peers.
+    pub address: String,
+    /// Whether it is the recorder that reports this list.
+    pub here: bool,
+    /// Whether it is the leader.
+    pub leads: bool,
+    /// Whether it counts for the quorum. A new member is a learner until it has caught up.
+    pub votes: bool,
+    /// Whether it responds. If not, the fields below are empty.
+    pub answers: bool,
+    /// Log entries that it has not applied yet.
+    pub behind: u64,
+    pub full: bool,
+    /// Its address for clients, as it has bound it.
+    pub http: String,
+    pub bytes_on_disk: u64,
+    /// Free space on its disk, if it reports that.
+    #[serde(default)]
+    pub free_bytes: Option<u64>,
+    /// The number of volumes that it holds. `None` if its release has no volumes.
+    #[serde(default)]
+    pub volumes: Option<u64>,
+    /// Volumes that are moving to or from it.
+    #[serde(default)]
+    pub moving: u64,
+    /// Whether it is being drained, so that it can leave.
+    #[serde(default)]
+    pub leaves: bool,
+}
+
+/// Why a change of membership or placement failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MembershipError {
+    /// No member has this address. `known` lists those that exist.
+    #[error("the cluster has no recorder at {address}; it has {known}")]
+    Unknown { address: String, known: String },
+    /// The member still runs and would rejoin.
+    #[error("{0} still runs: stop it first")]
+    Runs(String),
+    /// There is no quorum, in the old or in the new membership.
+    #[error("the cluster has no quorum ({0}): start more recorders first")]
+    Alone(String),
+    /// The request is invalid.
+    #[error("{0}")]
+    Impossible(String),
+}

@@ -1,0 +1,83 @@
+//! Installs files that another replica has flushed, in place of the same rows in the memtable.
+
+use std::sync::Arc;
+
+use tidewire_table::part::renumber;
+
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::{Entry, Kind, TableEntry};
+use crate::rows::{Memtable, RowFile, ShippedFile, table_error};
+
+impl Shared {
+    pub fn take_packed(
+        &self,
+        after: Option<u64>,
+        through: u64,
+        files: Vec<ShippedFile>,
+    ) -> Result<bool, StoreError> {
+        if !self.state.lock().tables.accepts_shipped(after, through) {
+            return Ok(false);
+        }
+        let mut entries = Vec::new();
+        let taken = self.install(after, through, files, &mut entries);
+        if !matches!(taken, Ok(true)) {
+            self.discard(&entries);
+        }
+        taken
+    }
+
+    fn install(
+        &self,
+        after: Option<u64>,
+        through: u64,
+        files: Vec<ShippedFile>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<bool, StoreError> {
+        // IMPORTANT: as in a flush, no file may be ahead of the journal.
+        self.sync_to(through)?;
+        let mut known = Vec::new();
+        for ShippedFile { min, max, rows, mut file } in files {
+            renumber(&mut file, through).map_err(|what| StoreError::Option {
+                option: "files",
+                what: format!("a file of another recorder is damaged: {what}"),
+            })?;
+            let entry = self.write_file(Kind::Tables, through, rows, (min, max), &file)?;
+            entries.push(entry);
+            let part = RowFile::new(&self.dir, entry).open(&self.registry, &self.cache)?;
+            part.check().map_err(table_error)?;
+            known.extend(part.tables().iter().map(|table| TableEntry::of(table.table())));
+        }
+        // IMPORTANT: a deletion flushes first, so check again under its lock. Deleted rows must not come back.
+        let _rewrite = self.rewrite.foreground();
+        {
+            let mut state = self.state.lock();
+            if !state.tables.accepts_shipped(after, through) {
+                return Ok(false);
+            }
+            let journalled = state.journal.total_bytes();
+            Arc::make_mut(&mut state.tables.active).journalled = journalled;
+        }
+        let new = entries.clone();
+        self.publish(
+            |listing| {
+                listing.parts.extend(new);
+                listing.through = listing.through.max(through);
+                listing.add_tables(known);
+            },
+            |tables| {
+                let active = Arc::make_mut(&mut tables.active);
+                active.trim(through);
+                if active.first_seq.is_none() {
+                    *active = Memtable::default();
+                }
+            },
+        )?;
+        // Skip a number: the next flush does not continue the previous one.
+        self.shipping.next_flush();
+        let rows = entries.iter().map(|entry| entry.rows).sum();
+        self.shipping.add_received(rows);
+        self.maintenance.notify_one();
+        Ok(true)
+    }
+}

@@ -1,0 +1,121 @@
+//! The listed row files, opened on first use.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use tidewire_table::part::{Cache, Part};
+use tidewire_table::{Registry, TableError, TableName};
+
+use crate::base::StoreError;
+use crate::index::{Entry, Kind, Listing, RemoteFile};
+
+#[derive(Debug)]
+pub struct RowFile {
+    pub entry: Entry,
+    pub path: PathBuf,
+    /// Set if the file is in an offloaded volume.
+    remote: Option<RemoteFile>,
+    part: Mutex<Option<Arc<Part>>>,
+    /// The file is obsolete, and is removed when its last reader drops it.
+    is_obsolete: AtomicBool,
+}
+
+/// The row files of a recording, by seq. Of two values, the one in the later file wins.
+#[derive(Clone, Debug, Default)]
+pub struct Parts {
+    pub files: Vec<Arc<RowFile>>,
+}
+
+impl RowFile {
+    pub fn new(dir: &Path, entry: Entry) -> Arc<Self> {
+        Self::at(entry, entry.path(dir), None)
+    }
+
+    /// A file of an offloaded volume.
+    pub fn remote(entry: Entry, remote: &RemoteFile) -> Arc<Self> {
+        Self::at(entry, remote.path.clone(), Some(remote.clone()))
+    }
+
+    fn at(entry: Entry, path: PathBuf, remote: Option<RemoteFile>) -> Arc<Self> {
+        Arc::new(Self {
+            entry,
+            path,
+            remote,
+            part: Mutex::new(None),
+            is_obsolete: AtomicBool::new(false),
+        })
+    }
+
+    pub fn open(&self, registry: &Registry, cache: &Arc<Cache>) -> Result<Arc<Part>, StoreError> {
+        let mut part = self.part.lock();
+        if let Some(part) = &*part {
+            return Ok(part.clone());
+        }
+        let (number, cache) = (self.entry.number, cache.clone());
+        let opened = match &self.remote {
+            Some(remote) => Part::read(&self.path, remote.file.clone(), number, registry, cache),
+            None => Part::open(&self.path, number, registry, cache),
+        };
+        Ok(part.insert(Arc::new(opened.map_err(table_error)?)).clone())
+    }
+
+    pub fn touches(&self, first: i64, last: i64) -> bool {
+        self.entry.min <= last && self.entry.max >= first
+    }
+
+    /// Whether it may have rows of a table. It does not open the file.
+    pub fn may_have(&self, table: &TableName) -> bool {
+        self.remote.as_ref().is_none_or(|remote| remote.item.may_have(table))
+    }
+
+    /// Whether it is gone, and the index still lists it.
+    pub fn is_missing(&self) -> bool {
+        let listing = self.path.ancestors().nth(2).map(Listing::read);
+        self.remote.is_none()
+            && !self.path.exists()
+            && listing.is_some_and(|l| l.is_ok_and(|l| l.parts.contains(&self.entry)))
+    }
+
+    /// Removes the file when its last reader drops it.
+    pub fn remove(&self) {
+        self.is_obsolete.store(true, Ordering::Release);
+    }
+}
+
+impl Drop for RowFile {
+    fn drop(&mut self) {
+        if self.is_obsolete.load(Ordering::Acquire)
+            && let Err(error) = std::fs::remove_file(&self.path)
+        {
+            // The next opening removes what the index does not list.
+            tracing::debug!(%error, path = %self.path.display(), "an obsolete file could not be removed");
+        }
+    }
+}
+
+impl Parts {
+    /// The files of a listing; those that were there before stay open.
+    pub fn next(&self, dir: &Path, entries: &[Entry]) -> Self {
+        let known = |entry: &Entry| self.files.iter().find(|file| file.entry == *entry).cloned();
+        let entries = entries.iter().filter(|entry| entry.kind == Kind::Tables);
+        let files = entries.map(|e| known(e).unwrap_or_else(|| RowFile::new(dir, *e))).collect();
+        Self { files }
+    }
+
+    pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<RowFile>> {
+        self.files.iter().filter(move |file| file.touches(first, last))
+    }
+}
+
+/// Converts an error of a row file.
+pub fn table_error(error: TableError) -> StoreError {
+    match error {
+        TableError::Io { path, source } => StoreError::Io { path, doing: "read", source },
+        TableError::Damaged { path, offset, what } => {
+            StoreError::Damaged { file: path, offset, what }
+        }
+        other => StoreError::Option { option: "tables", what: other.to_string() },
+    }
+}

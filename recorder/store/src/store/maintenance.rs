@@ -1,0 +1,89 @@
+//! Retention, compaction, scrubbing and copying of an open store.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tidewire_table::TableName;
+
+use super::Store;
+use crate::base::{Problem, StoreError};
+use crate::catalog::Retention;
+use crate::maintenance::compaction::Compactor;
+use crate::maintenance::verify::scrub::Scrub;
+use crate::rollups::expiry::Expiring;
+
+impl Store {
+    /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each removal.
+    pub fn set_retention(&self, retention: Retention) {
+        self.shared.state.lock().tables.keep = Arc::new(retention);
+        self.shared.maintenance.notify_all();
+    }
+
+    /// Runs one compaction step, and returns whether there was work.
+    pub fn compact_once(&self) -> Result<bool, StoreError> {
+        let _work = self.shared.rewrite.background();
+        Compactor::new(self.shared.clone()).compact_step()
+    }
+
+    /// Runs compaction and retention now, as the background thread does.
+    pub fn maintain(&self) -> Result<(), StoreError> {
+        Compactor::new(self.shared.clone()).maintain()
+    }
+
+    /// Retention may have removed rows of a topic or table before this time. In ns since the Unix epoch.
+    pub fn kept_since(&self, name: &str) -> i64 {
+        self.expired_before(name).max(self.shared.evicted_before.load(Ordering::Acquire))
+    }
+
+    /// Data of a topic or table before this time is past its retention. In ns since the Unix epoch.
+    pub fn expired_before(&self, name: &str) -> i64 {
+        let shared = &self.shared;
+        let (retention, catalog) = {
+            let state = shared.state.lock();
+            (state.tables.keep.clone(), state.tables.catalog.clone())
+        };
+        let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
+        let age = table.map_or_else(|| retention.age(name), |table| shared.age(&retention, table));
+        shared.cutoff(age)
+    }
+
+    /// Rows of a table before this time are past their retention. In ns since the Unix epoch.
+    pub fn table_expired_before(&self, table: &TableName) -> i64 {
+        let retention = self.shared.state.lock().tables.keep.clone();
+        self.shared.cutoff(self.shared.age(&retention, table))
+    }
+
+    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, or they may
+    /// have overwritten rows that still exist.
+    pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
+        Ok(!self.shared.hides_older(rows, self.now()) && self.shared.release(rows, false)?)
+    }
+
+    /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are
+    /// hard links, so the folder must be on the same file system. Shards of format 1 are left out.
+    pub fn copy_to(&self, dir: impl AsRef<Path>) -> Result<(), StoreError> {
+        self.shared.copy_to(dir.as_ref())
+    }
+
+    /// The damage that scrubs have found, in files that are still part of the recording.
+    pub fn damage(&self) -> Vec<Problem> {
+        let found = self.shared.damage.lock().clone();
+        let is_current = |path: &PathBuf| path.exists() || self.shared.lists(path);
+        found.into_iter().filter(|(path, _)| is_current(path)).map(|(_, problem)| problem).collect()
+    }
+
+    /// Scrubs the whole recording now, at full speed, and returns the [damage](Self::damage).
+    pub fn scrub(&self) -> Vec<Problem> {
+        self.shared.scrub(&mut || true);
+        self.damage()
+    }
+}
+
+impl Scrub {
+    /// Starts the scrub thread.
+    pub fn start(store: &Store) -> io::Result<Self> {
+        Self::spawn(&store.shared)
+    }
+}

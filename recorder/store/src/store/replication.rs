@@ -1,0 +1,184 @@
+//! Replicated writes, and applying what the replicas have committed.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use tidewire_idl::Sample;
+use tidewire_table::{Batch, TableName};
+
+use super::Store;
+use crate::base::StoreError;
+use crate::catalog::{TopicId, TopicMeta};
+use crate::engine::Origin;
+use crate::index::RemoteVolumes;
+use crate::replication::Replicator;
+use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
+use crate::replication::samples::Samples;
+use crate::rows::{OnPacked, ShippedFile, to_bytes};
+
+impl Store {
+    /// Sends every later write through the replicator before it is applied. `None` turns replication off.
+    pub fn set_replicator(&self, replicator: Option<Arc<dyn Replicator>>) {
+        let source =
+            replicator.clone().map(|replicator| Arc::new(replicator) as Arc<dyn RemoteVolumes>);
+        self.shared.state.lock().tables.borrowed.set_source(source);
+        self.shared.is_replica.store(replicator.is_some(), Ordering::Release);
+        *self.replicator.write() = replicator;
+    }
+
+    pub fn is_replicated(&self) -> bool {
+        self.replicator.read().is_some()
+    }
+
+    pub fn replicator(&self) -> Option<Arc<dyn Replicator>> {
+        self.replicator.read().clone()
+    }
+
+    /// Replicates a batch unless one with this idempotency key was written before. Without replication it returns `None` and writes
+    /// nothing.
+    pub fn write_once(
+        &self,
+        batch: &mut Batch,
+        key: IdempotencyKey,
+    ) -> Result<Option<WriteOutcome>, StoreError> {
+        let Some(replicator) = self.replicator() else { return Ok(None) };
+        self.refusal().map_or(Ok(()), Err)?;
+        let batch = self.run_write_hook(std::mem::replace(batch, self.batch()))?;
+        match to_bytes(batch)? {
+            Some(batch) => replicator.rows(batch, Some(key)).map(Some),
+            None => Ok(Some(WriteOutcome::Written)),
+        }
+    }
+
+    /// Applies a committed batch and returns its journal seq.
+    ///
+    /// # Errors
+    /// As [`Store::write`], and if the bytes are not a batch.
+    pub fn apply_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
+        self.shared.write_bytes(batch)
+    }
+
+    /// Applies rows that every replica derives from committed entries.
+    pub fn apply_batch(&self, batch: Batch) -> Result<u64, StoreError> {
+        self.shared.write_from(Origin::Replicated, batch)
+    }
+
+    /// Applies rows that only this replica has. They may use the disk's reserve.
+    pub fn apply_local(&self, batch: Batch) -> Result<u64, StoreError> {
+        self.shared.write_from(Origin::Local, batch)
+    }
+
+    /// Applies a committed sample.
+    pub fn apply_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
+        self.shared.append(topic, sample, true)
+    }
+
+    /// Applies a committed change.
+    pub fn apply_change(&self, change: Change) -> Result<(), StoreError> {
+        let shared = &self.shared;
+        // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
+        shared.changed.fetch_add(1, Ordering::AcqRel);
+        match change {
+            Change::CreateDatabase { name } => shared.create_database(&name),
+            Change::SetPolicy { database, name, policy, default } => {
+                shared.set_policy(&database, &name, policy, default)
+            }
+            Change::DropPolicy { database, name } => shared.drop_policy(&database, &name),
+            Change::DropDatabase { name } => shared.drop_database(&name),
+            Change::DropTable { table } => {
+                let table = TableName::from(table);
+                shared.drop_tables(|name| *name == table)
+            }
+            Change::Delete { table, series, first, last } => {
+                let name = TableName::from(table);
+                let Some(table) = shared.registry.find(&name) else { return Ok(()) };
+                // Series get their ids when the files that name them are opened.
+                for file in shared.files().iter().filter(|file| file.touches(first, last)) {
+                    file.open(&shared.registry, &shared.cache)?;
+                }
+                let known = table.series.read().clone();
+                let own = |tags: &Vec<(String, String)>| {
+                    known.find(tags.iter().map(|(tag, value)| (tag.as_str(), value.as_str())))
+                };
+                let series: Vec<u32> = series.iter().filter_map(own).collect();
+                shared.delete(&name, &series, &(first..=last))
+            }
+            Change::Topic { meta } => self.apply_topic(&meta),
+        }
+    }
+
+    /// Runs the write hook and encodes a batch for replication. `None` if it has no rows.
+    ///
+    /// # Errors
+    /// The batch is too large.
+    pub fn pack(&self, batch: Batch) -> Result<Option<Vec<u8>>, StoreError> {
+        to_bytes(self.run_write_hook(batch)?)
+    }
+
+    /// Makes all applied writes visible to readers of the recording's files. Without replication, acknowledged writes are visible
+    /// already.
+    pub fn sync_for_readers(&self) -> Result<(), StoreError> {
+        if !self.is_replicated() {
+            return Ok(());
+        }
+        match self.sync() {
+            // A stale result is better than none.
+            Err(error @ StoreError::DiskFull { .. }) => {
+                tracing::warn!(%error, "query results may lack the newest rows");
+                Ok(())
+            }
+            synced => synced.map(drop),
+        }
+    }
+
+    /// Sets a callback that the flush thread calls after each flush of rows.
+    pub fn on_packed(&self, callback: Option<OnPacked>) {
+        self.shared.shipping.subscribe(callback);
+    }
+
+    /// Delays flushes, because another replica will ship its files.
+    pub fn expect_packed(&self, expected: bool) {
+        self.shared.state.lock().tables.waits = expected;
+    }
+
+    /// Installs files that another replica has flushed, with the rows up to this store's seq `through`. They must have all rows
+    /// after the seq `after`, or with `None` all rows that are in no file here. Returns `false` if they do not match the memtable
+    /// or are not needed.
+    pub fn take_packed(
+        &self,
+        after: Option<u64>,
+        through: u64,
+        files: Vec<ShippedFile>,
+    ) -> Result<bool, StoreError> {
+        self.shared.take_packed(after, through, files)
+    }
+
+    /// Rows in [shipped files](Self::take_packed) since the store was opened.
+    pub fn taken_rows(&self) -> u64 {
+        self.shared.shipping.received()
+    }
+
+    /// Registers a committed topic. One without a descriptor does not replace a known one.
+    fn apply_topic(&self, meta: &TopicMeta) -> Result<(), StoreError> {
+        if meta.descriptor.is_none() {
+            return self.shared.topic_of(meta, None).map(drop);
+        }
+        self.shared.register(meta).map(drop)
+    }
+
+    /// Decodes [`Samples`] from any replica, and maps their topics to local ids.
+    ///
+    /// # Errors
+    /// The bytes are malformed, or a topic cannot be registered.
+    pub fn unpack(&self, packed: Bytes) -> Result<Vec<(TopicId, Sample)>, StoreError> {
+        self.shared.unpack(packed)
+    }
+}
+
+impl Samples {
+    /// Adds a sample. Fails if `store` has no such topic.
+    pub fn add(&mut self, store: &Store, id: TopicId, sample: &Sample) -> Result<(), StoreError> {
+        self.push(&store.shared, id, sample)
+    }
+}

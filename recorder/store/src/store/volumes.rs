@@ -1,0 +1,103 @@
+//! The [volumes](crate::volumes) of an open store.
+
+use std::sync::atomic::Ordering;
+
+use super::Store;
+use crate::base::StoreError;
+use crate::index::{Content, Entry, Item, RemoteFiles, VolumeState};
+use crate::replication::volumes::local::Present;
+
+impl Store {
+    /// All volumes, the oldest first.
+    pub fn volumes(&self) -> Vec<VolumeState> {
+        self.shared.volumes()
+    }
+
+    /// The end time at which the next volume would have `enough` bytes. `None` if there are fewer before `latest`.
+    pub fn next_volume(&self, latest: i64, enough: u64) -> Option<i64> {
+        let index = self.shared.index.lock();
+        let volumes = self.shared.state.lock().tables.volumes.clone();
+        let last = volumes.iter().last().map_or(i64::MIN, |last| last.until);
+        let parts = index.listing.parts.iter().filter(|entry| entry.max < latest);
+        let mut free: Vec<&Entry> =
+            parts.filter(|entry| volumes.of_file(entry).is_none()).collect();
+        free.sort_by_key(|entry| entry.max);
+        let mut bytes = 0;
+        let end = free.into_iter().find(|entry| {
+            bytes += entry.bytes;
+            bytes >= enough && entry.max >= last
+        });
+        end.map(|entry| entry.max + 1)
+    }
+
+    /// Whether anything that is in no volume yet may be from before a time.
+    pub fn has_before(&self, time: i64) -> bool {
+        let index = self.shared.index.lock();
+        let volumes = self.shared.state.lock().tables.volumes.clone();
+        let mut parts = index.listing.parts.iter();
+        parts.any(|entry| entry.min < time && volumes.of_file(entry).is_none())
+    }
+
+    /// Counts changes to stored rows and samples. A copy that was made while it grew may lack one.
+    pub fn changed(&self) -> u64 {
+        self.shared.changed.load(Ordering::Acquire)
+    }
+
+    /// Removes the local files of a volume that is stored elsewhere. Returns `false` if it is not ready. It may be retried after an
+    /// error.
+    pub fn offload_volume(&self, id: u64) -> Result<bool, StoreError> {
+        self.shared.offload(id, None)
+    }
+
+    /// Offloads a volume whose remote copy was made from `known` and has this content. Returns `false` if its files have changed
+    /// since.
+    pub fn offload_volume_as(&self, known: &Present, content: Content) -> Result<bool, StoreError> {
+        self.shared.offload(known.volume.id, Some((known, content)))
+    }
+
+    /// Declares an offloaded volume lost, so that queries no longer need it. It may be retried after an error.
+    pub fn discard_volume(&self, id: u64) -> Result<(), StoreError> {
+        let _rewrite = self.shared.rewrite.foreground();
+        self.shared.set_offloaded_content(id, Content::default())
+    }
+
+    /// Runs `remove`, which deletes expired data from an offloaded volume and returns the remaining content.
+    pub fn prune_volume<E: From<StoreError>>(
+        &self,
+        id: u64,
+        remove: impl FnOnce() -> Result<Content, E>,
+    ) -> Result<(), E> {
+        let _rewrite = self.shared.rewrite.foreground();
+        Ok(self.shared.set_offloaded_content(id, remove()?)?)
+    }
+
+    /// Puts all data before `until` that is in no volume yet into a new one. Nothing happens if the id is known, or if the last
+    /// volume reaches as far. The files follow in the background: see [`Self::volumes`]. It may be retried after an error.
+    pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
+        self.shared.begin_volume(id, until)
+    }
+
+    /// Opens the files of a ready volume for a peer. They stay readable while they are open.
+    pub fn serve_volume(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
+        self.shared.serve_volume(id)
+    }
+
+    /// Copies the remote files of a volume, so that it is local again. `changed` is the value of [`Self::changed`] from before they
+    /// were requested. Returns `false` if data has changed since: then request them again.
+    ///
+    /// # Errors
+    /// The disk fails, or the holder stops responding.
+    pub fn restore_volume(
+        &self,
+        id: u64,
+        remote_files: &RemoteFiles,
+        changed: u64,
+    ) -> Result<bool, StoreError> {
+        self.shared.restore_volume(id, remote_files, changed)
+    }
+
+    /// Opens a local volume. `None` if it does not exist or is not ready.
+    pub fn open_volume(&self, id: u64) -> Result<Option<Present>, StoreError> {
+        self.shared.open_volume(id)
+    }
+}
