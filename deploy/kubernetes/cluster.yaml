@@ -1,4 +1,4 @@
-# Three recorders that replicate the same rows, each on its own machine and disk. docs/recorder.md explains how to start them.
+# Three recorders that replicate the same rows, each on its own machine and disk. docs/guides/deploy.md explains how to start them.
 #
 # When the disk of a pod fails, including that of tidewire-0:
 #   kubectl delete pvc data-tidewire-0 --wait=false

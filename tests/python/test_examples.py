@@ -113,7 +113,7 @@ def test_the_notebook_runs_and_shows_a_bar():
 
 
 def test_the_code_in_the_manual_runs():
-    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/python.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python.md").read_text(), re.DOTALL)
     assert len(blocks) > 5
     Path("manual.py").write_text("\n".join(blocks))
     assert run("manual.py").stderr == ""

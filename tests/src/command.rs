@@ -11,7 +11,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
-pub struct Said {
+pub struct CommandOutput {
     /// The command line, for messages.
     pub command: String,
     /// Exit code; none after a signal.
@@ -26,11 +26,11 @@ pub struct Said {
 ///
 /// # Panics
 /// It cannot be started, or hangs.
-pub fn say(args: &[&str]) -> Said {
-    Said::of(&mut tidewire(args))
+pub fn say(args: &[&str]) -> CommandOutput {
+    CommandOutput::of(&mut tidewire(args))
 }
 
-impl Said {
+impl CommandOutput {
     /// Runs any command until it ends.
     ///
     /// # Panics
@@ -67,7 +67,7 @@ impl Said {
     ///
     /// # Panics
     /// Its exit code is not 0.
-    pub fn fine(self) -> Self {
+    pub fn succeeds(self) -> Self {
         assert_eq!(self.code, Some(0), "{self}");
         self
     }
@@ -90,7 +90,7 @@ impl Said {
     ///
     /// # Panics
     /// It does not.
-    pub fn tells(self, words: &[&str]) -> Self {
+    pub fn stderr_contains(self, words: &[&str]) -> Self {
         for word in words {
             assert!(self.err.contains(word), "{word:?} is not in stderr: {self}");
         }
@@ -106,7 +106,7 @@ impl Said {
     }
 }
 
-impl std::fmt::Display for Said {
+impl std::fmt::Display for CommandOutput {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { command, code, out, err } = self;
         write!(f, "{command}\nexit code {code:?}\nstdout:\n{out}\nstderr:\n{err}")

@@ -32,7 +32,7 @@ impl HelpPage {
     fn of(path: &[String]) -> Self {
         let mut args: Vec<&str> = path.iter().map(String::as_str).collect();
         args.push("--help");
-        let text = say(&args).fine().out;
+        let text = say(&args).succeeds().out;
         let section = text.split("\nCommands:\n").nth(1).unwrap_or_default();
         let subcommands = section
             .lines()

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::{Child, PATIENCE, tidewire, until};
+use crate::{Child, TIMEOUT, tidewire, until};
 
 /// A built-in node with the test as its launcher, which receives its reports and sends it control messages.
 pub struct Launched {
@@ -34,7 +34,7 @@ impl Launched {
             socket.is_some()
         });
         let (socket, _) = socket.unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { child, lines: BufReader::new(socket.try_clone().unwrap()).lines(), socket }
     }
 
@@ -51,7 +51,7 @@ impl Launched {
     /// # Panics
     /// None arrives.
     pub fn hear(&mut self, kind: &str, mut accept: impl FnMut(&Value) -> bool) -> Value {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let line = self.lines.next().expect("the node reports").unwrap();
             let said = serde_json::from_str::<Value>(&line).unwrap()[kind].take();

@@ -28,14 +28,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub use child::Child;
-pub use command::{Said, say};
+pub use command::{CommandOutput, say};
 pub use datagrams::{Datagrams, rtps_ports};
 pub use disk::SmallDisk;
 pub use help::HelpPage;
 pub use launched::Launched;
 pub use mesh::Mesh;
-pub use network::{HOSTS, Namespace, TwoHosts, Weather};
-pub use peer::{PATIENCE, Peer};
+pub use network::{HOSTS, Impairment, Namespace, TwoHosts};
+pub use peer::{Peer, TIMEOUT};
 pub use recorders::{CLOCK, Node, Place, SECRET, cluster};
 pub use recording::{EPOCH, Recording, copy, files};
 pub use server::Web;
@@ -77,7 +77,7 @@ impl Drop for End<'_> {
 /// # Panics
 /// The wait times out.
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done() {
         assert!(Instant::now() < deadline, "gave up waiting until {what}");
         std::thread::sleep(Duration::from_millis(50));

@@ -1,5 +1,5 @@
 use crate::network::impaired_link;
-use crate::{Child, Namespace, Weather};
+use crate::{Child, Impairment, Namespace};
 
 /// A full mesh of hosts, each in its own network namespace.
 pub struct Mesh {
@@ -14,7 +14,7 @@ impl Mesh {
     ///
     /// # Panics
     /// `ip` fails.
-    pub fn of(count: usize, weather: Weather) -> Option<Self> {
+    pub fn of(count: usize, weather: Impairment) -> Option<Self> {
         let hosts: Option<Vec<Namespace>> = (0..count).map(|_| Namespace::new()).collect();
         let (hosts, mut links) = (hosts?, Vec::new());
         for (at, host) in hosts.iter().enumerate() {
@@ -22,7 +22,7 @@ impl Mesh {
         }
         for (one, other) in (0..count).flat_map(|one| (one + 1..count).map(move |it| (one, it))) {
             let ends = [(one, other), (other, one)];
-            if weather == Weather::default() {
+            if weather == Impairment::default() {
                 let pid = hosts[other].pid;
                 let pair = format!("link add to{other} type veth peer name to{one} netns {pid}");
                 hosts[one].ip(&pair);

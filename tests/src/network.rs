@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::{Child, PATIENCE, interop};
+use crate::{Child, TIMEOUT, interop};
 
 /// A network namespace that stands in for another host. It is removed on drop, or when the test process is killed.
 pub struct Namespace {
@@ -25,7 +25,7 @@ impl Namespace {
         let own = std::fs::read_link("/proc/self/ns/net").expect("Linux has namespaces");
         let mut holder = Child::spawn(Command::new("unshare").args(["--net", "cat"]));
         let path = format!("/proc/{}/ns/net", holder.pid());
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while std::fs::read_link(&path).is_ok_and(|theirs| theirs == own) {
             if holder.ended() || Instant::now() > deadline {
                 break;
@@ -113,7 +113,7 @@ impl Namespace {
     /// The kernel reports the carrier some time after a link is created, and participants that start earlier do not announce the
     /// interface's address.
     pub(crate) fn wait_for_carrier(&self, interface: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let shown = self.command("ip").args(["-o", "link", "show", interface]).output();
             let shown = shown.expect("ip runs").stdout;
@@ -134,7 +134,7 @@ fn run(command: &mut Command) {
 
 /// Link impairments: loss, delay and reordering.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Weather {
+pub struct Impairment {
     /// Percentage of frames lost.
     pub loss: f64,
     /// Delay in milliseconds.
@@ -164,9 +164,9 @@ impl TwoHosts {
     ///
     /// # Panics
     /// `ip` fails.
-    pub fn joined(weather: Weather) -> Option<Self> {
+    pub fn joined(weather: Impairment) -> Option<Self> {
         let (left, right) = (Namespace::new()?, Namespace::new()?);
-        if weather == Weather::default() {
+        if weather == Impairment::default() {
             let peer = format!("link add lan type veth peer name lan netns {}", right.pid);
             left.ip(&peer);
             left.address("lan", HOSTS[0]);
@@ -191,7 +191,7 @@ impl TwoHosts {
     pub fn part(mut self) -> (u64, u64) {
         let Some(mut link) = self.link.take() else { return (0, 0) };
         drop(link.close_stdin());
-        let done = link.event("done", PATIENCE);
+        let done = link.event("done", TIMEOUT);
         let number = |name: &str| done[name].as_u64().unwrap_or_default();
         (number("lost"), number("reordered"))
     }
@@ -202,16 +202,16 @@ impl TwoHosts {
 pub(crate) fn impaired_link(
     hosts: [&Namespace; 2],
     names: &[String; 2],
-    weather: Weather,
+    weather: Impairment,
 ) -> Option<Child> {
     if !std::path::Path::new("/dev/net/tun").exists() {
         tidewire_skip::skip!("/dev/net/tun is missing here, so no link can be emulated");
         return None;
     }
-    let Weather { loss, delay, reorder, multicast_loss } = weather;
+    let Impairment { loss, delay, reorder, multicast_loss } = weather;
     let weather = [loss, delay, reorder, multicast_loss].map(|part| part.to_string());
     let link = Child::spawn(Command::new(program()).args(names).args(weather).arg("1"));
-    link.event("ready", PATIENCE);
+    link.event("ready", TIMEOUT);
     for (name, host) in names.iter().zip(hosts) {
         let pid = host.pid.to_string();
         run(Command::new("ip").args(["link", "set", name, "netns", &pid]));

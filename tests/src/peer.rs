@@ -21,7 +21,7 @@ impl Peer {
     /// That release is not installed.
     pub fn ros(release: &str, domain: u16, args: &[&str]) -> Child {
         let node = Child::spawn(&mut Self::ros_command(release, domain, args));
-        node.event("ready", PATIENCE);
+        node.event("ready", TIMEOUT);
         node
     }
 
@@ -87,4 +87,4 @@ impl Peer {
 }
 
 /// Time allowed for a peer to start, match or finish.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);

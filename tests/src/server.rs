@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 use tidewire_bench::tsdb::Client;
 
-use crate::{Child, PATIENCE, text, tidewire};
+use crate::{Child, TIMEOUT, text, tidewire};
 
 /// A `tidewire serve` on a free port.
 pub struct Web {
@@ -48,7 +48,7 @@ impl Web {
     /// It does not start.
     pub fn start(command: &mut Command) -> Self {
         let server = Child::spawn(command);
-        let first: Value = serde_json::from_str(&server.line(PATIENCE)).expect("JSON comes first");
+        let first: Value = serde_json::from_str(&server.line(TIMEOUT)).expect("JSON comes first");
         let http = first["http"].as_str().expect("it says where it listens").to_owned();
         Self { server, http }
     }
@@ -68,7 +68,7 @@ impl Web {
     pub fn call(&self, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> (u16, String) {
         let (mut stream, body) =
             (TcpStream::connect(&self.http).expect("it listens"), body.as_ref());
-        stream.set_read_timeout(Some(4 * PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(4 * TIMEOUT)).expect("a timeout");
         let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
         let head = format!(
             "{request} HTTP/1.0\r\nhost: {}\r\n{headers}content-length: {}\r\n\r\n",

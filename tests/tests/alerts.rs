@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_bench::tsdb::Client;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, Peer, Web, free_port, say, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_port, say, text, tidewire, until};
 
 fn scratch() -> TempDir {
     tempfile::tempdir().unwrap()
@@ -69,13 +69,13 @@ send: {{alertmanager: "http://{address}"}}
     let wrong = file(dir.path(), "rules.yaml", &rules);
     say(&["check", text(&wrong)])
         .fails(1)
-        .tells(&["rules.yaml:7:30", "`über` cannot name a label"]);
+        .stderr_contains(&["rules.yaml:7:30", "`über` cannot name a label"]);
     let rules = file(dir.path(), "rules.yaml", &rules.replace("über", "team"));
 
     assert!(Web::write(&mut client, r#"pump,site=<b>oslo\ "1" celsius=95.5"#));
     let mut alert =
         Child::spawn(&mut tidewire(&["alert", text(&rules), "-d", text(&recording), "--json"]));
-    let told: Value = serde_json::from_str(&alert.line(PATIENCE)).unwrap();
+    let told: Value = serde_json::from_str(&alert.line(TIMEOUT)).unwrap();
     assert_eq!((&told["state"], &told["rule"]), (&json!("firing"), &json!("pump-hot")), "{told}");
     let mut listed = || -> Value {
         let (status, body) = manager.get("/api/v2/alerts", &[("", ""); 0]).unwrap();
@@ -94,11 +94,11 @@ send: {{alertmanager: "http://{address}"}}
     assert_eq!(there["status"]["state"], "active");
 
     assert!(Web::write(&mut client, r#"pump,site=<b>oslo\ "1" celsius=40"#));
-    let told: Value = serde_json::from_str(&alert.line(PATIENCE)).unwrap();
+    let told: Value = serde_json::from_str(&alert.line(TIMEOUT)).unwrap();
     assert_eq!(told["state"], "resolved", "{told}");
     until("it is over there", || listed() == json!([]));
     alert.signal(libc::SIGINT);
-    assert!(alert.wait(PATIENCE).success());
+    assert!(alert.wait(TIMEOUT).success());
 }
 
 #[test]
@@ -122,13 +122,15 @@ fn rules_are_tried_once() {
         (&json[0]["labels"]["site"], &json[0]["values"]),
         (&json!("oslo"), &json!({"celsius": 95.0}))
     );
-    let calm = once(&hot.replace("> 90", "> 99"), &[]).fine();
+    let calm = once(&hot.replace("> 90", "> 99"), &[]).succeeds();
     assert!(calm.out.contains("nothing would fire"), "{calm}");
     let influxql = "{influxql: SELECT last(celsius) FROM pump GROUP BY site, when: last < 30}";
     assert!(once(influxql, &[]).fails(1).out.contains("site=bergen"));
-    once("{query: SELECT * FROM pmup}", &[]).fails(1).tells(&["hot cannot be evaluated", "pump"]);
+    once("{query: SELECT * FROM pmup}", &[])
+        .fails(1)
+        .stderr_contains(&["hot cannot be evaluated", "pump"]);
     let rules = dir.path().join("rules.yaml");
-    say(&["alert", text(&rules), "--once"]).fails(2).tells(&["-d DIR"]);
+    say(&["alert", text(&rules), "--once"]).fails(2).stderr_contains(&["-d DIR"]);
 }
 
 #[test]
@@ -154,11 +156,11 @@ alerts:
     );
     let launch = file(dir.path(), "plant.yaml", &yaml);
     let out = dir.path().join("out");
-    let said = say(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).fine();
+    let said = say(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).succeeds();
     assert!(said.out.contains("sample counts match"), "{said}");
     let sql = "SELECT point, rule, state, text FROM alert";
     let rows =
-        say(&["query", "-d", text(&out.join("plant")), "--format", "json", sql]).fine().json();
+        say(&["query", "-d", text(&out.join("plant")), "--format", "json", sql]).succeeds().json();
     assert_eq!(rows.as_array().map(Vec::len), Some(1), "{rows}");
     assert_eq!((&rows[0]["point"], &rows[0]["state"]), (&json!("plant/pump"), &json!("FIRING")));
     let log = std::fs::read_to_string(out.join("logs/plant-bell.log")).unwrap();
@@ -166,10 +168,10 @@ alerts:
 
     // Mistakes in the rules are found before anything runs, at their place.
     file(dir.path(), "rules.yaml", &rules.replace("when: n > 5", "when: n > > 5"));
-    say(&["check", text(&launch)]).fails(1).tells(&["rules.yaml:4:15"]);
-    say(&["up", text(&launch), "--for", "1s"]).fails(1).tells(&["rules.yaml:4:15"]);
+    say(&["check", text(&launch)]).fails(1).stderr_contains(&["rules.yaml:4:15"]);
+    say(&["up", text(&launch), "--for", "1s"]).fails(1).stderr_contains(&["rules.yaml:4:15"]);
     std::fs::remove_file(dir.path().join("rules.yaml")).unwrap();
     say(&["check", text(&launch)])
         .fails(1)
-        .tells(&["plant.yaml:4:3", "cannot read the alert rules"]);
+        .stderr_contains(&["plant.yaml:4:3", "cannot read the alert rules"]);
 }

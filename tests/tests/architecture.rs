@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use tidewire_tests::root;
 use toml::Table;
 
+use crate::imports::Imports;
+
 /// A crate may use only those before it.
 const LAYERS: &str = "
     tidewire-skip tidewire-text tidewire-csv tidewire-yaml tidewire-line tidewire-idl tidewire-qos
@@ -15,6 +17,32 @@ const LAYERS: &str = "
     tidewire-stream tidewire-models tidewire-detect tidewire-alert tidewire-standing tidewire-graph
     tidewire-resources tidewire-sim tidewire-viewer tidewire-bench tidewire-unify tidewire
     tidewire-python tidewire-tests tidewire-fuzz tidewire-soak";
+
+/// The folders and files in `src` of the large crates. Each may import only those before it.
+const FOLDER_LAYERS: [(&str, &str); 3] = [
+    ("launch", "base kinds up cli embed"),
+    (
+        "recorder/store",
+        "files base lock journal catalog index samples v1 rows recovery reader engine rollups maintenance
+        deletion replication store load fuzzing deprecated",
+    ),
+    ("recorder/query", "error output source sql rollup influxql continuous distributed engine deprecated"),
+];
+
+const MAX_CYCLE_FILES: usize = 10;
+
+/// The crates that the manual teaches. All others are internal.
+pub const SUPPORTED: [&str; 9] = [
+    "tidewire-bus",
+    "tidewire-idl",
+    "tidewire-types",
+    "tidewire-qos",
+    "tidewire-filter",
+    "tidewire-client",
+    "tidewire-store",
+    "tidewire-capture",
+    "tidewire-query",
+];
 
 fn manifest(folder: &str) -> Table {
     std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap().parse().unwrap()
@@ -60,6 +88,29 @@ fn a_crate_uses_lower_layers_only() {
         for used in dependencies(&folder) {
             assert!(layer(&used) < Some(own), "{name} uses {used}, which comes after it in LAYERS");
         }
+    }
+}
+
+#[test]
+fn a_folder_imports_lower_layers_only_and_cycles_are_short() {
+    for (folder, layers) in FOLDER_LAYERS {
+        let imports = Imports::of(&root().join(folder).join("src"));
+        let violations = imports.violations(&layers.split_whitespace().collect::<Vec<_>>());
+        assert!(violations.is_empty(), "{folder}/src breaks FOLDER_LAYERS: {violations:#?}");
+        for cycle in imports.cycles() {
+            assert!(cycle.len() <= MAX_CYCLE_FILES, "{folder}/src has an import cycle: {cycle:#?}");
+        }
+    }
+}
+
+#[test]
+fn a_crate_is_in_the_manual_or_says_that_it_is_internal() {
+    let page = std::fs::read_to_string(root().join("docs/reference/rust-api.md")).unwrap();
+    for (folder, name) in workspace().into_iter().filter(|it| !it.0.starts_with("tests")) {
+        let source = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).unwrap();
+        let is_supported = SUPPORTED.contains(&name.as_str());
+        assert_eq!(page.contains(&format!("| `{name}` |")), is_supported, "{name} in rust-api.md");
+        assert_eq!(source.contains("//! Internal to Tidewire"), !is_supported, "{name}'s lib.rs");
     }
 }
 

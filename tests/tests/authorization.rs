@@ -144,7 +144,7 @@ fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
     let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
     for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
         let add = ["token", "add", &format!("t{at}"), "-d", text(dir.path()), "--json"];
-        let added = say(&[&add, options].concat()).fine().json();
+        let added = say(&[&add, options].concat()).succeeds().json();
         let header = format!("authorization: Bearer {}", added["token"].as_str().unwrap());
         until("the token is known", || web.call("GET /metrics", &[&header], "").0 != 401);
         tokens.push((header, allowed));

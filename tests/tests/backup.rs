@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tidewire_tests::{
-    Child, EPOCH, End, PATIENCE, Peer, Said, Web, files, say, text, tidewire, until,
+    Child, CommandOutput, EPOCH, End, Peer, TIMEOUT, Web, files, say, text, tidewire, until,
 };
 
 const ROWS_PER_WRITE: u64 = 200;
 
 fn backup(dir: &Path, place: &Path) -> Value {
-    say(&["backup", "-d", text(dir), "--to", text(place), "--json"]).fine().json()
+    say(&["backup", "-d", text(dir), "--to", text(place), "--json"]).succeeds().json()
 }
 
 fn query(dir: &Path, sql: &str) -> String {
-    let csv = say(&["query", "-d", text(dir), "--format", "csv", sql]).fine().out;
+    let csv = say(&["query", "-d", text(dir), "--format", "csv", sql]).succeeds().out;
     csv.lines().skip(1).collect()
 }
 
@@ -61,7 +61,7 @@ fn fifty_backups_under_load_each_restore_every_acknowledged_row() {
     drop(web);
     for (backup, rows) in made {
         let (id, dir) = (backup["id"].as_str().unwrap(), scratch.path().join("restored"));
-        say(&["restore", "--from", text(&place), "--id", id, "-d", text(&dir)]).fine();
+        say(&["restore", "--from", text(&place), "--id", id, "-d", text(&dir)]).succeeds();
         let found = query(&dir, &format!("SELECT count(*), sum(n) FROM load WHERE n < {rows}"));
         assert_eq!(found, format!("{rows},{}", rows * (rows - 1) / 2), "{id}");
         std::fs::remove_dir_all(dir).unwrap();
@@ -75,7 +75,7 @@ fn record(dir: &Path) {
         (0..5_000).map(|row| format!("load v={} {row}\n", rand::random::<f64>())).collect();
     assert_eq!(web.call("POST /write", &[], lines).0, 204);
     web.server.signal(libc::SIGTERM);
-    assert!(web.server.wait(PATIENCE).success());
+    assert!(web.server.wait(TIMEOUT).success());
 }
 
 #[test]
@@ -83,16 +83,16 @@ fn a_bucket_takes_only_what_it_lacks_and_gives_back_rows_and_tokens() {
     let scratch = tempfile::tempdir().unwrap();
     let (live, restored) = (scratch.path().join("live"), scratch.path().join("restored"));
     record(&live);
-    say(&["token", "add", "grafana", "--read", "*", "-d", text(&live)]).fine();
+    say(&["token", "add", "grafana", "--read", "*", "-d", text(&live)]).succeeds();
     let server = Child::spawn(Peer::python("object_peer.py").args(["serve", "backups"]));
-    let url = server.line(PATIENCE);
+    let url = server.line(TIMEOUT);
     let run = |args: &[&str]| {
         let bucket = [
             ("AWS_ACCESS_KEY_ID", "key"),
             ("AWS_SECRET_ACCESS_KEY", "secret"),
             ("AWS_ENDPOINT_URL", &url),
         ];
-        Said::of(tidewire(args).arg("--json").envs(bucket)).fine().json()
+        CommandOutput::of(tidewire(args).arg("--json").envs(bucket)).succeeds().json()
     };
     let place = "s3://backups/plant";
     let [first, second] = [(); 2].map(|()| run(&["backup", "-d", text(&live), "--to", place]));
@@ -105,7 +105,7 @@ fn a_bucket_takes_only_what_it_lacks_and_gives_back_rows_and_tokens() {
     assert_eq!(run(&["restore", "--from", place, "-d", text(&restored)])["id"], second["id"]);
     let sql = "SELECT count(*), min(v), max(v) FROM load";
     assert_eq!(query(&restored, sql), query(&live, sql));
-    assert!(say(&["token", "list", "-d", text(&restored)]).fine().out.contains("grafana"));
+    assert!(say(&["token", "list", "-d", text(&restored)]).succeeds().out.contains("grafana"));
 }
 
 #[test]
@@ -114,7 +114,9 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     let [live, place, restored] = ["live", "backups", "restored"].map(|it| scratch.path().join(it));
     record(&live);
     backup(&live, &place);
-    say(&["restore", "--from", text(&place), "-d", text(&live)]).fails(1).tells(&[text(&live)]);
+    say(&["restore", "--from", text(&place), "-d", text(&live)])
+        .fails(1)
+        .stderr_contains(&[text(&live)]);
     let link = scratch.path().join("link");
     std::os::unix::fs::symlink(&live, &link).unwrap();
     say(&["backup", "-d", text(&live), "--to", text(&link.join("inner"))]).fails(1);
@@ -129,7 +131,7 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
         assert!(files(&restored).is_empty(), "{}", file.display());
         std::fs::write(&file, whole).unwrap();
     }
-    say(&["restore", "--from", text(&place), "-d", text(&restored)]).fine();
+    say(&["restore", "--from", text(&place), "-d", text(&restored)]).succeeds();
     assert_eq!(query(&restored, "SELECT count(*) FROM load"), "5000");
 }
 
@@ -142,6 +144,8 @@ fn a_backup_names_a_damaged_journal() {
         .for_each(|row| assert_eq!(web.call("POST /write", &[], format!("load v=1 {row}")).0, 204));
     drop(web);
     crate::damage::flip(&files(&live.join("journal"))[0]);
-    say(&["backup", "-d", text(&live), "--to", text(&place)]).fails(1).tells(&["journal"]);
-    say(&["restore", "--from", text(&place), "--dry-run"]).fails(1).tells(&["journal"]);
+    say(&["backup", "-d", text(&live), "--to", text(&place)])
+        .fails(1)
+        .stderr_contains(&["journal"]);
+    say(&["restore", "--from", text(&place), "--dry-run"]).fails(1).stderr_contains(&["journal"]);
 }

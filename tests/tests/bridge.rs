@@ -12,7 +12,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
-use tidewire_tests::{Child, PATIENCE, Peer, SlowLink, free_port, tidewire, until};
+use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, tidewire, until};
 use tidewire_types::event::Anomaly;
 
 /// A bridge on a thread; stopped and joined when dropped.
@@ -35,7 +35,7 @@ impl Bridge {
                 tidewire_bridge::run(&options, &types, &stop, &stats, ready).unwrap();
             }
         });
-        ready.recv_timeout(PATIENCE).expect("the bridge starts");
+        ready.recv_timeout(TIMEOUT).expect("the bridge starts");
         Self { stop, stats, thread: Some(thread) }
     }
 }
@@ -89,7 +89,7 @@ fn anomaly(point: &str, score: f64) -> Anomaly {
 }
 
 fn take(reader: &Reader<Anomaly>) -> Anomaly {
-    reader.recv_timeout(PATIENCE).unwrap().expect("a sample crosses").data
+    reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses").data
 }
 
 fn nothing_more(reader: &Reader<Anomaly>) {
@@ -109,13 +109,13 @@ fn the_first_sample_of_a_new_topic_reaches_who_follows_it_elsewhere() {
         for name in names {
             let (plant, exchange) = (&sites.plant, &sites.exchange);
             let recorder = scope.spawn(move || {
-                let topic = exchange.find_topic(name, PATIENCE).unwrap();
+                let topic = exchange.find_topic(name, TIMEOUT).unwrap();
                 let reader = exchange.raw_reader(&topic, &Qos::reliable()).unwrap();
-                let first = reader.recv_timeout(PATIENCE).unwrap().expect("a sample crosses");
+                let first = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
                 Anomaly::decode(&first.payload).unwrap().score
             });
             let writer = plant.writer::<Anomaly>(name, &Qos::reliable()).unwrap();
-            assert!(writer.wait_for_followers(PATIENCE));
+            assert!(writer.wait_for_followers(TIMEOUT));
             for score in [1.0, 2.0] {
                 writer.write(&anomaly("p", score)).unwrap();
             }
@@ -158,7 +158,7 @@ fn clients_meet_at_a_router_and_survive_its_restart() {
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
     let router = |endpoint: &str| {
         let router = Child::spawn(Peer::python("router.py").arg(endpoint));
-        router.event("ready", PATIENCE);
+        router.event("ready", TIMEOUT);
         router
     };
     let first = router(&endpoint);
@@ -177,7 +177,7 @@ fn clients_meet_at_a_router_and_survive_its_restart() {
     let qos = Qos::event();
     let reader = sites.exchange.reader::<Anomaly>("anomaly", &qos).unwrap();
     let writer = sites.plant.writer::<Anomaly>("anomaly", &qos).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     // The bridges come back by themselves; until then samples of this kind are not carried.
     for round in 0.. {
         writer.write(&anomaly("plant/after", f64::from(round))).unwrap();
@@ -197,7 +197,7 @@ fn late_with_history(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly
     for i in 0..4 {
         writer.write(&anomaly(&format!("plant/pump{i}"), 1.0)).unwrap();
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while plant.stats.taken.load(Ordering::Relaxed) < 4 {
         assert!(Instant::now() < deadline, "the bridge did not read its own site");
         std::thread::sleep(Duration::from_millis(20));
@@ -219,7 +219,7 @@ fn a_late_site_gets_the_history_of_each_instance_and_disposes_cross() {
     let (reader, _bridges) = late_with_history(&sites, &writer);
 
     writer.dispose(&anomaly("plant/pump2", 0.0)).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let (info, key) = loop {
         match reader.take_change().unwrap() {
             Some(Change::Ended { info, key }) => break (info, key),
@@ -280,7 +280,7 @@ fn a_topic_crosses_in_each_representation() {
         let mut payload = Vec::new();
         anomaly("plant/pump1", 1.0).encode(encoding, &mut payload);
         writer.write(&payload, now_ns(), None).unwrap();
-        let there = reader.recv_timeout(PATIENCE).unwrap().expect("a sample crosses");
+        let there = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
         assert_eq!(there.payload, payload, "{encoding:?}");
     }
     assert_eq!(bridges[1].stats.refused.load(Ordering::Relaxed), 0);
@@ -331,7 +331,7 @@ fn a_newcomer_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     let mut points = HashSet::new();
     let (mut said, mut heard) = (0, 0);
     while points.len() < INSTANCES {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("the history goes on");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the history goes on");
         assert!(points.insert(sample.data.point), "a sample came twice");
         if points.len() % 100 == 0 {
             talker.write(&anomaly("live", f64::from(said))).unwrap();
@@ -353,7 +353,7 @@ fn as_the_stopped_reader() {
     let reader = bus.reader::<Anomaly>("held", &Qos::reliable()).unwrap();
     println!("\n{{\"event\": \"ready\"}}");
     for next in 0.. {
-        let sample = reader.recv_timeout(2 * PATIENCE).unwrap().expect("a sample comes");
+        let sample = reader.recv_timeout(2 * TIMEOUT).unwrap().expect("a sample comes");
         assert_eq!(sample.data.score, f64::from(next), "one is missing");
         if sample.data.point == "last" {
             println!("\n{{\"event\": \"done\", \"count\": {next}}}");
@@ -371,15 +371,15 @@ fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing
     stopped.args(["--exact", "bridge::as_the_stopped_reader", "--nocapture"]);
     let stopped =
         Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
-    stopped.event("ready", PATIENCE);
+    stopped.event("ready", TIMEOUT);
     // Waits as long as it has to.
     let patient = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::INFINITE };
     let patient = Qos { reliability: patient, ..Qos::reliable() };
     let held = sites.plant.writer::<Anomaly>("held", &patient).unwrap();
     let free = sites.plant.writer::<Anomaly>("free", &patient).unwrap();
     let reader = sites.exchange.reader::<Anomaly>("free", &Qos::reliable()).unwrap();
-    held.wait_for_readers(1, PATIENCE).unwrap();
-    free.wait_for_readers(1, PATIENCE).unwrap();
+    held.wait_for_readers(1, TIMEOUT).unwrap();
+    free.wait_for_readers(1, TIMEOUT).unwrap();
     held.write(&anomaly("first", 0.0)).unwrap();
     until("the topic crosses", || bridges[1].stats.written.lock().contains_key("held"));
 
@@ -403,7 +403,7 @@ fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing
         assert!(!writing.is_finished(), "its samples went somewhere");
         stopped.signal(libc::SIGCONT);
     });
-    assert_eq!(stopped.event("done", PATIENCE)["count"], MANY - 1);
+    assert_eq!(stopped.event("done", TIMEOUT)["count"], MANY - 1);
 }
 
 #[test]
@@ -425,7 +425,7 @@ fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
     until("the sites know each other", || !here.stats.sites.lock().is_empty());
     let reader = sites.exchange.reader::<Anomaly>("shared", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer::<Anomaly>("shared", &Qos::reliable()).unwrap();
-    assert!(writer.wait_for_followers(PATIENCE));
+    assert!(writer.wait_for_followers(TIMEOUT));
     for i in 0..20 {
         writer.write(&anomaly("p", f64::from(i))).unwrap();
         assert_eq!(take(&reader).score, f64::from(i));
@@ -445,7 +445,7 @@ fn what_is_written_while_the_link_is_cut_comes_afterwards() {
     let (link, bridges) = joined_over(256 << 20, everything(&sites));
     let reader = sites.exchange.reader::<Anomaly>("news", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer::<Anomaly>("news", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let write = |numbers: std::ops::Range<u32>| {
         numbers.for_each(|i| writer.write(&anomaly("news", f64::from(i))).unwrap());
     };
@@ -475,7 +475,7 @@ fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
     let patient = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::INFINITE };
     let patient = Qos { reliability: patient, ..Qos::reliable() };
     let writer = sites.plant.writer::<Anomaly>("news", &patient).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
     link.stall(true);
@@ -496,7 +496,7 @@ fn a_bridge_that_is_started_anew_says_what_the_last_one_had_not_written() {
     let (link, [plant, exchange]) = joined_over(256 << 20, everything(&sites));
     let reader = sites.exchange.reader::<Anomaly>("news", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer::<Anomaly>("news", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
     drop(exchange);

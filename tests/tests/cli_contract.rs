@@ -17,7 +17,7 @@ use tidewire_idl::TypeSupport;
 use tidewire_qos::{Durability, Qos};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, EPOCH, HelpPage, PATIENCE, Recording, Said, binary, say, text, tidewire, until,
+    Child, CommandOutput, EPOCH, HelpPage, Recording, TIMEOUT, binary, say, text, tidewire, until,
 };
 use tidewire_types::event::{Health, Log};
 use tidewire_types::sensor::{Temperature, Vibration};
@@ -104,9 +104,9 @@ fn every_bus_facing_command_takes_the_same_options_and_every_command_json() {
 
 #[test]
 fn options_work_before_and_after_the_command() {
-    assert!(say(&["--json", "qos", "list"]).fine().json().is_array());
-    assert!(say(&["qos", "list", "--json"]).fine().json().is_array());
-    say(&["--version"]).fine();
+    assert!(say(&["--json", "qos", "list"]).succeeds().json().is_array());
+    assert!(say(&["qos", "list", "--json"]).succeeds().json().is_array());
+    say(&["--version"]).succeeds();
     say(&[]).fails(2);
 }
 
@@ -116,7 +116,7 @@ fn options_work_before_and_after_the_command() {
 fn listings_of_files_are_json_on_request() {
     let dir = scratch();
     let recording = recording(&dir);
-    let info = say(&["info", text(&recording), "--json"]).fine().json();
+    let info = say(&["info", text(&recording), "--json"]).succeeds().json();
     let vibration = info["topics"].as_array().unwrap().iter().find(|t| t["topic"] == "vibration");
     let vibration = vibration.unwrap();
     assert_eq!(vibration["samples"], 100);
@@ -124,21 +124,21 @@ fn listings_of_files_are_json_on_request() {
     assert_eq!(vibration["last"], EPOCH + 99 * 5_000_000);
     assert_eq!(vibration["points"], json!(["plant/pump1"]));
     assert_eq!(vibration["type"], "tidewire::sensor::Vibration");
-    let verify = say(&["verify", text(&recording), "--json"]).fine().json();
+    let verify = say(&["verify", text(&recording), "--json"]).succeeds().json();
     assert_eq!((&verify["ok"], &verify["samples"]), (&json!(true), &json!(110)));
     assert_eq!((&verify["rows"], &verify["problems"]), (&json!(0), &json!([])));
 
-    let profiles = say(&["qos", "list", "--json"]).fine().json();
+    let profiles = say(&["qos", "list", "--json"]).succeeds().json();
     assert!(profiles.as_array().is_some_and(|names| names.iter().all(Value::is_string)));
-    let names = say(&["idl", "print", "--json"]).fine().json();
+    let names = say(&["idl", "print", "--json"]).succeeds().json();
     assert!(names.as_array().unwrap().contains(&json!("tidewire::sensor::Vibration")), "{names}");
-    let ty = say(&["idl", "print", "tidewire::sensor::Vibration", "--json"]).fine().json();
+    let ty = say(&["idl", "print", "tidewire::sensor::Vibration", "--json"]).succeeds().json();
     assert_eq!(ty["name"], "tidewire::sensor::Vibration");
-    let check = say(&["idl", "check", "idl/types", "--json"]).fine().json();
+    let check = say(&["idl", "check", "idl/types", "--json"]).succeeds().json();
     assert_eq!(check[0]["ok"], true);
-    let same = say(&["qos", "check", "Event", "Event", "--json"]).fine().json();
+    let same = say(&["qos", "check", "Event", "Event", "--json"]).succeeds().json();
     assert_eq!(same, json!({"match": true, "mismatches": []}));
-    let fine = say(&["check", "launch/demo.yaml", "--json"]).fine().json();
+    let fine = say(&["check", "launch/demo.yaml", "--json"]).succeeds().json();
     assert_eq!((&fine["ok"], &fine["problems"]), (&json!(true), &json!([])));
 }
 
@@ -169,7 +169,7 @@ fn doctor_says_of_each_thing_whether_it_works_and_how_to_mend_it() {
 fn a_bench_prints_one_json_line_per_figure() {
     let dir = scratch();
     let args = ["bench", "store", "--json", "--samples", "2000", "--dir", text(dir.path())];
-    let said = say(&args).fine();
+    let said = say(&args).succeeds();
     assert!(said.out.lines().count() >= 2, "{said}");
     for line in said.out.lines() {
         let figure: Value = serde_json::from_str(line).unwrap();
@@ -188,9 +188,9 @@ fn a_bench_prints_one_json_line_per_figure() {
 
 #[test]
 fn a_launch_file_is_drawn_in_two_languages_and_told_in_json() {
-    let mermaid = say(&["graph", "launch/demo.yaml"]).fine().out;
+    let mermaid = say(&["graph", "launch/demo.yaml"]).succeeds().out;
     assert!(mermaid.trim_start().starts_with("flowchart"), "{mermaid}");
-    let dot = say(&["graph", "launch/demo.yaml", "--format", "dot"]).fine().out;
+    let dot = say(&["graph", "launch/demo.yaml", "--format", "dot"]).succeeds().out;
     assert!(dot.starts_with("digraph") && dot.trim_end().ends_with('}'), "{dot}");
     for node in ["pump1", "pump2", "pump3", "arm1", "gateway", "plant-recorder", "exchange-bridge"]
     {
@@ -201,11 +201,13 @@ fn a_launch_file_is_drawn_in_two_languages_and_told_in_json() {
     }
     // An argument changes the picture.
     assert!(mermaid.contains("viewer"));
-    let blind = say(&["graph", "launch/demo.yaml", "view:=false"]).fine().out;
+    let blind = say(&["graph", "launch/demo.yaml", "view:=false"]).succeeds().out;
     assert!(!blind.contains("viewer"), "{blind}");
-    let graph = say(&["graph", "launch/demo.yaml", "--json"]).fine().json();
+    let graph = say(&["graph", "launch/demo.yaml", "--json"]).succeeds().json();
     assert_eq!(graph["nodes"].as_array().map(Vec::len), Some(12), "{graph}");
-    say(&["graph", "launch/demo.yaml", "--format", "png"]).fails(2).tells(&["mermaid", "dot"]);
+    say(&["graph", "launch/demo.yaml", "--format", "png"])
+        .fails(2)
+        .stderr_contains(&["mermaid", "dot"]);
 }
 
 #[test]
@@ -222,7 +224,7 @@ fn the_commands_to_try_next_work_as_printed() {
     std::fs::write(&file, yaml).unwrap();
     // A folder as people have them.
     let out = dir.path().join("my recordings");
-    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).fine();
+    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
     assert!(said.out.contains("sample counts match"), "{said}");
     let next = said.out.split("Try next:\n").nth(1).unwrap_or_else(|| panic!("{said}"));
     let commands: Vec<&str> =
@@ -232,16 +234,16 @@ fn the_commands_to_try_next_work_as_printed() {
     assert_eq!(verbs, ["query", "replay", "view"]);
     assert!(commands[1].contains(&format!("--domain {domain}")), "{said}");
 
-    let table = Said::of(&mut shell_of(commands[0])).fine();
+    let table = CommandOutput::of(&mut shell_of(commands[0])).succeeds();
     assert!(table.out.contains("  pump  "), "{table}");
-    Said::of(&mut shell_of(commands[1])).fine();
+    CommandOutput::of(&mut shell_of(commands[1])).succeeds();
     // A viewer stays until it is closed. Which viewer is this machine's affair; ask for none that
     // needs a screen.
     let mut view = shell_of(&format!("exec {} --web", commands[2]));
     let log = dir.path().join("view.log");
     view.stderr(std::fs::File::create(&log).unwrap());
     let mut view = Child::spawn(&mut view);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let told = || std::fs::read_to_string(&log).unwrap();
     while !told().contains("played to the end") {
         assert!(Instant::now() < deadline, "{}", told());
@@ -249,7 +251,7 @@ fn the_commands_to_try_next_work_as_printed() {
     }
     assert!(told().contains("http://127.0.0.1:"), "{}", told());
     view.signal(libc::SIGINT);
-    assert!(view.wait(PATIENCE).success(), "{}", told());
+    assert!(view.wait(TIMEOUT).success(), "{}", told());
 }
 
 /// A command line in a shell that finds the binary, as the one who reads it would run it.
@@ -267,7 +269,7 @@ fn a_recording_is_saved_as_a_rerun_file() {
     let dir = scratch();
     let recording = recording(&dir);
     let file = dir.path().join("recording.rrd");
-    say(&["view", "-d", text(&recording), "--rate", "inf", "--save", text(&file)]).fine();
+    say(&["view", "-d", text(&recording), "--rate", "inf", "--save", text(&file)]).succeeds();
     let bytes = std::fs::read(&file).unwrap();
     assert!(bytes.starts_with(b"RRF"), "{:?}", &bytes[..bytes.len().min(8)]);
     for name in ["vibration", "plant/temperature", "celsius"] {
@@ -275,7 +277,9 @@ fn a_recording_is_saved_as_a_rerun_file() {
         assert!(found, "{name} is not in the file of {} bytes", bytes.len());
     }
     let nowhere = text(dir.path()).to_owned() + "/no/such/folder/f.rrd";
-    say(&["view", "-d", text(&recording), "--save", &nowhere]).fails(1).tells(&["/no/such/folder"]);
+    say(&["view", "-d", text(&recording), "--save", &nowhere])
+        .fails(1)
+        .stderr_contains(&["/no/such/folder"]);
 }
 
 // --- topics ------------------------------------------------------------------------------------
@@ -288,7 +292,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
         ["sim", "pump", "--point", "plant/p", "--faults", "none", "--json", "--domain", &number];
     let pump = Child::spawn(&mut tidewire(&pump));
     let on = |command: &[&str], more: &[&str]| {
-        say(&[command, more, &["--json", "--domain", &number]].concat()).fine()
+        say(&[command, more, &["--json", "--domain", &number]].concat()).succeeds()
     };
     let echo = on(&["topic", "echo", "temperature"], &["-n", "3"]).out;
     let mut sequences = Vec::new();
@@ -313,7 +317,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let none = ["--filter", "celsius < -300", "--timeout", "5s", "--domain", &number];
     say(&[&["topic", "echo", "temperature"][..], &none].concat())
         .fails(1)
-        .tells(&["no sample on `temperature` passes the filter", "kept"]);
+        .stderr_contains(&["no sample on `temperature` passes the filter", "kept"]);
 
     let list = on(&["topic", "list"], &[]).json();
     let vibration = list.as_array().unwrap().iter().find(|t| t["topic"] == "vibration").unwrap();
@@ -340,8 +344,9 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
         .collect();
     assert_eq!(names, [json!("temperature"), json!("vibration")], "{all}");
     for tool in ["hz", "bw", "delay"] {
-        let table =
-            say(&["topic", tool, "vibration", "--for", "300ms", "--domain", &number]).fine().out;
+        let table = say(&["topic", tool, "vibration", "--for", "300ms", "--domain", &number])
+            .succeeds()
+            .out;
         assert!(table.starts_with("TOPIC") && table.contains("\nvibration "), "{table}");
     }
 
@@ -358,7 +363,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let vibration = &books["topics"]["vibration"];
     assert!(vibration["filtered"].as_u64() > Some(0), "{books}");
     let sql = "SELECT count(*) AS n, min(x) > 0 AS above FROM vibration";
-    let rows = say(&["query", "-d", text(&part), "--json", sql]).fine().json();
+    let rows = say(&["query", "-d", text(&part), "--json", sql]).succeeds().json();
     assert_eq!(
         (&rows[0]["n"], &rows[0]["above"]),
         (&vibration["recorded"], &json!(true)),
@@ -366,7 +371,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     );
     let count =
         say(&["query", "-d", text(&out), "--format", "csv", "SELECT count(*) FROM vibration"]);
-    let count: u64 = count.fine().out.lines().nth(1).unwrap().parse().unwrap();
+    let count: u64 = count.succeeds().out.lines().nth(1).unwrap().parse().unwrap();
     assert_eq!(topics["vibration"]["recorded"], count);
     let pump = finish(pump);
     assert!(pump["topics"]["vibration"]["written"].as_u64() >= Some(count), "{pump}");
@@ -384,7 +389,7 @@ fn what_is_published_arrives_as_it_was_given() {
     };
     // What comes until the child has ended: a writer that ends waits for its readers, not for ever.
     let hear = |mut child: Child, count: usize| {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut heard = Vec::new();
         while heard.len() < count {
             assert!(Instant::now() < deadline, "{} of {count} came", heard.len());
@@ -399,8 +404,8 @@ fn what_is_published_arrives_as_it_was_given() {
                 });
             }
         }
-        let lines = child.rest(PATIENCE).concat();
-        assert!(child.wait(PATIENCE).success(), "{lines}");
+        let lines = child.rest(TIMEOUT).concat();
+        assert!(child.wait(TIMEOUT).success(), "{lines}");
         let summary: Value = serde_json::from_str(&lines).unwrap();
         assert_eq!(summary["written"], count, "{summary}");
         assert_eq!(summary["acknowledged"], true, "{summary}");
@@ -422,15 +427,15 @@ fn what_is_published_arrives_as_it_was_given() {
     let nobody = ["topic", "pub", "tt", "tidewire::sensor::Temperature", "{}", "--once"];
     say(&[&nobody[..], &["--timeout", "5s", "--domain", &number]].concat())
         .fails(1)
-        .tells(&["no reader for topic `tt`", "did you mean `t`?"]);
+        .stderr_contains(&["no reader for topic `tt`", "did you mean `t`?"]);
     // Each waits for the other: the reader for a writer, the writer for a reader.
     let echo = ["topic", "echo", "later", "-n", "1", "--json", "--domain", &number];
     let mut echo = Child::spawn(&mut tidewire(&echo));
     let once = ["topic", "pub", "later", "tidewire::sensor::Temperature", "{point: x}", "--once"];
-    say(&[&once[..], &["--timeout", "30s", "--domain", &number]].concat()).fine();
-    let line: Value = serde_json::from_str(&echo.rest(PATIENCE).concat()).unwrap();
+    say(&[&once[..], &["--timeout", "30s", "--domain", &number]].concat()).succeeds();
+    let line: Value = serde_json::from_str(&echo.rest(TIMEOUT).concat()).unwrap();
     assert_eq!(line["value"]["point"], "x", "{line}");
-    assert!(echo.wait(PATIENCE).success());
+    assert!(echo.wait(TIMEOUT).success());
 }
 
 #[test]
@@ -446,7 +451,7 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     let _lonely = display.raw_reader(&other, &Qos::reliable()).unwrap();
     let ask = |args: &[&str]| say(&[args, &["--json", "--domain", &number]].concat());
 
-    let why = ask(&["why", "vibration"]).fine().json();
+    let why = ask(&["why", "vibration"]).succeeds().json();
     let pair = &why["pairs"][0];
     assert_eq!(pair["writer"]["participant"], "plant/pump1", "{why}");
     assert_eq!((&pair["match"], &pair["way"]), (&json!(true), &json!("shm")), "{why}");
@@ -468,8 +473,8 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     drop(strict);
     let said = say(&["why", "rt/state", "--domain", &number]).fails(1).out;
     assert!(said.contains("it has no writer"), "{said}");
-    say(&["why", "state", "--domain", &number]).fails(1).tells(&["there is `rt/state`"]);
-    say(&["why", "vibratoin", "--domain", &number]).fails(1).tells(&["`vibration`?"]);
+    say(&["why", "state", "--domain", &number]).fails(1).stderr_contains(&["there is `rt/state`"]);
+    say(&["why", "vibratoin", "--domain", &number]).fails(1).stderr_contains(&["`vibration`?"]);
 
     let node =
         |name: &str, writers: u32| json!({ "node": name, "writers": writers, "vendor": "RustDDS" });
@@ -477,27 +482,30 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     // The vendor is told by discovery, which may take longer than the tool looks.
     let mut nodes = Value::Null;
     until("both nodes are told of with their vendor", || {
-        nodes = ask(&["node", "list"]).fine().json();
+        nodes = ask(&["node", "list"]).succeeds().json();
         let told = nodes.as_array().unwrap().iter();
         let told = told
             .map(|n| json!({ "node": n["node"], "writers": n["writers"], "vendor": n["vendor"] }));
         told.eq(wanted.iter().cloned())
     });
-    let node = ask(&["node", "info", "plant/display"]).fine().json();
+    let node = ask(&["node", "info", "plant/display"]).succeeds().json();
     let read: BTreeSet<&str> =
         node["readers"].as_array().unwrap().iter().filter_map(|r| r["topic"].as_str()).collect();
     assert_eq!(read, BTreeSet::from(["rt/state", "vibration"]), "{node}");
     let prefix = nodes[1]["prefix"].as_str().unwrap();
-    let node = ask(&["node", "info", prefix]).fine().json();
+    let node = ask(&["node", "info", prefix]).succeeds().json();
     assert_eq!(node["writers"][0]["topic"], "vibration", "{node}");
-    ask(&["node", "info", "plant/pump9"]).fails(1).tells(&["`plant/pump9`", "plant/pump1"]);
+    ask(&["node", "info", "plant/pump9"])
+        .fails(1)
+        .stderr_contains(&["`plant/pump9`", "plant/pump1"]);
 }
 
 #[test]
 fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     let domain = free_domain();
     let number = domain.to_string();
-    let ask = |args: &[&str]| say(&[args, &["--json", "--domain", &number]].concat()).fine().json();
+    let ask =
+        |args: &[&str]| say(&[args, &["--json", "--domain", &number]].concat()).succeeds().json();
     let doctor = || -> Value {
         let checks = say(&["doctor", "--json", "--domain", &number]).json();
         let checks = checks.as_array().unwrap();
@@ -521,7 +529,7 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     assert!(unserved["remedy"].as_str().unwrap().contains(remedy), "{unserved}");
     for command in [&["why", "level"][..], &["topic", "info", "level"]] {
         assert!(ask(command)["unserved"].as_str().is_some_and(|told| told.contains(remedy)));
-        let said = say(&[command, &["--domain", &number]].concat()).fine();
+        let said = say(&[command, &["--domain", &number]].concat()).succeeds();
         assert!(said.out.contains(remedy), "{said}");
     }
     assert_eq!(ask(&["topic", "info", "kept"])["unserved"], Value::Null);
@@ -545,8 +553,8 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
 /// Ends a node the way a person does and returns the JSON it ends with.
 fn finish(mut child: Child) -> Value {
     child.signal(libc::SIGINT);
-    let lines = child.rest(PATIENCE).concat();
-    assert!(child.wait(PATIENCE).success(), "{lines}");
+    let lines = child.rest(TIMEOUT).concat();
+    assert!(child.wait(TIMEOUT).success(), "{lines}");
     serde_json::from_str(&lines).unwrap_or_else(|error| panic!("{error}: {lines}"))
 }
 
@@ -558,7 +566,7 @@ fn the_formats_of_a_query_agree() {
     let recording = recording(&dir);
     let sql = "SELECT time, point, celsius FROM \"plant/temperature\" ORDER BY time";
     let ask =
-        |format: &str| say(&["query", "-d", text(&recording), "--format", format, sql]).fine();
+        |format: &str| say(&["query", "-d", text(&recording), "--format", format, sql]).succeeds();
     let rows = ask("json").json();
     let rows = rows.as_array().unwrap();
     assert_eq!(rows.len(), 10);
@@ -580,25 +588,25 @@ fn the_formats_of_a_query_agree() {
         assert!(table.contains(time) && table.contains(point), "{row}: {table}");
     }
     assert_eq!(csv.lines().count(), 11);
-    let json = say(&["query", "-d", text(&recording), "--json", sql]).fine().json();
+    let json = say(&["query", "-d", text(&recording), "--json", sql]).succeeds().json();
     assert_eq!(json.as_array(), Some(rows));
     let none =
         say(&["query", "-d", text(&recording), "--json", "SELECT * FROM vibration WHERE x < -1"]);
-    assert_eq!(none.fine().json(), json!([]));
+    assert_eq!(none.succeeds().json(), json!([]));
     let tables =
-        say(&["query", "-d", text(&recording), "--format", "csv", "SHOW TABLES"]).fine().out;
+        say(&["query", "-d", text(&recording), "--format", "csv", "SHOW TABLES"]).succeeds().out;
     assert!(tables.contains("vibration") && tables.contains("plant/temperature"), "{tables}");
     // The statement may come from a pipe.
     let line = format!(
         "echo 'SELECT max(x) AS top FROM vibration' | tidewire query -d '{}' -f csv -",
         text(&recording)
     );
-    let out = Said::of(&mut shell_of(&line)).fine().out;
+    let out = CommandOutput::of(&mut shell_of(&line)).succeeds().out;
     assert_eq!(out.lines().collect::<Vec<_>>(), ["top", "99"]);
     // A reader that goes away early is no failure.
     let line =
         format!("tidewire query -d '{}' 'SELECT * FROM vibration' | head -n 1", text(&recording));
-    Said::of(&mut shell_of(&line)).fine();
+    CommandOutput::of(&mut shell_of(&line)).succeeds();
 }
 
 // --- replay ------------------------------------------------------------------------------------
@@ -641,12 +649,12 @@ impl Listener {
 
     fn replay(&self, recording: &Path, more: &[&str]) -> Value {
         let args = ["replay", text(recording), "--json", "--domain", &self.number, "--wait", "20"];
-        say(&[&args, more].concat()).fine().json()
+        say(&[&args, more].concat()).succeeds().json()
     }
 
     /// The data samples that came: `count` of them, and not one more.
     fn heard(&self, count: usize) -> Vec<Sample> {
-        let next = || self.samples.recv_timeout(PATIENCE).ok();
+        let next = || self.samples.recv_timeout(TIMEOUT).ok();
         let heard: Vec<Sample> = std::iter::from_fn(next).take(count).collect();
         assert_eq!(heard.len(), count, "samples that came");
         let more = self.samples.recv_timeout(Duration::from_millis(200));
@@ -747,7 +755,7 @@ fn replay_loops_until_it_is_interrupted() {
     let args = [&args[..], &["--domain", &on.number]].concat();
     let replay = Child::spawn(&mut tidewire(&args));
     for heard in 0..250 {
-        assert!(on.samples.recv_timeout(PATIENCE).is_ok(), "only {heard} samples");
+        assert!(on.samples.recv_timeout(TIMEOUT).is_ok(), "only {heard} samples");
     }
     let summary = finish(replay);
     assert!(summary["rounds"].as_u64() >= Some(3), "{summary}");
@@ -770,10 +778,10 @@ fn a_topic_is_a_table_of_the_same_name_with_time_point_and_its_fields() {
     });
     store.close().unwrap();
     let sql = "SELECT text FROM \"site/log\" ORDER BY time";
-    let rows = say(&["query", "-d", text(&path), "--json", sql]).fine().json();
+    let rows = say(&["query", "-d", text(&path), "--json", sql]).succeeds().json();
     assert_eq!(rows, json!([{"text": "line 0"}, {"text": "line 1"}, {"text": "line 2"}]));
     let columns =
         say(&["query", "-d", text(&path), "--format", "csv", "SELECT * FROM health LIMIT 1"]);
-    let header = columns.fine().out.lines().next().unwrap_or_default().to_owned();
+    let header = columns.succeeds().out.lines().next().unwrap_or_default().to_owned();
     assert!(header.starts_with("time,point,"), "{header}");
 }

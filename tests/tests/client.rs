@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions};
 use tidewire_tests::{
-    Child, PATIENCE, Said, SmallDisk, Web, free_port, say, text, tidewire, until,
+    Child, CommandOutput, SmallDisk, TIMEOUT, Web, free_port, say, text, tidewire, until,
 };
 
 const WRITERS: usize = 10;
@@ -34,7 +34,7 @@ fn open(dir: &Path, http: &str) -> Buffer {
 
 /// Runs a statement on the recording in a folder.
 fn ask(dir: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(dir), "--json", sql]).fine().json()
+    say(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
 }
 
 /// A writer's line, with a time and without one.
@@ -108,11 +108,11 @@ fn whoever_is_killed_every_line_is_there_once() {
             server = Some(web);
         }
         client.signal(libc::SIGKILL);
-        hear(client.rest(PATIENCE));
+        hear(client.rest(TIMEOUT));
     }
     drop(server);
     let _web = Web::serve_at(&recording, &http);
-    let status = open(&waiting, &http).close(PATIENCE).unwrap();
+    let status = open(&waiting, &http).close(TIMEOUT).unwrap();
     assert_eq!((status.waiting_lines, status.refused_lines), (0, 0), "{status:?}");
 
     let told: usize = pushed.values().map(Vec::len).sum();
@@ -177,8 +177,8 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
     };
     let finish = |mut ingress: Child| -> Value {
         ingress.signal(libc::SIGINT);
-        let end = ingress.rest(PATIENCE).concat();
-        assert!(ingress.wait(PATIENCE).success(), "{end}");
+        let end = ingress.rest(TIMEOUT).concat();
+        assert!(ingress.wait(TIMEOUT).success(), "{end}");
         serde_json::from_str(&end).unwrap()
     };
     let ingress = run();
@@ -198,7 +198,7 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
     let ingress = run();
     assert_eq!(write("pump flow=3 3000000000\n"), "");
     let rows = || {
-        let info = say(&["info", text(&at("plant")), "--json"]).fine().json();
+        let info = say(&["info", text(&at("plant")), "--json"]).succeeds().json();
         let tables = info["tables"].as_array().unwrap().iter();
         // The server's own tables remember what it has got.
         tables
@@ -222,13 +222,13 @@ fn files_and_pipes_are_written_and_refusals_are_told() {
     std::fs::write(&good, many).unwrap();
     std::fs::write(&bad, "pump n=1i 70000\npump n=\npump n=true 1\npump text=\"two\nlines\" 70001")
         .unwrap();
-    let said = say(&["write", text(&good), "--server", &server, "--json"]).fine().json();
+    let said = say(&["write", text(&good), "--server", &server, "--json"]).succeeds().json();
     let counts =
         json!({"server": server, "stored": 50_000, "refused": 0, "waiting": 0, "dropped": 0});
     assert_eq!(said, counts);
     let said = say(&["write", text(&bad), "--server", &server]).fails(1);
     assert!(said.out.contains("2 lines written to http://"), "{said}");
-    said.tells(&["bad.txt:2: column 8: ", "bad.txt:3: `n`: ", "error: 2 lines refused"]);
+    said.stderr_contains(&["bad.txt:2: column 8: ", "bad.txt:3: `n`: ", "error: 2 lines refused"]);
     let count = "SELECT count(*) AS n FROM pump";
     assert_eq!(ask(&dir.path().join("plant"), count)[0]["n"], 50_002);
 
@@ -268,13 +268,13 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
     ]);
     openssl.args(["-addext", "subjectAltName=IP:127.0.0.1"]);
     openssl.args(["-addext", "basicConstraints=critical,CA:FALSE"]);
-    Said::of(openssl.arg("-keyout").arg(at("key")).arg("-out").arg(at("cert"))).fine();
+    CommandOutput::of(openssl.arg("-keyout").arg(at("key")).arg("-out").arg(at("cert"))).succeeds();
     let plant = at("plant");
     let tls = ["--tls-cert", text(&at("cert")), "--tls-key", text(&at("key"))].map(str::to_owned);
     let web =
         Web::serve_with(&plant, &["--http", "127.0.0.1:0", &tls[0], &tls[1], &tls[2], &tls[3]]);
     let token =
-        say(&["token", "add", "gateway", "-d", text(&plant), "--write", "pump*"]).fine().out;
+        say(&["token", "add", "gateway", "-d", text(&plant), "--write", "pump*"]).succeeds().out;
     std::fs::write(at("token"), token.split_whitespace().last().unwrap()).unwrap();
     std::fs::write(at("points"), "pump1 n=1i 1\nprices n=1i 1\npump2 n=1i 1\n").unwrap();
 
@@ -286,12 +286,12 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
         say(&[&write, more].concat())
     };
     // Nobody vouches for the certificate but the one who made it.
-    with(&[]).fails(1).tells(&["certificate", "--ca-file"]);
+    with(&[]).fails(1).stderr_contains(&["certificate", "--ca-file"]);
     let (ca, key, waiting) = (at("cert"), at("token"), at("waiting"));
     let known = ["--ca-file", text(&ca), "--token-file", text(&key)];
     let said = with(&[&known[..], &["--buffer", text(&waiting)]].concat()).fails(1);
     assert!(said.out.starts_with("2 lines written"), "{said}");
-    said.tells(&["may not write \"prices\"", "refused.txt has the lines"]);
+    said.stderr_contains(&["may not write \"prices\"", "refused.txt has the lines"]);
     let refused = std::fs::read_to_string(waiting.join("refused.txt")).unwrap();
     assert!(refused.ends_with("\nprices n=1i 1\n"), "{refused}");
 }
@@ -315,7 +315,7 @@ fn a_full_disk_loses_nothing() {
     assert_eq!(buffer.status().sent_lines, before);
     std::fs::remove_file(ballast).unwrap();
     buffer.push("pump n=100i 3").unwrap();
-    assert_eq!(buffer.close(PATIENCE).unwrap().sent_lines, before + 1);
+    assert_eq!(buffer.close(TIMEOUT).unwrap().sent_lines, before + 1);
 }
 
 #[test]
@@ -325,17 +325,21 @@ fn what_cannot_be_written_now_waits_or_fails() {
     let points = dir.path().join("points.txt");
     std::fs::write(&points, "pump n=1i 1\npump n=2i 2\n").unwrap();
     let write = ["write", text(&points), "--server", &server, "--timeout", "100ms"];
-    say(&write).fails(1).tells(&["connection refused", "--buffer DIR"]);
+    say(&write).fails(1).stderr_contains(&["connection refused", "--buffer DIR"]);
     let kept = [&write[..], &["--buffer", text(&waiting)]].concat();
     let said = say(&kept).fails(1);
-    said.tells(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);
+    said.stderr_contains(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);
     let _web = Web::serve_at(&dir.path().join("plant"), &http);
     let later = ["write", "/dev/null", "--server", &server, "--buffer", text(&waiting), "--json"];
-    assert_eq!(say(&later).fine().json()["stored"], 2);
+    assert_eq!(say(&later).succeeds().json()["stored"], 2);
 
-    say(&["write", "/no/such/file", "--server", &server]).fails(1).tells(&["/no/such/file"]);
-    say(&["write", text(&points), "--server", &http]).fails(2).tells(&["write http://HOST:8080"]);
-    say(&["write", "--drop-oldest"]).fails(2).tells(&["--buffer"]);
+    say(&["write", "/no/such/file", "--server", &server])
+        .fails(1)
+        .stderr_contains(&["/no/such/file"]);
+    say(&["write", text(&points), "--server", &http])
+        .fails(2)
+        .stderr_contains(&["write http://HOST:8080"]);
+    say(&["write", "--drop-oldest"]).fails(2).stderr_contains(&["--buffer"]);
 }
 
 #[test]
@@ -347,15 +351,15 @@ fn a_small_folder_takes_large_files_and_drops_their_oldest_lines() {
     std::fs::write(&points, lines).unwrap();
     let write = ["write", text(&points), "--server", &server, "--buffer", text(&waiting)];
     let small = ["--buffer-size", "1MB", "--timeout", "100ms", "--json"];
-    say(&[&write[..], &small].concat()).fails(1).tells(&["all that may (1000000 bytes)"]);
+    say(&[&write[..], &small].concat()).fails(1).stderr_contains(&["all that may (1000000 bytes)"]);
     std::fs::remove_dir_all(&waiting).unwrap();
     let said = say(&[&write[..], &small, &["--drop-oldest"]].concat()).fails(1);
     let counts: Value = serde_json::from_str(&said.out).unwrap();
-    said.tells(&["dropped, the oldest", "tidewire write /dev/null"]);
+    said.stderr_contains(&["dropped, the oldest", "tidewire write /dev/null"]);
     let [waits, dropped] = ["waiting", "dropped"].map(|name| counts[name].as_u64().unwrap());
     assert!(waits > 10_000 && dropped > 10_000 && waits + dropped == 100_000, "{counts}");
     let _web = Web::serve_at(&dir.path().join("plant"), &http);
-    say(&["write", "/dev/null", "--server", &server, "--buffer", text(&waiting)]).fine();
+    say(&["write", "/dev/null", "--server", &server, "--buffer", text(&waiting)]).succeeds();
     let newest = ask(&dir.path().join("plant"), "SELECT max(n) AS n, count(*) AS count FROM pump");
     assert_eq!((&newest[0]["n"], &newest[0]["count"]), (&json!(99_999), &json!(waits)));
 }
@@ -371,7 +375,7 @@ fn a_server_for_lines_is_checked_before_anything_starts() {
         (&["--server", "http://plant", "--buffer", "b", "--buffer-size", "much"], &["100GB"]),
     ] {
         let said = say(&[&listen[..], args].concat()).fails(2);
-        said.tells(words);
+        said.stderr_contains(words);
     }
     let dir = scratch();
     let file = dir.path().join("plant.yaml");
@@ -382,7 +386,7 @@ fn a_server_for_lines_is_checked_before_anything_starts() {
         std::fs::write(&file, yaml).unwrap();
         say(&["check", text(&file)])
     };
-    node("server: \"http://plant:8080\", buffer: waiting, drop_oldest: true").fine();
-    let said: Said = node("server: \"http://plant:8080\"");
-    said.fails(1).tells(&["plant.yaml:2:", "`buffer`"]);
+    node("server: \"http://plant:8080\", buffer: waiting, drop_oldest: true").succeeds();
+    let said: CommandOutput = node("server: \"http://plant:8080\"");
+    said.fails(1).stderr_contains(&["plant.yaml:2:", "`buffer`"]);
 }

@@ -18,8 +18,8 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_tests::{
-    CLOCK, End, Mesh, Node, PATIENCE, Place, SECRET, Said, SmallDisk, Weather, Web, cluster,
-    free_port, say, text, tidewire, until,
+    CLOCK, CommandOutput, End, Impairment, Mesh, Node, Place, SECRET, SmallDisk, TIMEOUT, Web,
+    cluster, free_port, say, text, tidewire, until,
 };
 
 /// Programs that write at the same time.
@@ -38,7 +38,7 @@ fn writer(
         let (key, line) = (format!("{name}-{row}"), format!("load,writer={name} value={row}i"));
         let begun = Instant::now();
         loop {
-            assert!(begun.elapsed() < PATIENCE, "nobody takes {line}");
+            assert!(begun.elapsed() < TIMEOUT, "nobody takes {line}");
             at = (at + 1) % places.len();
             if places[at].is_up.load(Ordering::Relaxed) && places[at].write(&key, &line) {
                 break;
@@ -111,7 +111,7 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
     let mut random = StdRng::seed_from_u64(seed);
     let (dirs, disk) = ([(); 3].map(|()| tempfile::tempdir().unwrap()), SmallDisk::mount(256));
     let small = disk.as_ref().map_or(dirs[0].path().join("small"), |disk| disk.path().to_owned());
-    let weather = Weather { loss: 0.5, delay: 1.0, ..Weather::default() };
+    let weather = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
     let mesh = Mesh::of(4, weather);
     let places: &[&Path] = &[dirs[0].path(), dirs[1].path(), &small, dirs[2].path()];
     let mut nodes = cluster(mesh.as_ref(), places, &["--keep-log", "1MB"]);
@@ -221,8 +221,8 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
     }
     for mut node in nodes {
         node.signal(libc::SIGTERM);
-        assert!(node.web.take().unwrap().server.wait(PATIENCE).success());
-        say(&["verify", text(&node.dir)]).fine();
+        assert!(node.web.take().unwrap().server.wait(TIMEOUT).success());
+        say(&["verify", text(&node.dir)]).succeeds();
     }
 }
 
@@ -239,12 +239,13 @@ fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
     until("all have joined", || nodes.iter().all(|node| !node.ask("SELECT * FROM old").is_null()));
     let server = format!("http://{}", http[0]);
     let status = || say(&["cluster", "status", "--json", "--server", &server]);
-    let is_known = |status: &Said| status.json()["recorders"].as_array().unwrap().len() == 3;
+    let is_known =
+        |status: &CommandOutput| status.json()["recorders"].as_array().unwrap().len() == 3;
     until("all count", || {
         let status = status();
         is_known(&status) && !status.out.contains(r#""votes":false"#)
     });
-    status().fine();
+    status().succeeds();
     nodes[2].kill();
     assert!(is_known(&status().fails(1)), "one does not answer");
     for row in 0..100 {
@@ -358,7 +359,7 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     }
     until("the last one takes rows", || others[1].place().write("k", "cpu value=1"));
 
-    let add = say(&["cluster", "add", "my n4", "--server", &server]).fine().out;
+    let add = say(&["cluster", "add", "my n4", "--server", &server]).succeeds().out;
     assert!(add.starts_with("tidewire serve -d 'my n4' --join ") && add.contains(&place), "{add}");
 
     // It is found again where it was.
@@ -369,9 +370,9 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     assert_eq!(those("answers", true), before);
 
     let remove = |address: &str| say(&["cluster", "remove", address, "--server", &server]);
-    remove("127.0.0.1:1").fails(1).tells(&["no recorder at 127.0.0.1:1", &place]);
-    remove(&place).fails(1).tells(&["stop it first"]);
-    let table = say(&["cluster", "status", "--server", &server]).fine().out;
+    remove("127.0.0.1:1").fails(1).stderr_contains(&["no recorder at 127.0.0.1:1", &place]);
+    remove(&place).fails(1).stderr_contains(&["stop it first"]);
+    let table = say(&["cluster", "status", "--server", &server]).succeeds().out;
     assert!(table.contains("leads") && table.contains("follows"), "{table}");
     others[1].kill();
     until("two agree", || remove(&those("answers", false)[0]).code == Some(0));
@@ -381,7 +382,7 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
 
     let refused = |options: &[&str]| {
         let mut command = tidewire(&["serve", "-d"]);
-        Said::of(command.args(options).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
+        CommandOutput::of(command.args(options).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
     };
     // One that is wrong about a single other one goes on with the rest; one that is alone is told.
     let elsewhere = format!("127.0.0.1:{}", free_port());
@@ -394,7 +395,7 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     stranger.kill();
     refused(&[text(&stranger.dir), "--cluster", &elsewhere, "--join", &place])
         .fails(1)
-        .tells(&["belongs to another cluster", "empty folder"]);
+        .stderr_contains(&["belongs to another cluster", "empty folder"]);
     assert!(others[0].place().write("k3", "cpu value=3"), "it runs on");
 
     // A copy would vote as the one that it was copied from.
@@ -408,17 +409,17 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     );
     refused(&[text(&copy), "--join", &place])
         .fails(1)
-        .tells(&["copy of that of the recorder at", "empty folder"]);
+        .stderr_contains(&["copy of that of the recorder at", "empty folder"]);
     // One that has lost its disk does not find itself.
     let lost = format!("127.0.0.1:{}", free_port());
     refused(&[text(&dir.path().join("lost")), "--cluster", &lost, "--join", &lost])
         .fails(1)
-        .tells(&["is this recorder itself"]);
+        .stderr_contains(&["is this recorder itself"]);
 
     // Alone it would take rows that the others never get.
     others[1].kill();
     let alone = say(&["serve", "-d", text(&others[1].dir), "--http", "127.0.0.1:0"]);
-    alone.fails(1).tells(&["belongs to a cluster", "--join"]);
+    alone.fails(1).stderr_contains(&["belongs to a cluster", "--join"]);
 }
 
 #[test]
@@ -430,5 +431,5 @@ fn a_recording_with_rows_does_not_lose_them_by_joining() {
     let place = format!("127.0.0.1:{}", free_port());
     let options = ["--http", "127.0.0.1:0", "--cluster", &place, "--join", "127.0.0.1:1"];
     let refused = say(&[&["serve", "-d", text(dir.path())], &options[..]].concat());
-    refused.fails(1).tells(&["would lose what it has", "new folder"]);
+    refused.fails(1).stderr_contains(&["would lose what it has", "new folder"]);
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tidewire_tests::{
-    EPOCH, PATIENCE, Recording, Said, Web, copy, files, free_port, say, text, until,
+    CommandOutput, EPOCH, Recording, TIMEOUT, Web, copy, files, free_port, say, text, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -39,7 +39,7 @@ fn write(web: &Web, day: i64) {
 
 fn stop(mut web: Web) {
     web.server.signal(libc::SIGTERM);
-    assert!(web.server.wait(PATIENCE).success());
+    assert!(web.server.wait(TIMEOUT).success());
 }
 
 /// Samples, rows in files and in the journal, and tokens. Then either a tier, or what a member of a cluster keeps.
@@ -53,10 +53,10 @@ fn record(dir: &Path, archive: Option<&Path>) {
     let web = Web::serve(dir);
     write(&web, 0);
     stop(web);
-    say(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).fine();
+    say(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).succeeds();
     let web = match archive {
         Some(archive) => {
-            say(&["tier", "-d", text(dir), "--to", text(archive), "--older", "1d"]).fine();
+            say(&["tier", "-d", text(dir), "--to", text(archive), "--older", "1d"]).succeeds();
             Web::serve(dir)
         }
         None => {
@@ -86,7 +86,7 @@ fn flip_each_file(has_tier: bool, expected_kinds: &[&str]) {
     let [whole, archive, damaged] =
         ["whole", "archive", "damaged"].map(|it| scratch.path().join(it));
     record(&whole, has_tier.then_some(&archive));
-    say(&["verify", text(&whole)]).fine();
+    say(&["verify", text(&whole)]).succeeds();
     let (mut kinds, mut missed) = (BTreeSet::new(), Vec::new());
     for file in files(&whole) {
         let name = file.strip_prefix(&whole).unwrap();
@@ -134,9 +134,14 @@ fn the_scrub_shows_damage_and_every_language_reports_it() {
     let answers = [
         (
             200,
-            Said::of(Command::new("curl").args(["-si", &sql, "-d", "SELECT sum(v * v) FROM pump"]))
-                .fine()
-                .out,
+            CommandOutput::of(Command::new("curl").args([
+                "-si",
+                &sql,
+                "-d",
+                "SELECT sum(v * v) FROM pump",
+            ]))
+            .succeeds()
+            .out,
         ),
         web.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),
         web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], flux),

@@ -24,7 +24,7 @@ fn serve(dir: &Path, options: &[&str]) -> Web {
 
 fn stop(mut web: Web) {
     web.server.signal(libc::SIGTERM);
-    web.server.wait(tidewire_tests::PATIENCE);
+    web.server.wait(tidewire_tests::TIMEOUT);
 }
 
 fn change(web: &Web, parameters: &str, statement: &str) {
@@ -62,11 +62,11 @@ fn samples_are_deleted_by_their_key_from_files_tiers_and_rollups() {
     rolled_up(&web, "readings", "5856");
     stop(web);
 
-    say(&["tier", "-d", text(&dir), "--to", text(&tier), "--older", "1d"]).fine();
+    say(&["tier", "-d", text(&dir), "--to", text(&tier), "--older", "1d"]).succeeds();
     let delete =
         ["delete", "-d", text(&dir), "--json", "--table", "readings", "--where", "channel = 'c2'"];
-    assert_eq!(say(&[&delete[..], &["--dry-run"]].concat()).fine().json()["samples"], 48);
-    assert_eq!(say(&delete).fine().json()["samples"], 48);
+    assert_eq!(say(&[&delete[..], &["--dry-run"]].concat()).succeeds().json()["samples"], 48);
+    assert_eq!(say(&delete).succeeds().json()["samples"], 48);
     let web = serve(&dir, &[]);
     assert_eq!(web.sql(sums), "1056,1056");
     change(&web, "", "DELETE FROM readings WHERE channel =~ /1$/");
@@ -74,8 +74,8 @@ fn samples_are_deleted_by_their_key_from_files_tiers_and_rollups() {
     rolled_up(&web, "readings", "96");
     stop(web);
 
-    say(&["tier", "-d", text(&dir), "--back"]).fine();
-    say(&["verify", text(&dir)]).fine();
+    say(&["tier", "-d", text(&dir), "--back"]).succeeds();
+    say(&["verify", text(&dir)]).succeeds();
     assert_eq!(serve(&dir, &[]).sql(sums), "96,96");
 }
 
@@ -102,7 +102,7 @@ fn expired_rows_are_answered_from_rollups_for_a_narrow_token_and_after_a_repair(
         write(&web, table, &["1", "2", "4"]);
     }
     stop(web);
-    say(&["compact", text(dir.path())]).fine();
+    say(&["compact", text(dir.path())]).succeeds();
     let options = ["--keep", "1d", "--keep", "pump?=100y"];
     let web = serve(dir.path(), &options);
     until("the rows expire", || web.sql("SELECT count(*) FROM pump22") == "0");
@@ -112,7 +112,7 @@ fn expired_rows_are_answered_from_rollups_for_a_narrow_token_and_after_a_repair(
     std::fs::remove_dir_all(dir.path().join("index")).unwrap();
     say(&["repair", text(dir.path())]);
     let token =
-        say(&["token", "add", "narrow", "-d", text(dir.path()), "--read", "pump22"]).fine().out;
+        say(&["token", "add", "narrow", "-d", text(dir.path()), "--read", "pump22"]).succeeds().out;
     let token = format!("authorization: Bearer {}", token.split_whitespace().last().unwrap());
     let web = serve(dir.path(), &options);
     let sum = |table| {
@@ -157,7 +157,7 @@ fn a_deletion_inside_an_expired_window_is_answered_by_the_shorter_rollup() {
     stop(web);
     let delete =
         ["delete", "-d", text(dir.path()), "--json", "--table", "pump", "--all", "--dry-run"];
-    assert_eq!(say(&delete).fine().json()["rollup_windows"], 3);
+    assert_eq!(say(&delete).succeeds().json()["rollup_windows"], 3);
 }
 
 #[test]
@@ -171,5 +171,5 @@ fn rollups_take_neither_the_tags_nor_the_policies_of_users() {
     assert_eq!(web.call("POST /write?rp=rollup_5m", &[], "own value=1").0, 204);
     stop(web);
     let serve = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0", "--rollup", "5m"];
-    say(&serve).fails(1).tells(&["`rollup_5m`", "no rollup"]);
+    say(&serve).fails(1).stderr_contains(&["`rollup_5m`", "no rollup"]);
 }

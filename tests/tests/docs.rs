@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use regex::Regex;
-use tidewire_tests::{HelpPage, Said, binary, free_port, root};
+use tidewire_tests::{CommandOutput, HelpPage, binary, free_port, root};
 
 /// How the manual links to files outside docs/, which its website does not contain.
 const REPOSITORY: &str = "https://github.com/tidewire/tidewire/blob/main/";
@@ -235,10 +235,10 @@ fn run_tutorial(folder: &Path) -> Vec<(String, String)> {
     }
     let binary = binary();
     let path = format!("{}:{}", binary.parent().unwrap().display(), std::env::var("PATH").unwrap());
-    // `timeout` signals the whole process group, and does so before `Said` gives up.
+    // `timeout` signals the whole process group, and does so before `CommandOutput` gives up.
     let mut shell = Command::new("timeout");
     shell.args(["--kill-after=3", "85", "bash", "-ec", script.as_str()]);
-    let said = Said::of(shell.current_dir(folder).env("PATH", path)).fine();
+    let said = CommandOutput::of(shell.current_dir(folder).env("PATH", path)).succeeds();
     let outputs = said.out.split(SEPARATOR).map(str::to_owned);
     blocks.into_iter().map(str::to_owned).zip(outputs).collect()
 }

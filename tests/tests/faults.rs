@@ -12,7 +12,7 @@ use tidewire_bus::{Guid, Participant, Transports};
 use tidewire_qos::Qos;
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Datagrams, Launched, PATIENCE, SmallDisk, rtps_ports, say, text, tidewire, until,
+    Child, Datagrams, Launched, SmallDisk, TIMEOUT, rtps_ports, say, text, tidewire, until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -23,7 +23,7 @@ fn samples(dir: &Path, topic: &str) -> u64 {
 
 /// Waits until a topic has this many samples in the recording.
 fn await_samples(dir: &Path, topic: &str, count: u64) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let found = samples(dir, topic);
         if found >= count {
@@ -45,8 +45,8 @@ fn log(path: &Path) -> String {
 
 fn interrupt(mut child: Child, log_file: &Path) -> Vec<String> {
     child.signal(libc::SIGINT);
-    let lines = child.rest(PATIENCE);
-    let status = child.wait(PATIENCE);
+    let lines = child.rest(TIMEOUT);
+    let status = child.wait(TIMEOUT);
     let told = log(log_file);
     assert!(status.success(), "ended with {status}: {told}");
     assert!(!told.contains("panicked"), "{told}");
@@ -116,7 +116,7 @@ fn shell_a_recorder(datagrams: Datagrams) {
         Participant::builder().domain(domain).name("elsewhere/boiler").transports(transports);
     let outsider = outsider.build().unwrap();
     let writer = outsider.writer::<Temperature>("outside", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     await_samples(&dir, "vibration", 100);
 
     let datagrams = datagrams.in_the_name_of(outsider.guid_prefix());
@@ -133,7 +133,7 @@ fn shell_a_recorder(datagrams: Datagrams) {
     await_samples(&dir, "outside", u64::from(ROUNDS));
     // Who comes now finds everything as well, if not in the first second.
     until("a newcomer finds both topics", || {
-        let list = say(&["topic", "list", "--json", "--domain", &number]).fine().json();
+        let list = say(&["topic", "list", "--json", "--domain", &number]).succeeds().json();
         let topics = list.as_array().unwrap();
         let there = |name: &str| topics.iter().any(|t| t["topic"] == name && t["writers"] == 1);
         there("vibration") && there("outside")
@@ -146,7 +146,7 @@ fn shell_a_recorder(datagrams: Datagrams) {
     assert_eq!(books["topics"]["outside"]["recorded"], ROUNDS);
     assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
     assert!(books["topics"]["vibration"]["lost"].is_null(), "{books}");
-    say(&["verify", text(&dir)]).fine();
+    say(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
@@ -165,8 +165,8 @@ fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
     let told = log(&errors);
     assert!(told.contains(text(&dir)) && told.contains("free some space"), "{told}");
     let safe = samples(&dir, "vibration");
-    say(&["verify", text(&dir)]).fine();
-    say(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).fine();
+    say(&["verify", text(&dir)]).succeeds();
+    say(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).succeeds();
 
     std::fs::remove_file(ballast).unwrap();
     await_samples(&dir, "vibration", safe + 1_000);
@@ -175,7 +175,7 @@ fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
     let books: Value = serde_json::from_str(&books).unwrap();
     assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
     assert_eq!(books["topics"]["vibration"]["received"], samples(&dir, "vibration"));
-    say(&["verify", text(&dir)]).fine();
+    say(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
@@ -192,20 +192,20 @@ fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
     until("the full disk is told", || log(&errors).contains("disk is full"));
     let safe = samples(&dir, "vibration");
     recorder.signal(libc::SIGINT);
-    let status = recorder.wait(PATIENCE);
+    let status = recorder.wait(TIMEOUT);
     let told = log(&errors);
     assert_eq!(status.code(), Some(1), "{told}");
     let last = told.rsplit("error: ").next().unwrap_or_default();
     assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{told}");
     assert!(last.contains("free some space"), "no remedy: {told}");
     pump.signal(libc::SIGINT);
-    pump.wait(PATIENCE);
-    say(&["verify", text(&dir)]).fine();
+    pump.wait(TIMEOUT);
+    say(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe, "{} of {safe}", samples(&dir, "vibration"));
     // With room again the recording is taken up where it was.
     std::fs::remove_file(ballast).unwrap();
-    say(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &number]).fine();
-    say(&["verify", text(&dir)]).fine();
+    say(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &number]).succeeds();
+    say(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe);
 }
 
@@ -222,10 +222,10 @@ fn a_disk_that_is_too_small_from_the_start_is_told_at_once() {
     assert!(log(&errors).contains(text(&dir)), "{}", log(&errors));
     until("samples wait", || log(&errors).contains("recording waits"));
     recorder.signal(libc::SIGINT);
-    assert_eq!(recorder.wait(PATIENCE).code(), Some(1), "{}", log(&errors));
+    assert_eq!(recorder.wait(TIMEOUT).code(), Some(1), "{}", log(&errors));
     pump.signal(libc::SIGINT);
-    pump.wait(PATIENCE);
-    say(&["verify", text(&dir)]).fine();
+    pump.wait(TIMEOUT);
+    say(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
@@ -246,11 +246,11 @@ fn killed_recorders_leave_everything_they_acknowledged() {
         let recorded = |topic: &Value| topic["recorded"].as_u64().unwrap_or(0);
         let told = recorder.hear("stats", |it| recorded(&it["topics"]["vibration"]) >= enough);
         recorder.child.signal(libc::SIGKILL);
-        recorder.child.wait(PATIENCE);
+        recorder.child.wait(TIMEOUT);
         for (topic, counts) in told["topics"].as_object().unwrap() {
             *promised.entry(topic.clone()).or_default() += recorded(counts);
         }
-        say(&["verify", text(&dir)]).fine();
+        say(&["verify", text(&dir)]).succeeds();
         for (topic, count) in &promised {
             let found = samples(&dir, topic);
             assert!(

@@ -31,7 +31,7 @@ fn messages_of_ros_come_into_a_recording_and_out_again() {
     let (file, run, out) =
         (dir.path().join("drive.mcap"), dir.path().join("run"), dir.path().join("out.mcap"));
     peer("write", &file);
-    let import = || say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+    let import = || say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
     let told = import();
     assert_eq!((&told[0]["messages"], &told[0]["known"]), (&30.into(), &0.into()), "{told}");
     assert_eq!(told[0]["topics"][0]["name"], Value::Null);
@@ -41,10 +41,10 @@ fn messages_of_ros_come_into_a_recording_and_out_again() {
     assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
 
     let sql = r#"SELECT count(*) AS n, max("position.x") AS x FROM "rt/place""#;
-    let answer = say(&["query", "-d", text(&run), sql, "--json"]).fine().json();
+    let answer = say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
     assert_eq!((&answer[0]["n"], answer[0]["x"].as_f64()), (&10.into(), Some(9.0)), "{answer}");
 
-    let told = say(&["export", "-d", text(&run), "-o", text(&out), "--json"]).fine().json();
+    let told = say(&["export", "-d", text(&run), "-o", text(&out), "--json"]).succeeds().json();
     assert_eq!(told["messages"], 30, "{told}");
     assert_eq!(messages(&out), messages(&file));
 }
@@ -57,11 +57,11 @@ fn what_cannot_be_taken_in_is_told() {
     let bytes = std::fs::read(&file).unwrap();
     // Its end is missing: what stands before that comes.
     std::fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
-    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
     assert_eq!(told[0]["messages"], 30, "{told}");
     // It is the same file once it is whole.
     std::fs::write(&file, &bytes).unwrap();
-    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
     assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
 
     // So is one that a copy had made room for.
@@ -72,7 +72,7 @@ fn what_cannot_be_taken_in_is_told() {
     part[whole.len() / 2..].fill(0);
     let import = |bytes: &[u8]| {
         std::fs::write(&large, bytes).unwrap();
-        say(&["import", text(&large), "-d", text(&copy), "--json"]).fine().json()[0]["messages"]
+        say(&["import", text(&large), "-d", text(&copy), "--json"]).succeeds().json()[0]["messages"]
             .as_u64()
             .unwrap()
     };
@@ -83,27 +83,29 @@ fn what_cannot_be_taken_in_is_told() {
     let mut broken = bytes.clone();
     broken[9..17].fill(0xff);
     std::fs::write(&file, &broken).unwrap();
-    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
     assert!(told[0]["left_out"][0]["why"].as_str().unwrap().contains("from here on"), "{told}");
 
     say(&["import", "nowhere.mcap", "-d", text(&run)])
         .fails(1)
-        .tells(&["there is no nowhere.mcap"]);
+        .stderr_contains(&["there is no nowhere.mcap"]);
     let bag = dir.path().join("bag");
     std::fs::create_dir(&bag).unwrap();
-    say(&["import", text(&bag), "-d", text(&run)]).fails(1).tells(&["no MCAP file"]);
+    say(&["import", text(&bag), "-d", text(&run)]).fails(1).stderr_contains(&["no MCAP file"]);
     std::fs::write(bag.join("bag_0.db3"), "SQLite format 3\0").unwrap();
-    say(&["import", text(&bag), "-d", text(&run)]).fails(1).tells(&["bag_0.db3", "not a database"]);
+    say(&["import", text(&bag), "-d", text(&run)])
+        .fails(1)
+        .stderr_contains(&["bag_0.db3", "not a database"]);
     // It costs only itself.
     std::fs::write(bag.join("bag_1.mcap"), &bytes).unwrap();
-    let told = say(&["import", text(&bag), "-d", text(&run), "--json"]).fine().json();
+    let told = say(&["import", text(&bag), "-d", text(&run), "--json"]).succeeds().json();
     assert_eq!(told[0]["known"], 30, "{told}");
     assert!(told[0]["left_out"][0]["why"].as_str().unwrap().contains("bag_0.db3"), "{told}");
 }
 
 /// The answer's first row.
 fn ask(run: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(run), sql, "--json"]).fine().json()[0].clone()
+    say(&["query", "-d", text(run), sql, "--json"]).succeeds().json()[0].clone()
 }
 
 #[test]
@@ -123,7 +125,8 @@ fn bags_in_sqlite_files_come_whole_and_stay_as_they_are() {
         run("bag_peer.py", &["bag", text(&bag), how]);
         let before = list(&bag);
         for known in [0, 40] {
-            let told = say(&["import", text(&bag), "-d", text(&run_dir), "--json"]).fine().json();
+            let told =
+                say(&["import", text(&bag), "-d", text(&run_dir), "--json"]).succeeds().json();
             assert_eq!(told[0]["messages"], 40 - known, "{how}: {told}");
             assert_eq!(
                 (&told[0]["known"], &told[0]["left_out"]),
@@ -148,10 +151,10 @@ fn a_services_events_have_their_fields() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run_dir) = (dir.path().join("calls.mcap"), dir.path().join("run"));
     run("bag_peer.py", &["events", text(&file)]);
-    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).succeeds().json();
     assert_eq!(told[0]["topics"][0]["opaque"], Value::Null, "{told}");
     let sql = r#"SELECT "info.stamp.sec" AS sec, request, response FROM "rt/add/_service_event" ORDER BY time"#;
-    let answer = say(&["query", "-d", text(&run_dir), sql, "--json"]).fine().json();
+    let answer = say(&["query", "-d", text(&run_dir), sql, "--json"]).succeeds().json();
     let calls = json!([
         {"sec": 7, "request": [{"a": 2, "b": 3}], "response": []},
         {"sec": 7, "request": [], "response": [{"sum": 5}]},
@@ -164,7 +167,7 @@ fn messages_in_protobuf_and_json_have_columns_and_others_their_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run_dir) = (dir.path().join("plant.mcap"), dir.path().join("run"));
     run("bag_peer.py", &["protobuf", text(&file)]);
-    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).succeeds().json();
     assert_eq!(
         (&told[0]["messages"], &told[0]["topics"][1]["type"]),
         (&5.into(), &"plant::Pump".into())
@@ -172,7 +175,7 @@ fn messages_in_protobuf_and_json_have_columns_and_others_their_bytes() {
     let lacks = told[0]["left_out"][0]["why"].as_str().unwrap();
     assert!(lacks.starts_with("/pump: its field `plant.Pump.spare` is left out"), "{told}");
     let sql = r#"SELECT "stamp.seconds" AS s, pressure, state, valves, limits, fault, speed FROM "/pump" ORDER BY time"#;
-    let answer = say(&["query", "-d", text(&run_dir), sql, "--json"]).fine().json();
+    let answer = say(&["query", "-d", text(&run_dir), sql, "--json"]).succeeds().json();
     let pumps = json!([
         {"s": 7, "pressure": 2.5, "state": "ON", "valves": [{"open": true}, {"open": false}],
          "limits": [{"key": "low", "value": 0.5}], "fault": null, "speed": -3},
@@ -203,7 +206,7 @@ fn an_import_that_is_killed_goes_on_where_it_was() {
         import.kill().unwrap();
         import.wait().unwrap();
     }
-    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).fine().json();
+    let told = say(&["import", text(&file), "-d", text(&run_dir), "--json"]).succeeds().json();
     let [new, known] = ["messages", "known"].map(|name| told[0][name].as_u64().unwrap());
     assert!(new > 0 && known > 0 && new + known == 40_000, "{told}");
     for topic in ["rt/even", "rt/odd"] {

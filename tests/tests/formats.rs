@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, PATIENCE, Web, root, say, text, tidewire, until};
+use tidewire_tests::{Child, TIMEOUT, Web, root, say, text, tidewire, until};
 
 /// Statement and answer for each topic of the recording of format 1.
 const FORMAT_1: [(&str, &str); 3] = [
@@ -36,7 +36,7 @@ fn json(path: PathBuf) -> Value {
 
 /// The rows as they were answered, less the columns that are new since and those in `but`.
 fn same_rows(dir: &Path, sql: &str, answer: &Value, but: &[&str]) {
-    let found = say(&["query", "-d", text(dir), "--format", "json", sql]).fine().json();
+    let found = say(&["query", "-d", text(dir), "--format", "json", sql]).succeeds().json();
     let (found, answer) = (found.as_array().unwrap(), answer.as_array().unwrap());
     assert_eq!(found.len(), answer.len(), "{sql}");
     for (row, (found, answer)) in found.iter().zip(answer).enumerate() {
@@ -57,7 +57,7 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
     for (sql, answer) in FORMAT_1 {
         same_rows(&dir, sql, &json(answers.join(answer)), &[]);
     }
-    let info = say(&["info", text(&dir), "--json"]).fine().json();
+    let info = say(&["info", text(&dir), "--json"]).succeeds().json();
     let told = json(answers.join("info-rec.json"));
     for (found, told) in
         info["topics"].as_array().unwrap().iter().zip(told["topics"].as_array().unwrap())
@@ -67,7 +67,7 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
         }
     }
     assert_eq!(info["topics"].as_array().unwrap().len(), 3);
-    say(&["verify", text(&dir)]).fine();
+    say(&["verify", text(&dir)]).succeeds();
 
     let (again, domain) = (scratch.path().join("again"), free_domain().to_string());
     let mut recorder =
@@ -75,10 +75,10 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
     let fast = ["--rate", "inf", "--keep-timestamps", "--wait", "20"];
     let play = [&["replay", text(&dir), "--json", "--domain", &domain][..], &fast].concat();
     let written = samples(&dir);
-    assert_eq!(say(&play).fine().json()["samples"], written.len());
+    assert_eq!(say(&play).succeeds().json()["samples"], written.len());
     until("all is recorded again", || again.exists() && samples(&again).len() >= written.len());
     recorder.signal(libc::SIGINT);
-    assert!(recorder.wait(PATIENCE).success());
+    assert!(recorder.wait(TIMEOUT).success());
     assert!(samples(&again) == written, "the bytes, keys and times that were played");
 }
 
@@ -108,7 +108,7 @@ fn a_recording_of_format_1_is_continued() {
     // Copies leave out empty folders.
     std::fs::remove_dir(dir.join("journal")).unwrap();
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).fine();
+    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
     for (sql, answer) in FORMAT_1 {
         same_rows(&dir, sql, &json(scratch.path().join("format-1/answers").join(answer)), &[]);
     }
@@ -137,16 +137,16 @@ fn a_recording_of_format_2_is_read_and_continued() {
         }
     };
     same();
-    let mut info = say(&["info", text(&dir), "--json"]).fine().json();
+    let mut info = say(&["info", text(&dir), "--json"]).succeeds().json();
     for table in info["tables"].as_array_mut().unwrap() {
         // A later release tells it, too.
         table.as_object_mut().unwrap().remove("name").unwrap();
     }
     let told = json(answers.join("info.json"));
     assert_eq!((&info["topics"], &info["tables"]), (&told["topics"], &told["tables"]));
-    say(&["verify", text(&dir)]).fine();
+    say(&["verify", text(&dir)]).succeeds();
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).fine();
+    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
     same();
 }
 
@@ -165,24 +165,26 @@ fn recordings_of_format_3_are_read_and_continued() {
     unpack("3/mixed.tar.zst", scratch.path());
     let of = |name: &str| scratch.path().join("format-3").join(name);
     for dir in [of("kept"), of("lent")] {
-        say(&["verify", text(&dir)]).fine();
+        say(&["verify", text(&dir)]).succeeds();
         let domain = free_domain().to_string();
-        say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).fine();
+        say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
     }
     for (sql, answer) in FORMAT_3 {
         same_rows(&of("kept"), sql, &json(of("answers").join(answer)), &[]);
         // What others keep is named, and the rest is there.
         let lent = say(&["query", "-d", text(&of("lent")), "--format", "json", sql]).fails(1);
-        lent.tells(&["2023-11-14T22:13:20Z", "on other recorders of the cluster"]);
+        lent.stderr_contains(&["2023-11-14T22:13:20Z", "on other recorders of the cluster"]);
     }
-    let info = say(&["info", text(&of("kept")), "--json"]).fine().json();
+    let info = say(&["info", text(&of("kept")), "--json"]).succeeds().json();
     let told = json(of("answers").join("info.json"));
     assert_eq!((&info["topics"], &info["tables"]), (&told["topics"], &told["tables"]));
     // As if there were samples alone.
     let volumes = of("lent").join("volumes.json");
     let known = std::fs::read_to_string(&volumes).unwrap();
     std::fs::write(&volumes, known.replace("\"rows\":600", "\"rows\":0")).unwrap();
-    say(&["info", text(&of("lent"))]).fails(1).tells(&["on other recorders of the cluster"]);
+    say(&["info", text(&of("lent"))])
+        .fails(1)
+        .stderr_contains(&["on other recorders of the cluster"]);
 }
 
 #[test]
@@ -190,7 +192,7 @@ fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay(
     let scratch = tempfile::tempdir().unwrap();
     unpack("2/rollups.tar.zst", scratch.path());
     let (dir, query) = (scratch.path().join("rollups"), "SELECT max(v), sum(v) FROM m");
-    let before = say(&["query", "-d", text(&dir), "--format", "csv", query]).fine().out;
+    let before = say(&["query", "-d", text(&dir), "--format", "csv", query]).succeeds().out;
     assert_eq!(before.lines().last(), Some("1,192"));
     // Rows that are about to expire are compared, too.
     let web = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--rollup", "1h", "--keep", "m=1d"]);

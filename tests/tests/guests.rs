@@ -9,7 +9,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Recording, Said, binary, text};
+use tidewire_tests::{CommandOutput, Recording, binary, text};
 use tidewire_types::sensor::Vibration;
 
 const NOBODY: u32 = 65534;
@@ -65,7 +65,7 @@ fn a_recording_of_somebody_else_is_read_by_every_command() {
     for args in reads(&dir, &out) {
         let mut command = Command::new(&program);
         command.args(&args).uid(NOBODY).gid(NOBODY).current_dir(&out).env("HOME", &out);
-        Said::of(&mut command).fine();
+        CommandOutput::of(&mut command).succeeds();
     }
 }
 
@@ -86,6 +86,6 @@ fn a_recording_on_a_read_only_file_system_is_read_by_every_command() {
     for args in reads(&dir, &out) {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", READ_ONLY]).arg(&dir).arg(&program).args(&args);
-        Said::of(&mut command).fine();
+        CommandOutput::of(&mut command).succeeds();
     }
 }

@@ -1,4 +1,4 @@
-//! Programs that link nothing of ours: the clients of docs/ingress.md, lines, UDP, recorded and found.
+//! Programs that link nothing of ours: the clients of docs/reference/ingress.md, lines, UDP, recorded and found.
 
 use std::io::Write;
 use std::net::UdpSocket;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{Child, PATIENCE, Said, free_port, root, say, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, free_port, root, say, text, tidewire};
 
 /// A recorder and an ingress, as two processes on a domain of their own.
 struct Site {
@@ -45,7 +45,7 @@ impl Site {
     fn wait(&self, what: &str, done: impl Fn() -> bool) {
         let start = Instant::now();
         while !done() {
-            assert!(start.elapsed() < PATIENCE, "waiting for {what}");
+            assert!(start.elapsed() < TIMEOUT, "waiting for {what}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -60,8 +60,8 @@ impl Site {
     fn finish(mut self) -> (Value, TempDir) {
         let end = |child: &mut Child| {
             child.signal(libc::SIGINT);
-            let lines = child.rest(PATIENCE).join("\n");
-            assert!(child.wait(PATIENCE).success(), "{lines}");
+            let lines = child.rest(TIMEOUT).join("\n");
+            assert!(child.wait(TIMEOUT).success(), "{lines}");
             serde_json::from_str(&lines).unwrap_or_else(|error| panic!("{error}: {lines}"))
         };
         let report = end(&mut self.ingress);
@@ -70,9 +70,9 @@ impl Site {
     }
 }
 
-/// The first fenced block of a language in docs/ingress.md.
+/// The first fenced block of a language in docs/reference/ingress.md.
 fn example(language: &str) -> String {
-    let page = std::fs::read_to_string(root().join("docs/ingress.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/reference/ingress.md")).unwrap();
     let open = format!("```{language}\n");
     let block = page.split(&open).nth(1).and_then(|rest| rest.split("\n```").next());
     block.unwrap_or_else(|| panic!("no {language} example")).to_owned() + "\n"
@@ -87,15 +87,15 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     let site = Site::new();
     let (socket, script) = (site.at("frames"), site.at("client.py"));
     write(&script, &example("python"));
-    let said = Said::of(Command::new("python3").arg(&script).arg(&socket)).fine();
+    let said = CommandOutput::of(Command::new("python3").arg(&script).arg(&socket)).succeeds();
     assert_eq!(said.out.lines().filter(|line| line.ends_with("written")).count(), 10, "{said}");
 
     let (source, program) = (site.at("client.c"), site.at("client"));
     write(&source, &example("c"));
     let mut compiler = Command::new("cc");
     compiler.args(["-Wall", "-Wextra", "-Werror", "-o"]).arg(&program).arg(&source);
-    Said::of(&mut compiler).fine();
-    let said = Said::of(Command::new(&program).arg(&socket)).fine();
+    CommandOutput::of(&mut compiler).succeeds();
+    let said = CommandOutput::of(Command::new(&program).arg(&socket)).succeeds();
     assert!(said.err.is_empty(), "nothing to complain about: {said}");
 
     let mut lines = UnixStream::connect(site.at("lines")).unwrap();
@@ -171,8 +171,8 @@ fn a_launched_ingress_balances_its_books() {
     );
     let output = dir.path().join("run");
     let file = text(&file);
-    say(&["check", file]).fine();
-    let said = say(&["up", file, "--for", "6s", "--json", "-o", text(&output)]).fine();
+    say(&["check", file]).succeeds();
+    let said = say(&["up", file, "--for", "6s", "--json", "-o", text(&output)]).succeeds();
     let last = said.out.lines().last().unwrap_or_default();
     let books: Value =
         serde_json::from_str(last).or_else(|_| serde_json::from_str(&said.out)).unwrap();
@@ -196,16 +196,16 @@ fn wrong_usage_is_told_before_anything_starts() {
         (&["--listen", "udp://127.0.0.1:0", "--source", "lan"], &["sources", "10.1.0.0/16"]),
         (&[], &["--listen"]),
     ] {
-        say(&[&["ingress"], args].concat()).fails(2).tells(words);
+        say(&[&["ingress"], args].concat()).fails(2).stderr_contains(words);
     }
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let at = format!("udp://{}", taken.local_addr().unwrap());
     let domain = tidewire_bus::testing::free_domain().to_string();
     say(&["ingress", "--domain", &domain, "--listen", &at])
         .fails(1)
-        .tells(&[&at[6..], "port free"]);
+        .stderr_contains(&[&at[6..], "port free"]);
     let args = ["ingress", "--domain", &domain, "--listen", "unix:///no/such/folder/in.sock"];
-    say(&args).fails(1).tells(&["/no/such/folder/in.sock", "does the folder exist"]);
+    say(&args).fails(1).stderr_contains(&["/no/such/folder/in.sock", "does the folder exist"]);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn every_way_of_udp_is_measured_beside_blocking_recv() {
         tidewire_skip::skip!("{}", said.err);
         return;
     }
-    let said = said.fine();
+    let said = said.succeeds();
     let names: Vec<_> = said
         .out
         .lines()
@@ -257,7 +257,7 @@ fn a_killed_ingress_leaves_nothing_on_its_interface() {
     ingress.signal(libc::SIGKILL);
     let start = Instant::now();
     while link().contains("xdp") {
-        assert!(start.elapsed() < PATIENCE, "{}", link());
+        assert!(start.elapsed() < TIMEOUT, "{}", link());
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::interop::tools::{self, interrupt, record, run};
-use tidewire_tests::{Child, PATIENCE, Peer, root, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, root, text, tidewire, until};
 
 const COUNT: usize = 200;
 
@@ -25,12 +25,12 @@ fn record_from_cyclone(ty: &str, topic: &str, dir: &Path, types: Option<&Path>) 
     let recorder = record(number, topic, dir, types);
     let mut publisher = Peer::cyclone("pub", number, topic, ty, COUNT);
     let sent: Vec<String> = (0..COUNT)
-        .map(|_| publisher.event("sent", PATIENCE)["bytes"].as_str().expect("hex").to_owned())
+        .map(|_| publisher.event("sent", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
         .collect();
-    publisher.event("done", PATIENCE);
+    publisher.event("done", TIMEOUT);
     until("all samples are recorded", || recorded(dir, topic).len() >= COUNT);
     publisher.close_stdin();
-    publisher.wait(PATIENCE);
+    publisher.wait(TIMEOUT);
     interrupt(recorder);
     sent
 }
@@ -39,10 +39,10 @@ fn record_from_cyclone(ty: &str, topic: &str, dir: &Path, types: Option<&Path>) 
 fn replay_to_cyclone(ty: &str, topic: &str, dir: &Path) -> Vec<String> {
     let number = free_domain();
     let subscriber = Peer::cyclone("sub", number, topic, ty, COUNT);
-    subscriber.event("ready", PATIENCE);
+    subscriber.event("ready", TIMEOUT);
     run(&["replay", text(dir), "--domain", &number.to_string(), "--rate", "10", "--wait", "20"]);
     (0..COUNT)
-        .map(|_| subscriber.event("received", PATIENCE)["bytes"].as_str().expect("hex").to_owned())
+        .map(|_| subscriber.event("received", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
         .collect()
 }
 
@@ -127,8 +127,8 @@ fn topic_tools_see_a_foreign_topic() {
         text(&types),
     ]));
     let publisher = Peer::cyclone("pub", domain, "works/valve", "Valve", COUNT);
-    publisher.event("matched", PATIENCE);
-    let first: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+    publisher.event("matched", TIMEOUT);
+    let first: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
     let data = &first["value"];
     assert!(data["line"].as_str().is_some_and(|line| line.starts_with("line-")), "{first}");
 
@@ -145,7 +145,7 @@ fn our_types_reach_a_cyclone_reader_with_the_bytes_we_record() {
     let domain = free_domain();
     let number = domain.to_string();
     let subscriber = Peer::cyclone("sub", domain, "vibration", "Vibration", COUNT);
-    subscriber.event("ready", PATIENCE);
+    subscriber.event("ready", TIMEOUT);
     let recorder = record(domain, "vibration", &dir, None);
     let mut pump = Child::spawn(&mut tidewire(&[
         "sim",
@@ -156,10 +156,10 @@ fn our_types_reach_a_cyclone_reader_with_the_bytes_we_record() {
         "plant/pump1",
     ]));
     let received: Vec<String> = (0..COUNT)
-        .map(|_| subscriber.event("received", PATIENCE)["bytes"].as_str().expect("hex").to_owned())
+        .map(|_| subscriber.event("received", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
         .collect();
     pump.signal(libc::SIGINT);
-    assert!(pump.wait(PATIENCE).success());
+    assert!(pump.wait(TIMEOUT).success());
     interrupt(recorder);
     // Both sides joined a running writer, each at its own time: the runs must overlap exactly.
     let kept = recorded(&dir, "vibration");

@@ -1,4 +1,4 @@
-//! The limits of `docs/server.md`, and statements that are deep and long, against a server whose memory is capped.
+//! The limits of `docs/reference/limits.md`, and statements that are deep and long, against a server whose memory is capped.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
-use tidewire_tests::{End, Said, Web, say, text};
+use tidewire_tests::{CommandOutput, End, Web, say, text};
 
 /// The server is killed when it has more.
 const MAX_RESIDENT_KIB: u64 = 1 << 20;
@@ -89,7 +89,7 @@ fn ten_thousand_ors_are_answered_in_every_language() {
     assert_eq!(web.call("POST /write", &[], "m,host=h999 v=1 1").0, 204);
     let query =
         format!("SELECT * FROM m WHERE {}", joined(5_000, " OR ", |at| format!("host = 'h{at}'")));
-    assert!(say(&["query", "-d", text(dir.path()), &query]).fine().out.contains("h999"));
+    assert!(say(&["query", "-d", text(dir.path()), &query]).succeeds().out.contains("h999"));
 }
 
 #[test]
@@ -413,7 +413,7 @@ fn silent_connections_are_closed() {
     let [cert, key, recording] = ["cert", "key", "recording"].map(|name| dir.path().join(name));
     let mut openssl = Command::new("openssl");
     openssl.args("req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost".split(' '));
-    Said::of(openssl.arg("-keyout").arg(&key).arg("-out").arg(&cert)).fine();
+    CommandOutput::of(openssl.arg("-keyout").arg(&key).arg("-out").arg(&cert)).succeeds();
     let options = ["--http", "127.0.0.1:0", "--tls-cert", text(&cert), "--tls-key", text(&key)];
     let tls = Web::serve_with(&recording, &options);
     let rest = |mut stream: TcpStream, seconds| {

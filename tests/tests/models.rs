@@ -38,28 +38,31 @@ fn a_model_is_swapped_and_taken_back() {
             "-o",
             text(file),
         ];
-        say(&[&args[..], more].concat()).fine().out
+        say(&[&args[..], more].concat()).succeeds().out
     };
     train(&one, "first", &old, &[]);
     let said = train(&other, "second", &new, &["--from", text(&old)]);
     assert!(said.contains("on rows held back"), "{said}");
 
-    let shown = say(&["model", "show", text(&old), text(&new), "--json"]).fine().json();
+    let shown = say(&["model", "show", text(&old), text(&new), "--json"]).succeeds().json();
     assert_eq!(
         (&shown[0]["model"]["id"], &shown[1]["model"]["id"]),
         (&"first".into(), &"second".into())
     );
-    assert!(say(&["model", "show", text(&old)]).fine().out.contains("celsius"));
-    let id =
-        || say(&["model", "show", text(&old), "--json"]).fine().json()[0]["model"]["id"].clone();
-    say(&["model", "back", text(&old)]).fails(1).tells(&["has had no other model"]);
-    say(&["model", "swap", text(&old), text(&new)]).fine();
+    assert!(say(&["model", "show", text(&old)]).succeeds().out.contains("celsius"));
+    let id = || {
+        say(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
+    };
+    say(&["model", "back", text(&old)]).fails(1).stderr_contains(&["has had no other model"]);
+    say(&["model", "swap", text(&old), text(&new)]).succeeds();
     assert_eq!(id(), "second");
-    say(&["model", "back", text(&old)]).fine();
+    say(&["model", "back", text(&old)]).succeeds();
     assert_eq!(id(), "first");
-    say(&["model", "back", text(&old)]).fine();
+    say(&["model", "back", text(&old)]).succeeds();
     assert_eq!(id(), "second");
     let quotes = root().join("launch/models/quotes.twm");
-    say(&["model", "swap", text(&old), text(&quotes)]).fails(1).tells(&["cannot replace"]);
+    say(&["model", "swap", text(&old), text(&quotes)])
+        .fails(1)
+        .stderr_contains(&["cannot replace"]);
     assert_eq!(id(), "second");
 }

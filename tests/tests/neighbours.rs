@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, root, text, tidewire};
+use tidewire_tests::{Child, TIMEOUT, root, text, tidewire};
 
 /// Builds a program of `examples/`.
 fn build(example: &str) -> Command {
@@ -29,8 +29,8 @@ fn takes_orders_and_answers(example: &str) {
     let given = [(1480.5, "the tank is low"), (-0.1, "Rückspülung"), (0.0, "")];
     for (count, (speed, reason)) in (1..).zip(given) {
         orders.say(&json!({"pump": "north", "speed": speed, "reason": reason}).to_string());
-        assert_eq!(pump.line(PATIENCE), format!("north is to run at {speed}/min: {reason}"));
-        let answer: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+        assert_eq!(pump.line(TIMEOUT), format!("north is to run at {speed}/min: {reason}"));
+        let answer: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
         let wanted = json!({
             "pump": "north", "count": count, "speed": speed, "reason": reason, "bearings": [20.5, 21.25],
         });

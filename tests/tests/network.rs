@@ -5,7 +5,7 @@ use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
 use tidewire_tests::interop::{self, Load, Meeting, NativePeer, Vendor, Work};
-use tidewire_tests::{Namespace, PATIENCE, TwoHosts, Weather};
+use tidewire_tests::{Impairment, Namespace, TIMEOUT, TwoHosts};
 
 /// How a host joins a domain: the same stories hold for every backend and every way of discovery.
 type Join = fn(u16) -> Participant;
@@ -18,8 +18,8 @@ fn one_way(from: Place, to: Place, topic: &str, loads: &[Load]) {
     let work = Work::of("View");
     let reader = to.0.enter(|| interop::reader(to.1, &work, topic, &Qos::reliable()));
     let writer = from.0.enter(|| interop::writer(from.1, &work, topic, &Qos::reliable()));
-    writer.wait_for_readers(1, PATIENCE).expect("the reader is found");
-    reader.wait_for_writers(1, PATIENCE).expect("the writer is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("the reader is found");
+    reader.wait_for_writers(1, TIMEOUT).expect("the writer is found");
     for load in loads {
         std::thread::scope(|scope| {
             let samples = scope.spawn(|| interop::take(&reader, load.count as usize));
@@ -35,7 +35,7 @@ fn one_way(from: Place, to: Place, topic: &str, loads: &[Load]) {
 }
 
 /// Both directions at once; gives the frames that were lost and reordered.
-fn both_ways(weather: Weather, join: Join, loads: &[Load]) -> Option<(u64, u64)> {
+fn both_ways(weather: Impairment, join: Join, loads: &[Load]) -> Option<(u64, u64)> {
     let hosts = TwoHosts::joined(weather)?;
     let domain = free_domain();
     {
@@ -52,14 +52,14 @@ fn both_ways(weather: Weather, join: Join, loads: &[Load]) -> Option<(u64, u64)>
 /// The first tell how large the others will be: RustDDS keeps by number what nobody has taken yet.
 const LOADS: [Load; 3] = [Load::small(300), Load::small(2000), Load::large(20, 200_000)];
 
-fn weather(loss: f64, delay: f64, reorder: f64) -> Weather {
-    Weather { loss, delay, reorder, ..Weather::default() }
+fn weather(loss: f64, delay: f64, reorder: f64) -> Impairment {
+    Impairment { loss, delay, reorder, ..Impairment::default() }
 }
 
 #[test]
 fn multicast_discovery_and_large_samples_cross_a_good_cable() {
     both_ways(
-        Weather::default(),
+        Impairment::default(),
         interop::participant,
         &[Load::small(300), Load::large(1, 4 << 20)],
     );
@@ -91,13 +91,13 @@ fn nothing_is_lost_or_out_of_order_where_frames_overtake_each_other() {
 /// RustDDS has no unicast discovery.
 #[test]
 fn peers_meet_where_no_multicast_arrives() {
-    let weather = Weather { loss: 1.0, multicast_loss: 100.0, ..Weather::default() };
+    let weather = Impairment { loss: 1.0, multicast_loss: 100.0, ..Impairment::default() };
     let seen = both_ways(weather, interop::participant_with_peers, &LOADS);
     assert!(seen.is_none_or(|(lost, _)| lost > 0), "{seen:?}");
 }
 
 /// Another vendor's program on the other host.
-fn with_vendor(vendor: Vendor, weather: Weather, from_us: Load, from_them: Load) {
+fn with_vendor(vendor: Vendor, weather: Impairment, from_us: Load, from_them: Load) {
     let Some(program) = vendor.build() else { return };
     let Some(hosts) = TwoHosts::joined(weather) else { return };
     let domain = free_domain();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, Said, say, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, say, text, tidewire};
 
 /// A tank that fills and empties every 24 minutes, and overflows once. Its pump stands still from row 1200 on.
 fn tank(dir: &Path) -> std::path::PathBuf {
@@ -27,7 +27,7 @@ fn tank(dir: &Path) -> std::path::PathBuf {
 fn a_table_is_looked_through_without_a_model() {
     let dir = tempfile::tempdir().unwrap();
     let file = tank(dir.path());
-    let found = say(&["detect", text(&file), "--json"]).fine().json();
+    let found = say(&["detect", text(&file), "--json"]).succeeds().json();
     let kinds: Vec<&str> =
         found.as_array().unwrap().iter().map(|it| it["kind"].as_str().unwrap()).collect();
     assert_eq!((kinds[0], kinds.contains(&"stuck")), ("unusual", true), "{found}");
@@ -35,7 +35,8 @@ fn a_table_is_looked_through_without_a_model() {
     // 15:00 on the first day.
     assert_eq!(found[0]["start_ns"], 1_772_377_200_000_000_000_i64);
     assert_eq!(found[0]["peak_ns"], found[0]["start_ns"]);
-    let said = say(&["detect", text(&file)]).fine().tells(&["text is not looked at: note"]);
+    let said =
+        say(&["detect", text(&file)]).succeeds().stderr_contains(&["text is not looked at: note"]);
     assert!(
         said.out.contains("2026-03-01T15:00:00.000Z") && said.out.contains("1,500 rows"),
         "{}",
@@ -45,23 +46,29 @@ fn a_table_is_looked_through_without_a_model() {
     let page = dir.path().join("found.html");
     let said =
         say(&["detect", text(&file), "--plot", "--html", text(&page), "--sensitivity", "0.01"]);
-    assert!(said.fine().out.contains('▲'));
+    assert!(said.succeeds().out.contains('▲'));
     let page = std::fs::read_to_string(page).unwrap();
     assert!(page.contains("<svg") && page.contains("what was most like it"), "{page}");
 
-    say(&["detect"]).fails(2).tells(&["--live TOPIC"]);
-    say(&["detect", text(&file), "--sensitivity", "often"]).fails(2).tells(&["such as 1 or 0.1"]);
-    say(&["detect", text(&file), "--field", "levl"]).fails(1).tells(&["choose from: level, pump"]);
-    say(&["detect", text(&file), "model.twm"]).fails(1).tells(&["one CSV file at a time"]);
+    say(&["detect"]).fails(2).stderr_contains(&["--live TOPIC"]);
+    say(&["detect", text(&file), "--sensitivity", "often"])
+        .fails(2)
+        .stderr_contains(&["such as 1 or 0.1"]);
+    say(&["detect", text(&file), "--field", "levl"])
+        .fails(1)
+        .stderr_contains(&["choose from: level, pump"]);
+    say(&["detect", text(&file), "model.twm"])
+        .fails(1)
+        .stderr_contains(&["one CSV file at a time"]);
     std::fs::write(&file, "time;note\n2026-03-01;a\n2026-03-02;b\n").unwrap();
-    say(&["detect", text(&file)]).fails(1).tells(&["no column of numbers"]);
+    say(&["detect", text(&file)]).fails(1).stderr_contains(&["no column of numbers"]);
 }
 
 #[test]
 fn a_table_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let file = tank(dir.path());
-    let next = say(&["forecast", text(&file), "--steps", "12", "--json"]).fine().json();
+    let next = say(&["forecast", text(&file), "--steps", "12", "--json"]).succeeds().json();
     // Row 1499 has 11, and pump stands at 7.5.
     let level: Vec<f64> = serde_json::from_value(next[0]["values"].clone()).unwrap();
     assert!(
@@ -75,17 +82,17 @@ fn a_table_goes_on() {
     assert_eq!(next[0]["low"].as_array().unwrap().len(), 12);
     let page = dir.path().join("next.html");
     let said = say(&["forecast", text(&file), "--field", "pump", "--plot", "--html", text(&page)]);
-    assert!(said.fine().out.contains("2026-03-02T01:00:00.000Z"));
+    assert!(said.succeeds().out.contains("2026-03-02T01:00:00.000Z"));
     assert!(std::fs::read_to_string(page).unwrap().contains("class=\"ahead\""));
-    say(&["forecast"]).fails(2).tells(&["--live TOPIC"]);
-    say(&["forecast", text(&file), "--steps", "0"]).fails(2).tells(&["1..=1000"]);
+    say(&["forecast"]).fails(2).stderr_contains(&["--live TOPIC"]);
+    say(&["forecast", text(&file), "--steps", "0"]).fails(2).stderr_contains(&["1..=1000"]);
 }
 
 #[test]
 fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
     let dir = tempfile::tempdir().unwrap();
     let (file, idl, run) = (tank(dir.path()), dir.path().join("row.idl"), dir.path().join("run"));
-    say(&["sim", "csv", text(&file), "--head", "--idl-out", text(&idl)]).fine();
+    say(&["sim", "csv", text(&file), "--head", "--idl-out", text(&idl)]).succeeds();
     let domain = free_domain().to_string();
     let bus = ["--domain", &domain, "--types", text(dir.path()), "--json"];
     let start = |args: &[&str]| Child::spawn(tidewire(args).args(bus));
@@ -94,11 +101,11 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
     let mut record = start(&["record", "-o", text(&run)]);
     let names = ["detect", "forecast", "record"].into_iter().flat_map(|name| ["--wait-for", name]);
     let play = ["sim", "csv", text(&file), "--topic", "tank", "--speed", "0", "--domain", &domain];
-    let said = Said::of(tidewire(&play).args(names));
-    said.fine();
+    let said = CommandOutput::of(tidewire(&play).args(names));
+    said.succeeds();
 
     let begins =
-        detect.line_where(PATIENCE, |line| line.contains("begins") && line.contains("level"));
+        detect.line_where(TIMEOUT, |line| line.contains("begins") && line.contains("level"));
     let begins: serde_json::Value = serde_json::from_str(&begins).unwrap();
     // 15:00 on the first day.
     assert_eq!(
@@ -111,9 +118,9 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
             && like["then"].as_array().is_some_and(|then| then.len() == 24)
     };
     assert!(overflows(&begins), "{begins}");
-    detect.line_where(PATIENCE, |line| line.contains("novelty/stuck") && line.contains("pump"));
+    detect.line_where(TIMEOUT, |line| line.contains("novelty/stuck") && line.contains("pump"));
     let last =
-        forecast.line_where(PATIENCE, |line| line.contains("\"made_ns\":1772413140000000000"));
+        forecast.line_where(TIMEOUT, |line| line.contains("\"made_ns\":1772413140000000000"));
     let last: serde_json::Value = serde_json::from_str(&last).unwrap();
     assert_eq!(
         (last["step_ns"].as_i64(), last["values"].as_array().unwrap().len()),
@@ -124,18 +131,18 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
         assert!(node.wait(Duration::from_secs(20)).success());
     }
 
-    let found = say(&["detect", "-d", text(&run), "--json"]).fine().json();
+    let found = say(&["detect", "-d", text(&run), "--json"]).succeeds().json();
     let found = found.as_array().unwrap();
     let same = |it: &&serde_json::Value| it["start_ns"] == begins["start_ns"];
     assert!(found.iter().find(same).is_some_and(overflows), "{found:?}");
     let next =
         say(&["forecast", "-d", text(&run), "--topic", "tank", "--field", "level", "--json"])
-            .fine()
+            .succeeds()
             .json();
     assert!((next[0]["values"][0].as_f64().unwrap() - 12.0).abs() < 2.0, "{next}");
     say(&["detect", "-d", text(&run), "--topic", "tnk"])
         .fails(1)
-        .tells(&["no topic or table tnk", "tank"]);
+        .stderr_contains(&["no topic or table tnk", "tank"]);
 }
 
 #[test]
@@ -162,7 +169,7 @@ fn ordinary_tables_are_read_as_they_are_meant() {
             )
         }
     });
-    let said = say(&["forecast", text(&ovens), "--steps", "4", "--json"]).fine();
+    let said = say(&["forecast", text(&ovens), "--steps", "4", "--json"]).succeeds();
     let next = said.json();
     let of = |name: &str| {
         next.as_array().unwrap().iter().find(|it| it["field"] == name).unwrap().clone()
@@ -171,8 +178,8 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     assert!(of("b/celsius")["values"][0].as_f64().unwrap() > 79.0, "{next}");
     assert_eq!(of("a/celsius")["step_ns"], 248_120_300);
     assert!(next.as_array().unwrap().iter().all(|it| it["field"] != "a/dead"), "{next}");
-    say(&["forecast", text(&ovens)]).fine().tells(&["a/dead is left out"]);
-    let found = say(&["detect", text(&ovens), "--json", "--point", "b"]).fine().json();
+    say(&["forecast", text(&ovens)]).succeeds().stderr_contains(&["a/dead is left out"]);
+    let found = say(&["detect", text(&ovens), "--json", "--point", "b"]).succeeds().json();
     let found = found.as_array().unwrap();
     assert!(
         found.iter().any(|it| it["kind"] == "unusual" && it["fields"][0] == "celsius"),
@@ -180,22 +187,22 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     );
     assert!(found.iter().any(|it| it["kind"] == "stuck" && it["fields"][0] == "dead"), "{found:?}");
 
-    say(&["detect", text(&ovens), "--point", "c"]).fails(1).tells(&["choose from: a, b"]);
+    say(&["detect", text(&ovens), "--point", "c"]).fails(1).stderr_contains(&["choose from: a, b"]);
     let gap = write("gap.csv", &|at| match at {
         u64::MAX => "time,celsius".into(),
         at => format!("{},{}", 1_772_377_200 + at + if at >= 500 { 300 } else { 0 }, at % 9),
     });
-    let found = say(&["detect", text(&gap), "--json"]).fine().json();
+    let found = say(&["detect", text(&gap), "--json"]).succeeds().json();
     let silent = found.as_array().unwrap().iter().find(|it| it["kind"] == "silent").unwrap();
     assert_eq!(silent["start_ns"], 1_772_377_699_000_000_000_i64);
 
     for command in ["detect", "forecast"] {
         say(&[command, text(&ovens), "--html", text(&ovens)])
             .fails(1)
-            .tells(&["give another file"]);
+            .stderr_contains(&["give another file"]);
     }
     assert!(std::fs::read_to_string(&ovens).unwrap().starts_with("time,point"));
     let other = dir.path().join("ovens.dat");
     std::fs::copy(&ovens, &other).unwrap();
-    say(&["detect", text(&other)]).fine();
+    say(&["detect", text(&other)]).succeeds();
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Namespace, PATIENCE, TwoHosts, Weather, binary};
+use tidewire_tests::{Child, Impairment, Namespace, TIMEOUT, TwoHosts, binary};
 
 fn on_cyclone(host: &Namespace) -> Command {
     let mut command = host.command(binary());
@@ -46,13 +46,13 @@ fn exchange_with(from: (Command, &[&str]), to: (Command, &[&str]), topic: &str) 
         from,
         &["topic", "pub", topic, "std_msgs/msg/String", "{data: voll}", "--rate", "10"],
     );
-    let sample: Value = serde_json::from_str(&echo.line(PATIENCE)).unwrap();
+    let sample: Value = serde_json::from_str(&echo.line(TIMEOUT)).unwrap();
     assert_eq!(sample["value"]["data"], "voll", "{topic}");
 }
 
 #[test]
 fn both_meet_on_topic_names_of_any_script() {
-    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    let Some(hosts) = TwoHosts::joined(Impairment::default()) else { return };
     std::thread::scope(|scope| {
         for topic in ["plant/tank", "Füllstand", "水位/泵 1", "level #3"] {
             let (left, right) = (&hosts.left, &hosts.right);
@@ -75,7 +75,7 @@ fn without_options_the_command_uses_every_network_of_its_host() {
 
 #[test]
 fn without_options_the_command_meets_nodes_that_keep_to_loopback() {
-    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    let Some(hosts) = TwoHosts::joined(Impairment::default()) else { return };
     let host = &hosts.left;
     for other in [on_rustdds, on_cyclone] {
         let on_loopback = || (other(host), &["--interface", "lo"][..]);

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidewire_tests::{
-    EPOCH, Node, PATIENCE, SECRET, Said, Web, cluster, files, say, text, tidewire, until,
+    CommandOutput, EPOCH, Node, SECRET, TIMEOUT, Web, cluster, files, say, text, tidewire, until,
 };
 
 use crate::damage::flip;
@@ -50,8 +50,8 @@ fn await_rows(nodes: &[Node<'_>], rows: u64) {
     }
 }
 
-fn with_secret(args: &[&str]) -> Said {
-    Said::of(tidewire(args).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
+fn with_secret(args: &[&str]) -> CommandOutput {
+    CommandOutput::of(tidewire(args).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_damaged_file_is_replaced_from_a_replica() {
     write(&nodes[0], 0..5000);
     await_rows(&nodes, 5000);
     nodes[2].signal(libc::SIGTERM);
-    assert!(nodes[2].web.as_mut().unwrap().server.wait(PATIENCE).success());
+    assert!(nodes[2].web.as_mut().unwrap().server.wait(TIMEOUT).success());
     flip(&files(&nodes[2].dir.join("parts"))[0]);
     say(&["verify", text(&nodes[2].dir)]).fails(1);
     nodes[2].start();
@@ -84,7 +84,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     let (_dirs, mut nodes) = start(&[]);
     let add = ["token", "add", "plc", "--write", "*", "-d", text(&nodes[1].dir), "--json"];
     let header =
-        format!("authorization: Bearer {}", say(&add).fine().json()["token"].as_str().unwrap());
+        format!("authorization: Bearer {}", say(&add).succeeds().json()["token"].as_str().unwrap());
     // A member that takes over settings is away for a moment.
     let status = |node: &Node<'_>| {
         let url = format!("http://{}/write", node.http);
@@ -108,7 +108,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     });
     until("the token is known", || status(&nodes[2]) == "204");
 
-    say(&["token", "revoke", "plc", "-d", text(&nodes[2].dir)]).fine();
+    say(&["token", "revoke", "plc", "-d", text(&nodes[2].dir)]).succeeds();
     nodes.iter().for_each(|node| until("the token is revoked", || status(node) == "401"));
 }
 
@@ -120,17 +120,17 @@ fn a_cluster_with_tls_is_restored_from_one_backup() {
     let address = &nodes[0].options[3];
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     stream.write_all(&[22, 3, 1, 0, 4, 1, 0, 0, 0]).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
     assert!(answer.windows(3).any(|record| record == [21, 3, 3]), "{answer:?}");
 
     let place = dirs[0].path().join("backups");
-    with_secret(&["backup", "-d", text(&nodes[2].dir), "--to", text(&place)]).fine();
+    with_secret(&["backup", "-d", text(&nodes[2].dir), "--to", text(&place)]).succeeds();
     drop(nodes);
     let new = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let first: &Path = &new[0].path().join("recording");
-    say(&["restore", "--from", text(&place), "-d", text(first)]).fine();
+    say(&["restore", "--from", text(&place), "-d", text(first)]).succeeds();
     let nodes = cluster(None, &new, &["--cluster-tls"]);
     await_members(&nodes[0], 3);
     write(&nodes[1], 1000..1001);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidewire_tests::{PATIENCE, Web, say, text};
+use tidewire_tests::{TIMEOUT, Web, say, text};
 
 /// Asks until an answer is as expected: rollups follow within seconds.
 fn comes(web: &Web, sql: &str, expected: &str) {
@@ -14,7 +14,7 @@ fn comes(web: &Web, sql: &str, expected: &str) {
         if found == expected {
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "{sql}\n{found}");
+        assert!(begun.elapsed() < TIMEOUT, "{sql}\n{found}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -57,8 +57,8 @@ fn rows_that_are_too_old_when_a_server_starts_go_into_its_rollups_first() {
     let (file, run) = (dir.path().join("pump.lp"), dir.path().join("run"));
     let lines = (1..=101).map(|row| format!("pump turns={row}i {}\n", 1_767_225_600 + row * 7));
     std::fs::write(&file, lines.collect::<String>()).unwrap();
-    say(&["import", text(&file), "-d", text(&run)]).fine();
-    say(&["compact", text(&run)]).fine();
+    say(&["import", text(&file), "-d", text(&run)]).succeeds();
+    say(&["compact", text(&run)]).succeeds();
     let web =
         Web::serve_with(&run, &["--http", "127.0.0.1:0", "--keep", "1d", "--rollup", "1min:30y"]);
     comes(&web, "SELECT count(*) AS n FROM pump", "n\n0\n");

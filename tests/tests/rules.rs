@@ -10,7 +10,7 @@ use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::{TypeSupport, decode};
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, PATIENCE, Peer, Web, say, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, Web, say, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const RULES: &str = "
@@ -31,7 +31,7 @@ fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
     std::fs::write(dir.path().join("pumps.csv"), PUMPS).unwrap();
     std::fs::write(&rules, RULES.replace("range", "rnage")).unwrap();
     let serve = ["serve", "-d", text(&run), "--http", "127.0.0.1:0", "--rules", text(&rules)];
-    say(&serve).fails(1).tells(&["rules.yaml:4:", "did you mean `range`?"]);
+    say(&serve).fails(1).stderr_contains(&["rules.yaml:4:", "did you mean `range`?"]);
     assert!(!run.exists(), "nothing is made for rules that are wrong");
     std::fs::write(&rules, RULES).unwrap();
 
@@ -72,7 +72,7 @@ fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
     let found = ask(&web, failed);
     assert!(found.contains("went from 100 to 140 in 2s"), "{found}");
     web.server.signal(libc::SIGTERM);
-    let end: Value = serde_json::from_str(&web.server.rest(PATIENCE).concat()).unwrap();
+    let end: Value = serde_json::from_str(&web.server.rest(TIMEOUT).concat()).unwrap();
     assert_eq!(end["rules"][2], json!({"rule": "rate of temperature", "changed": 0, "failed": 1}));
 }
 
@@ -87,12 +87,12 @@ fn rules_are_tried_before_they_are_put_to_work() {
     )
     .unwrap();
     let test = ["rules", "test", text(&rules), text(&rows), "--tags", "pump"];
-    let said = say(&[&test[..], &["--json"]].concat()).fine().json();
+    let said = say(&[&test[..], &["--json"]].concat()).succeeds().json();
     let row = "pump,pump=7 level=12.5 1767323046000000000";
     let failures = json!([{"rule": "range of level", "reason": "level is 12.5, above 9"}]);
     assert_eq!(said["rows"], json!([{"before": row, "after": null, "failures": failures}]));
     assert_eq!((&said["read"], &said["touched"]), (&json!(2), &json!(1)));
-    let said = say(&test).fine();
+    let said = say(&test).succeeds();
     assert!(said.out.contains(row) && said.out.contains("is not stored"), "{}", said.out);
 }
 
@@ -121,12 +121,12 @@ fn imports_have_the_same_rules() {
     assert!(written.unwrap().success());
     let plain = at("plain");
     let (csv, parquet) = (at("a.csv"), at("e.parquet"));
-    say(&["import", text(&csv), "-d", text(&plain), "--table", "tank"]).fine();
-    say(&["export", "-d", text(&plain), "--table", "tank", "-o", text(&parquet)]).fine();
+    say(&["import", text(&csv), "-d", text(&plain), "--table", "tank"]).succeeds();
+    say(&["export", "-d", text(&plain), "--table", "tank", "-o", text(&parquet)]).succeeds();
     let (run, rules) = (at("run"), at("rules.yaml"));
     let lines = at("c.lp");
     let lines = ["import", "-d", text(&run), "--rules", text(&rules), text(&lines)];
-    say(&lines).fine().tells(&["the rules found 1 error"]);
+    say(&lines).succeeds().stderr_contains(&["the rules found 1 error"]);
     let files = ["a.csv", "b.jsonl", "d.mcap", "e.parquet"].map(at);
     let mut import = vec![
         "import",
@@ -140,9 +140,9 @@ fn imports_have_the_same_rules() {
         "way",
     ];
     import.extend(files.iter().map(|file| text(file)));
-    say(&import).fine().tells(&["the rules found 5 errors", "FROM quarantine"]);
+    say(&import).succeeds().stderr_contains(&["the rules found 5 errors", "FROM quarantine"]);
 
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).fine().json();
+    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
     let answer = ask("SELECT DISTINCT CAST(level AS DOUBLE) AS level FROM tank");
     assert_eq!(answer, json!([{"level": 5.0}]));
     let answer = ask(r#"SELECT max("position.x") AS x, count(*) AS n FROM "rt/place""#);
@@ -156,7 +156,7 @@ fn imports_have_the_same_rules() {
         "rules: [{topic: rt/place, script: 'if position.x < 3 { fail(\"slow\"); }'}]",
     )
     .unwrap();
-    let said = say(&["rules", "test", text(&rules), text(&run), "--json"]).fine().json();
+    let said = say(&["rules", "test", text(&rules), text(&run), "--json"]).succeeds().json();
     assert_eq!((&said["read"], &said["touched"]), (&json!(8), &json!(3)), "{said}");
     assert_eq!(said["rows"][0]["failures"], json!([{"rule": "script", "reason": "slow"}]));
 }
@@ -210,18 +210,18 @@ rules:
     });
     for child in [&mut ingress, &mut recorder] {
         child.signal(libc::SIGINT);
-        let lines = child.rest(PATIENCE).join("\n");
-        assert!(child.wait(PATIENCE).success(), "{lines}");
+        let lines = child.rest(TIMEOUT).join("\n");
+        assert!(child.wait(TIMEOUT).success(), "{lines}");
     }
-    let answer = ask("SELECT celsius FROM oven ORDER BY time").fine().json();
+    let answer = ask("SELECT celsius FROM oven ORDER BY time").succeeds().json();
     assert_eq!(
         answer,
         json!([20.0, 30.0, 100.0, 110.0].map(|celsius| json!({"celsius": celsius})))
     );
-    assert_eq!(ask("SELECT level FROM tank").fine().json(), json!([{"level": 5.0}]));
+    assert_eq!(ask("SELECT level FROM tank").succeeds().json(), json!([{"level": 5.0}]));
     let failed =
         "SELECT reason, row, point, payload FROM quarantine WHERE \"table\" = 'oven' ORDER BY time";
-    let failed = ask(failed).fine().json();
+    let failed = ask(failed).succeeds().json();
     let told = |at: usize| ["reason", "row", "point"].map(|column| failed[at][column].clone());
     let hot = ["celsius is 900, above 300", r#"{"point":"kiln","celsius":900.0}"#, "kiln"];
     assert_eq!(told(0), hot.map(Value::from));

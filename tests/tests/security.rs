@@ -16,7 +16,7 @@ use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsSample, Sink};
 use tidewire_idl::{Encoding, KeyReader};
 use tidewire_qos::{Durability, Qos};
 use tidewire_tests::interop::{NativePeer, Vendor, Work, by_instance};
-use tidewire_tests::{PATIENCE, text, tidewire};
+use tidewire_tests::{TIMEOUT, text, tidewire};
 use tidewire_transport::EndpointSpec;
 
 const COUNT: u32 = 100;
@@ -43,7 +43,7 @@ impl Sink for Collect {
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} for {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }

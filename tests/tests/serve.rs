@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, Said, Web, free_port, say, text, tidewire, until};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, Web, free_port, say, text, tidewire, until};
 
 fn scratch() -> TempDir {
     tempfile::tempdir().unwrap()
@@ -15,7 +15,7 @@ fn scratch() -> TempDir {
 
 /// What `info` says of the tables in a folder.
 fn tables(dir: &std::path::Path) -> Vec<Value> {
-    let info = say(&["info", text(dir), "--json"]).fine().json();
+    let info = say(&["info", text(dir), "--json"]).succeeds().json();
     info["tables"].as_array().unwrap().clone()
 }
 
@@ -36,13 +36,14 @@ fn the_commands_to_try_work_as_printed() {
     let lines = told(&log, "/query\n");
     let commands: Vec<&str> = lines.lines().filter(|line| line.starts_with("  curl ")).collect();
     assert_eq!(commands.len(), 2, "{lines}");
-    let answers =
-        commands.iter().map(|line| Said::of(Command::new("sh").args(["-c", line])).fine().out);
+    let answers = commands
+        .iter()
+        .map(|line| CommandOutput::of(Command::new("sh").args(["-c", line])).succeeds().out);
     let answers: Vec<String> = answers.collect();
     assert!(answers[1].contains("0.75"), "{answers:?}");
     serve.signal(libc::SIGINT);
-    let end = serve.rest(PATIENCE).concat();
-    assert!(serve.wait(PATIENCE).success() && end.starts_with("1 row"), "{end}");
+    let end = serve.rest(TIMEOUT).concat();
+    assert!(serve.wait(TIMEOUT).success() && end.starts_with("1 row"), "{end}");
 }
 
 #[test]
@@ -78,10 +79,10 @@ fn killed_and_started_again_it_has_every_row_that_was_answered_for() {
     let before = rows(dir.path());
     assert!(Web::write(&mut Web::client(&again.http), "load,host=h0 value=1 4000000000000000000"));
     again.server.signal(libc::SIGTERM);
-    let end: Value = serde_json::from_str(&again.server.rest(PATIENCE).concat()).unwrap();
-    assert!(again.server.wait(PATIENCE).success());
+    let end: Value = serde_json::from_str(&again.server.rest(TIMEOUT).concat()).unwrap();
+    assert!(again.server.wait(TIMEOUT).success());
     assert_eq!((&end["rows"], &end["tables"]), (&json!(before + 1), &json!(1)), "{end}");
-    let verify = say(&["verify", text(dir.path()), "--json"]).fine().json();
+    let verify = say(&["verify", text(dir.path()), "--json"]).succeeds().json();
     assert_eq!((&verify["ok"], &verify["rows"]), (&json!(true), &json!(before + 1)), "{verify}");
 }
 
@@ -91,12 +92,12 @@ fn a_folder_has_one_server() {
     let first = Web::serve(dir.path());
     let holder = format!("process {} is recording", first.server.pid());
     let second = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0"];
-    say(&second).fails(1).tells(&[&holder, "stop that one first"]);
+    say(&second).fails(1).stderr_contains(&[&holder, "stop that one first"]);
     let elsewhere = scratch();
     let new = elsewhere.path().join("run");
     for command in [["serve", "-d"], ["record", "-o"]] {
         let same_port = [&command[..], &[text(&new), "--http", &first.http]].concat();
-        say(&same_port).fails(1).tells(&[&first.http]);
+        say(&same_port).fails(1).stderr_contains(&[&first.http]);
         assert!(!new.exists(), "nothing is made for a server that does not start");
     }
     assert!(Web::write(&mut Web::client(&first.http), "load value=1"), "the first one goes on");
@@ -123,7 +124,7 @@ fn info_lists_tables_with_what_they_hold() {
             "first": 1_000_000_000, "last": 3_000_000_000_i64,
         })
     );
-    let said = say(&["info", text(dir.path())]).fine();
+    let said = say(&["info", text(dir.path())]).succeeds();
     let disk = said.out.lines().find(|line| line.starts_with("disk ")).unwrap();
     assert!(disk.contains("free") && disk.contains("1970-01-01T00:00:02"), "{said}");
 }
@@ -137,16 +138,16 @@ fn a_recorder_may_have_the_same_door() {
     let mut record = tidewire(&args);
     let mut record = Child::spawn(record.stderr(std::fs::File::create(&log).unwrap()));
     let pump = ["sim", "pump", "--faults", "none", "--for", "1s", "--domain", &domain];
-    say(&pump).fine();
+    say(&pump).succeeds();
     let lines = told(&log, "listening on http://");
     let http = lines.split("listening on http://").nth(1).and_then(|rest| rest.lines().next());
     assert!(Web::write(&mut Web::client(http.unwrap()), "cpu usage=0.5"));
     record.signal(libc::SIGINT);
-    let end: Value = serde_json::from_str(&record.rest(PATIENCE).concat()).unwrap();
-    assert!(record.wait(PATIENCE).success());
+    let end: Value = serde_json::from_str(&record.rest(TIMEOUT).concat()).unwrap();
+    assert!(record.wait(TIMEOUT).success());
     let recorded = end["topics"]["vibration"]["recorded"].as_u64();
     assert!(recorded > Some(0), "{end}");
-    let info = say(&["info", text(&run), "--json"]).fine().json();
+    let info = say(&["info", text(&run), "--json"]).succeeds().json();
     let cpu = info["tables"].as_array().unwrap().iter().find(|table| table["table"] == "cpu");
     assert_eq!(cpu.unwrap()["rows"], 1, "{info}");
     let topics = info["topics"].as_array().unwrap();
@@ -167,14 +168,14 @@ fn a_launch_file_may_have_a_server() {
            client: {{run: [sh, -c, \"{post}; sleep 60\"], needs: store}}\n"
     );
     std::fs::write(&file, yaml).unwrap();
-    say(&["check", text(&file)]).fine();
-    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).fine();
+    say(&["check", text(&file)]).succeeds();
+    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
     assert!(said.out.contains("store: 1 row"), "{said}");
     assert_eq!(tables(&out.join("store"))[0]["rows"], 1);
 
     let wrong = "nodes:\n  store: {kind: serve, params: {keep: 30}}\n";
     std::fs::write(&file, wrong).unwrap();
-    say(&["check", text(&file)]).fails(1).tells(&["web.yaml:2:", "write 30d"]);
+    say(&["check", text(&file)]).fails(1).stderr_contains(&["web.yaml:2:", "write 30d"]);
 }
 
 #[test]
@@ -190,7 +191,7 @@ fn what_to_keep_is_checked_before_anything_is_opened() {
     ] {
         for command in [&["serve", "-d"][..], &["record", "-o"]] {
             let args = [command, &[text(&run), option, value]].concat();
-            say(&args).fails(2).tells(&[option, word]);
+            say(&args).fails(2).stderr_contains(&[option, word]);
         }
     }
     assert!(!run.exists());
@@ -201,7 +202,7 @@ fn a_bench_of_databases_says_whether_they_agree() {
     let dir = scratch();
     let load = ["--hosts", "3", "--hours", "0.5", "--step", "30", "--batch", "20"];
     let few = ["--questions", "1", "--rest", "1s", "--json", "--dir", text(dir.path())];
-    let said = say(&[&["bench", "tsdb"][..], &load, &few].concat()).fine();
+    let said = say(&[&["bench", "tsdb"][..], &load, &few].concat()).succeeds();
     let lines: Vec<Value> =
         said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["ours"].as_f64() > Some(0.0)), "{said}");

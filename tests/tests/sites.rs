@@ -17,7 +17,7 @@ use tidewire_idl::{InstanceState, Sample, TypeSupport};
 use tidewire_qos::{Durability, History, Qos, ResourceLimits};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Mesh, Namespace, PATIENCE, SlowLink, SmallDisk, Weather, binary, free_port, say, text,
+    Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, free_port, say, text,
     until,
 };
 use tidewire_types::sensor::Temperature;
@@ -75,7 +75,7 @@ impl<'a> Site<'a> {
     fn end(&mut self, signal: i32) {
         let mut bridge = self.bridge.take().unwrap();
         bridge.signal(signal);
-        assert_eq!(bridge.wait(PATIENCE).success(), signal != libc::SIGKILL);
+        assert_eq!(bridge.wait(TIMEOUT).success(), signal != libc::SIGKILL);
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -99,7 +99,7 @@ impl<'a> Site<'a> {
 
     fn writer(&self, topic: &str, qos: &Qos) -> RawWriter {
         let writer = self.bus.raw_writer(&blob(topic), qos).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         writer
     }
 
@@ -140,7 +140,7 @@ fn insist(write: impl Fn() -> Result<(), WriteError>) {
     let begun = Instant::now();
     while let Err(error) = write() {
         assert!(
-            matches!(error, WriteError::Timeout { .. }) && begun.elapsed() < PATIENCE,
+            matches!(error, WriteError::Timeout { .. }) && begun.elapsed() < TIMEOUT,
             "{error}"
         );
     }
@@ -151,7 +151,7 @@ fn number(sample: &Sample) -> u32 {
 }
 
 fn take(reader: &RawReader) -> Sample {
-    reader.recv_timeout(PATIENCE).unwrap().expect("a sample crosses")
+    reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses")
 }
 
 /// So many, and no more.
@@ -194,7 +194,7 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
         .each_ref()
         .map(|site| site.bus.writer::<Temperature>(site.name, &Qos::reliable()).unwrap());
     for (site, writer) in sites.iter_mut().zip(&writers) {
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         site.options.extend(["--fill-from", "own", "--record", "both"].map(str::to_owned));
         site.start();
     }
@@ -203,7 +203,7 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
         let writing = scope.spawn(|| {
             let begun = Instant::now();
             let goes_on =
-                |_: &usize| !is_over.load(Ordering::Relaxed) && begun.elapsed() < 60 * PATIENCE;
+                |_: &usize| !is_over.load(Ordering::Relaxed) && begun.elapsed() < 60 * TIMEOUT;
             let write = |count: &usize| {
                 let value =
                     Temperature { point: format!("pump{}", count % 3), celsius: *count as f64 };
@@ -227,7 +227,7 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
             || from.neighbour()["joined"] == true && from.neighbour()["behind"]["samples"] == 0;
         while rows(&to.path("both"), from.name).len() < written || !is_done() {
             assert!(
-                begun.elapsed() < 6 * PATIENCE,
+                begun.elapsed() < 6 * TIMEOUT,
                 "of {written}: {:#}\n{:#}",
                 from.status(),
                 to.status()
@@ -248,7 +248,8 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
 
 #[test]
 fn recordings_are_equal_after_an_outage_and_kills_over_a_bad_link() {
-    let Some(mesh) = Mesh::of(2, Weather { loss: 5.0, delay: 300.0, ..Weather::default() }) else {
+    let Some(mesh) = Mesh::of(2, Impairment { loss: 5.0, delay: 300.0, ..Impairment::default() })
+    else {
         return;
     };
     let office = format!("tcp/{}:7447", Mesh::address(1));
@@ -260,7 +261,7 @@ fn recordings_are_equal_after_an_outage_and_kills_over_a_bad_link() {
         let wait = |what: &str, is_so: &dyn Fn() -> bool| {
             let begun = Instant::now();
             while !is_so() {
-                assert!(begun.elapsed() < 6 * PATIENCE, "gave up waiting until {what}");
+                assert!(begun.elapsed() < 6 * TIMEOUT, "gave up waiting until {what}");
                 sleep(Duration::from_millis(200));
             }
         };
@@ -321,12 +322,12 @@ fn after_an_outage_live_samples_go_first_and_old_ones_follow_in_their_order() {
     assert!(told["behind"]["since"].as_i64() > Some(begun) && told["why"] == why, "{told}");
     assert!((600_000..700_000).contains(&told["behind"]["bytes"].as_u64().unwrap()), "{told}");
     assert_eq!(mine.flow("video")["dropped"][0]["samples"], 300);
-    let shown = say(&["bridge", "status", text(&mine.path("log"))]).fine().out;
+    let shown = say(&["bridge", "status", text(&mine.path("log"))]).succeeds().out;
     assert!(["office", "600", "orders", why].iter().all(|words| shown.contains(words)), "{shown}");
     mine.end(libc::SIGKILL);
     assert_eq!(mine.status()["running"], false);
     mine.start();
-    writers.iter().for_each(|writer| writer.wait_for_readers(1, PATIENCE).unwrap());
+    writers.iter().for_each(|writer| writer.wait_for_readers(1, TIMEOUT).unwrap());
 
     link.cut(false);
     assert_eq!(number(&take(&readers[0])), 0);
@@ -397,7 +398,7 @@ fn samples_pass_a_chain_and_a_ring_once_with_their_type_and_qos() {
     };
     let writers = [("level", Qos::reliable()), ("state", state), ("secret", Qos::reliable())];
     let writers = writers.map(|(topic, qos)| mine.writer(topic, &qos));
-    writers[0].wait_for_readers(2, PATIENCE).unwrap();
+    writers[0].wait_for_readers(2, TIMEOUT).unwrap();
     writers.iter().for_each(|writer| write(writer, 0..100, 8));
     for reader in &readers {
         let mut all = numbers(reader, 100);
@@ -426,7 +427,7 @@ fn samples_pass_a_chain_and_a_ring_once_with_their_type_and_qos() {
         offered.iter().any(|writer| writer.qos.deadline == tidewire_qos::Duration::from_secs(77))
     );
     let sql = "SELECT count(*) AS n, max(count) AS last, min(point) AS point FROM level";
-    let answer = say(&["query", "--json", "-d", text(&south.path("both")), sql]).fine().json();
+    let answer = say(&["query", "--json", "-d", text(&south.path("both")), sql]).succeeds().json();
     assert_eq!(answer, json!([{"n": 100, "last": 99, "point": "mine/driver"}]));
 }
 
@@ -457,7 +458,7 @@ fn a_rate_thins_each_instance_and_keeps_its_last_value() {
     let raw = RawTopic::new("heat", Temperature::TYPE_NAME, true);
     let reader = office.bus.raw_reader(&raw, &Qos::reliable()).unwrap();
     let writer = mine.bus.writer::<Temperature>("heat", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for count in 0..1000 {
         insist(|| {
             writer
@@ -494,9 +495,11 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
     assert!(numbers(&readers[1], 5000 - dropped as usize).into_iter().eq(dropped..5000));
 
     let log = mine.path("log");
-    say(&["bridge", "forget", "office", text(&log)]).fails(1).tells(&["is joined"]);
-    say(&["bridge", "forget", "boat", text(&log)]).fails(1).tells(&["no site `boat`", "`ship`"]);
-    say(&["bridge", "forget", "ship", text(&log)]).fine();
+    say(&["bridge", "forget", "office", text(&log)]).fails(1).stderr_contains(&["is joined"]);
+    say(&["bridge", "forget", "boat", text(&log)])
+        .fails(1)
+        .stderr_contains(&["no site `boat`", "`ship`"]);
+    say(&["bridge", "forget", "ship", text(&log)]).succeeds();
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
 }
 
@@ -517,7 +520,7 @@ fn on_a_disk_that_others_have_filled_a_bridge_starts_and_makes_room() {
     let mut office = Site::on(None, "office", &format!("--listen tcp/127.0.0.1:{port}"));
     let reader = office.reader("level");
     office.start();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     write(&writer, [5000], 8);
     assert_eq!(numbers(&reader, 1), [5000]);
 }
@@ -529,7 +532,7 @@ fn a_recording_outlives_its_bridges_log_and_a_bridge_does_not() {
     write(&writer, 0..100, 8);
     until("it is recorded", || rows(&office.path("both"), "level").len() == 100);
     std::fs::rename(office.path("log"), office.path("gone")).unwrap();
-    assert_eq!(office.bridge.take().unwrap().wait(PATIENCE).code(), Some(1));
+    assert_eq!(office.bridge.take().unwrap().wait(TIMEOUT).code(), Some(1));
     write(&writer, [100], 8);
     office.start();
     until("the rest is", || rows(&office.path("both"), "level").last().map(number) == Some(100));
@@ -581,14 +584,14 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     let files = format!("--tls-ca {at}/ca.pem --tls-cert {at}/mine.pem --tls-key {at}/mine");
     bridge(format!("--connect tcp/127.0.0.1:{port} {files}.key"))
         .fails(1)
-        .tells(&["not be encrypted"]);
+        .stderr_contains(&["not be encrypted"]);
     bridge(format!("--connect tls/127.0.0.1:{port} {files}.pem"))
         .fails(1)
-        .tells(&["mine.pem", "no private key"]);
+        .stderr_contains(&["mine.pem", "no private key"]);
     let other = files.replace("mine.pem", "office.pem");
     bridge(format!("--connect tls/127.0.0.1:{port} {other}.key"))
         .fails(1)
-        .tells(&["not the key of", "office.pem"]);
+        .stderr_contains(&["not the key of", "office.pem"]);
     let why_not = |ca: &str, name: &str| {
         let [ca, cert, key] = [format!("{ca}.pem"), format!("{name}.pem"), format!("{name}.key")]
             .map(|it| keys.path().join(it));
@@ -597,5 +600,7 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     assert!(why_not("ca", "stranger").contains("refuses the certificate in"));
     assert!(why_not("other", "mine").contains("not signed by the authority"));
     assert_eq!(why_not("ca", "mine"), "");
-    bridge(format!("--connect tls/127.0.0.1:{port}")).fails(1).tells(&["needs certificates"]);
+    bridge(format!("--connect tls/127.0.0.1:{port}"))
+        .fails(1)
+        .stderr_contains(&["needs certificates"]);
 }

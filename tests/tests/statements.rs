@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use tidewire_tests::{Child, PATIENCE, Peer, Recording, Said, Web, binary, text, until};
+use tidewire_tests::{Child, CommandOutput, Peer, Recording, TIMEOUT, Web, binary, text, until};
 use tidewire_types::sensor::Temperature;
 
 /// Sorts more than it may keep in memory, and writes for as long as somebody reads.
@@ -32,7 +32,8 @@ fn an_answer_compares_in_a_shell() {
         [ "$n" = 2000 ] || { echo "$n" | od -c; exit 1; }
         "$0" query -d "$1" 'SELECT * FROM "Kühlraum"' --format csv | head -n 1"#;
     let mut shell = Command::new("sh");
-    let said = Said::of(shell.args(["-c", script]).arg(binary()).arg(scratch.path())).fine();
+    let said =
+        CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(scratch.path())).succeeds();
     assert_eq!(said.out, "time,point,celsius\n");
     assert_eq!(said.err, "");
 }
@@ -57,7 +58,7 @@ fn a_statement_that_is_stopped_leaves_no_files() {
             inner.map(|entry| entry.path()).any(|dir| dir.is_dir() && entries(&dir) > 0)
         });
         query.signal(signal);
-        assert_eq!(query.wait(PATIENCE).code(), Some(128 + signal));
+        assert_eq!(query.wait(TIMEOUT).code(), Some(128 + signal));
         assert_eq!(entries(&files), 0);
     }
     // One that nobody reads on ends quietly.
@@ -77,7 +78,7 @@ const ENDLESS: &str = "SELECT count(a.value * b.value) FROM generate_series(1, 1
 fn typed(dir: &Path, home: &Path, steps: &Value) -> String {
     let mut terminal = Peer::python("terminal.py");
     terminal.arg(steps.to_string()).arg(binary()).args(["sql", "-d", text(dir)]);
-    Said::of(terminal.env("XDG_STATE_HOME", home).env("TERM", "xterm")).fine().out
+    CommandOutput::of(terminal.env("XDG_STATE_HOME", home).env("TERM", "xterm")).succeeds().out
 }
 
 #[test]
@@ -127,24 +128,26 @@ fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
     let say = |whom: [&str; 2], statements: &str| {
         let script = r#"printf '%s' "$1" | "$0" sql --format csv "$2" "$3""#;
         let mut shell = Command::new("sh");
-        Said::of(shell.args(["-c", script]).arg(binary()).arg(statements).args(whom))
+        CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(statements).args(whom))
     };
     let server = format!("http://{}", web.http);
     let some = "SELECT flow FROM pump; -- and\nSELECT site\nFROM pump";
     for whom in [["-d", text(scratch.path())], ["--server", &server]] {
-        let said = say(whom, some).fine();
+        let said = say(whom, some).succeeds();
         assert_eq!((&*said.out, &*said.err), ("flow\n1.5\nsite\noslo\n", ""));
         // What is wrong costs itself.
         let said = say(whom, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
         assert_eq!(said.out, "one\n1\n");
-        said.tells(&["no column \"flo\"", "\\nothing"]);
+        said.stderr_contains(&["no column \"flo\"", "\\nothing"]);
     }
     for format in ["table", "csv", "json"] {
         let ask = |whom: [&str; 2]| {
             let mut query = Command::new(binary());
-            Said::of(query.args(["query", "--format", format, "SELECT * FROM pump"]).args(whom))
-                .fine()
-                .out
+            CommandOutput::of(
+                query.args(["query", "--format", format, "SELECT * FROM pump"]).args(whom),
+            )
+            .succeeds()
+            .out
         };
         assert_eq!(ask(["--server", &server]), ask(["-d", text(scratch.path())]), "{format}");
     }

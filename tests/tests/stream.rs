@@ -7,7 +7,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, PATIENCE, say, text, tidewire, until};
+use tidewire_tests::{Child, TIMEOUT, say, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const SECOND: i64 = 1_000_000_000;
@@ -55,10 +55,10 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
         }
         if count == 500 {
             // Both are in the middle of it.
-            streams[0].line_where(PATIENCE, |line| line.contains("mean"));
+            streams[0].line_where(TIMEOUT, |line| line.contains("mean"));
             for (at, own) in streams.iter_mut().enumerate() {
                 own.signal(libc::SIGKILL);
-                own.wait(PATIENCE);
+                own.wait(TIMEOUT);
                 *own = stream(at);
             }
         }
@@ -68,7 +68,7 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
         writer.write_at(&sample, START + at * SECOND / 10).unwrap();
     }
 
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).fine().json();
+    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
     let tables = [("tumbling", "time, point, mean, n"), ("hopping", "time, point, most")];
     for (sql, (table, columns)) in SQL.into_iter().zip(tables) {
         until("the rows are the same", || {
@@ -85,7 +85,7 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
     }
     for node in streams.iter_mut().chain([&mut recorder]) {
         node.signal(libc::SIGINT);
-        assert!(node.wait(PATIENCE).success());
+        assert!(node.wait(TIMEOUT).success());
     }
 }
 
@@ -103,9 +103,9 @@ fn a_late_row_before_the_first_one_is_told() {
         "SELECT date_bin(INTERVAL '2 seconds', time) AS time, max(v) AS v FROM level GROUP BY 1";
     let args = ["stream", sql, "-d", text(dir.path()), "--late", "40s", "--json"];
     let stream = Child::spawn(&mut tidewire(&args));
-    stream.line_where(PATIENCE, |line| line.contains("\"v\":50"));
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":50"));
     write(30);
-    stream.line_where(PATIENCE, |line| line.contains("\"v\":30"));
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":30"));
 }
 
 #[test]
@@ -120,12 +120,12 @@ fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
     for (at, celsius) in [(0, 20.0), (1, 50.0), (2, 30.0)] {
         writer.write_at(&Temperature { point: "a".into(), celsius }, START + at * SECOND).unwrap();
     }
-    let row: serde_json::Value = serde_json::from_str(&stream.line(PATIENCE)).unwrap();
+    let row: serde_json::Value = serde_json::from_str(&stream.line(TIMEOUT)).unwrap();
     let expected = serde_json::json!({ "time_ns": START + SECOND, "again": false, "row": { "point": "a", "celsius": 50.0 } });
     assert_eq!(row, expected);
 
     let dir = tempfile::tempdir().unwrap();
     tidewire_tests::Recording::open(dir.path()).close().unwrap();
-    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails(1).tells(&["SELEC"]);
-    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails(1).tells(&["date_bin"]);
+    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["SELEC"]);
+    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["date_bin"]);
 }

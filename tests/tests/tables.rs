@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tidewire_tests::{Peer, Said, say, text, tidewire, until};
+use tidewire_tests::{CommandOutput, Peer, say, text, tidewire, until};
 
 /// What a Python program of `tests/interop` prints, a JSON value in each line.
 fn printed(script: &str, how: &str, path: &Path) -> Vec<Value> {
@@ -19,7 +19,7 @@ fn peer(how: &str, path: &Path) -> Vec<Value> {
 }
 
 fn query(run: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(run), sql, "--json"]).fine().json()
+    say(&["query", "-d", text(run), sql, "--json"]).succeeds().json()
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn an_import_that_was_killed_is_made_whole_by_another_one() {
     until("some rows are there", || rows().is_some());
     child.kill().unwrap();
     child.wait().unwrap();
-    let told = say(&command).fine().json();
+    let told = say(&command).succeeds().json();
     let count = |name: &str| told[0][name].as_u64().unwrap() as usize;
     assert!(count("known") > 0, "{told}");
     assert_eq!(count("rows") + count("known"), ROWS);
@@ -134,7 +134,7 @@ fn what_goes_out_comes_back_as_it_was() {
          other v=1 1777636800000000000\n",
     )
     .unwrap();
-    say(&["import", text(&lines), "-d", text(&run)]).fine();
+    say(&["import", text(&lines), "-d", text(&run)]).succeeds();
     let sql = "SELECT * FROM pump ORDER BY time, site";
     let right = query(&run, sql);
     assert_eq!(right.as_array().unwrap().len(), 3);
@@ -142,7 +142,7 @@ fn what_goes_out_comes_back_as_it_was() {
         let (file, copy) = (dir.path().join(format!("pump.{ending}")), dir.path().join(ending));
         let told =
             say(&["export", "-d", text(&run), "-o", text(&file), "--table", "pump", "--json"]);
-        assert_eq!(told.fine().json()["files"][0]["rows"], 3);
+        assert_eq!(told.succeeds().json()["files"][0]["rows"], 3);
         if matches!(ending, "parquet" | "arrow") {
             let rows = peer("read", &file);
             assert_eq!(rows.len(), 3);
@@ -153,7 +153,7 @@ fn what_goes_out_comes_back_as_it_was() {
         if matches!(ending, "csv" | "jsonl") {
             command.extend(["--tag", "site", "--tag", "unit"]);
         }
-        say(&command).fine();
+        say(&command).succeeds();
         assert_eq!(query(&copy, sql), right, "{ending}");
         let tags = say(&[
             "query",
@@ -164,16 +164,16 @@ fn what_goes_out_comes_back_as_it_was() {
             "--format",
             "csv",
         ]);
-        assert_eq!(tags.fine().out, "tagKey\nsite\nunit\n", "{ending}");
+        assert_eq!(tags.succeeds().out, "tagKey\nsite\nunit\n", "{ending}");
     }
     // One file takes one table, a folder takes all.
     let (one, all) = (dir.path().join("one.csv"), dir.path().join("all"));
     say(&["export", "-d", text(&run), "-o", text(&one)])
         .fails(1)
-        .tells(&["--table", "other, pump"]);
-    say(&["export", "-d", text(&run), "-o", text(&all), "--format", "csv"]).fine();
+        .stderr_contains(&["--table", "other, pump"]);
+    say(&["export", "-d", text(&run), "-o", text(&all), "--format", "csv"]).succeeds();
     assert_eq!(std::fs::read_dir(&all).unwrap().count(), 2);
-    say(&["export", "-d", text(&run), "-o", text(&one), "--sql", "SELECT v FROM other"]).fine();
+    say(&["export", "-d", text(&run), "-o", text(&one), "--sql", "SELECT v FROM other"]).succeeds();
     assert_eq!(std::fs::read_to_string(&one).unwrap(), "v\n1\n");
 }
 
@@ -185,17 +185,17 @@ fn a_file_stands_for_a_recording_of_it() {
     let ask = || {
         let mut command =
             tidewire(&["query", "-d", text(&file), "SELECT sum(level) AS s FROM tank", "--json"]);
-        Said::of(command.env("XDG_CACHE_HOME", dir.path().join("cache")))
+        CommandOutput::of(command.env("XDG_CACHE_HOME", dir.path().join("cache")))
     };
-    let first = ask().fine();
+    let first = ask().succeeds();
     assert_eq!(first.json(), json!([{"s": 3.0}]));
     assert!(first.err.contains("is kept in"), "{}", first.err);
-    let second = ask().fine();
+    let second = ask().succeeds();
     assert_eq!(second.json(), json!([{"s": 3.0}]));
     assert!(!second.err.contains("is kept in"), "{}", second.err);
     // Another content is another recording.
     std::fs::write(&file, "time,level\n2026-05-01T12:00:00Z,1\n2026-05-01T12:00:10Z,20\n").unwrap();
-    assert_eq!(ask().fine().json(), json!([{"s": 21.0}]));
+    assert_eq!(ask().succeeds().json(), json!([{"s": 21.0}]));
 }
 
 #[test]
@@ -210,24 +210,26 @@ fn one_bad_file_or_row_costs_only_itself() {
     let (run, files) = (path("run"), ["a.csv", "b.csv", "c.csv"].map(path));
     let files = files.each_ref().map(|file| text(file));
     let told = say(&[&["import", "-d", text(&run), "--json"], &files[..]].concat());
-    let told = told.fails(1).tells(&["b.csv", "the file is empty"]).json();
+    let told = told.fails(1).stderr_contains(&["b.csv", "the file is empty"]).json();
     assert_eq!((&told[0]["rows"], &told[2]["rows"]), (&json!(60), &json!(59)), "{told}");
     assert!(told[1]["error"].as_str().unwrap().contains("the file is empty"), "{told}");
 
     let wrong = "`high` in column `level` is no number";
-    say(&["detect", files[2]]).fine().tells(&["1 row rejected", wrong]);
-    let next = say(&["forecast", files[2], "--json"]).fine().tells(&[wrong]).json();
+    say(&["detect", files[2]]).succeeds().stderr_contains(&["1 row rejected", wrong]);
+    let next = say(&["forecast", files[2], "--json"]).succeeds().stderr_contains(&[wrong]).json();
     assert_eq!(next.as_array().unwrap().len(), 1, "a label is not foretold: {next}");
     let model = path("a.twm");
     let train = ["train", "-d", text(&run), "--topic", "a", "--kind", "pca", "-o", text(&model)];
-    let trained = say(&[&train[..], &["--json"]].concat()).fine().json();
+    let trained = say(&[&train[..], &["--json"]].concat()).succeeds().json();
     assert_eq!(trained["model"]["fields"], json!(["level"]), "{trained}");
 
     let rules = path("rules.yaml");
     std::fs::write(&rules, "rules: [{table: c, field: level, range: {max: 9}}]").unwrap();
     std::fs::write(path("c.csv"), "time,level\n2026-05-01,1\n2026-05-02,1,2\n").unwrap();
     let test = ["rules", "test", text(&rules), files[2]];
-    say(&[&test[..], &["--time", "nothing"]].concat()).fails(1).tells(&["cannot be read"]);
+    say(&[&test[..], &["--time", "nothing"]].concat())
+        .fails(1)
+        .stderr_contains(&["cannot be read"]);
 }
 
 #[test]
@@ -239,18 +241,18 @@ fn an_exported_file_is_as_its_name_says() {
     std::fs::write(&tank, "time,level\n1970-01-01T00:00:00.05Z,1\n1970-01-01T00:00:01Z,2\n")
         .unwrap();
     let run = path("run");
-    say(&["import", text(&tank), "-d", text(&run)]).fine();
+    say(&["import", text(&tank), "-d", text(&run)]).succeeds();
     for name in ["tank.txt", "tank.xlsx"] {
         let file = path(name);
         say(&["export", "-d", text(&run), "-o", text(&file)])
             .fails(1)
-            .tells(&[".mcap", ".json", ".lp"]);
+            .stderr_contains(&[".mcap", ".json", ".lp"]);
         assert!(!file.exists());
     }
     // As the folder's other files, and as before if it was there.
     let mode = |file: &Path| file.metadata().unwrap().permissions().mode() & 0o777;
     for expected in [mode(&tank), 0o640] {
-        say(&["export", "-d", text(&run), "-o", text(&json)]).fine();
+        say(&["export", "-d", text(&run), "-o", text(&json)]).succeeds();
         assert_eq!(mode(&json), expected);
         std::fs::set_permissions(&json, PermissionsExt::from_mode(0o640)).unwrap();
     }
@@ -260,8 +262,8 @@ fn an_exported_file_is_as_its_name_says() {
     let stored = query(&run, "SELECT * FROM tank ORDER BY time");
     for ending in ["json", "lp"] {
         let (file, copy) = (path(&format!("tank.{ending}")), path(ending));
-        say(&["export", "-d", text(&run), "-o", text(&file)]).fine();
-        say(&["import", text(&file), "-d", text(&copy)]).fine();
+        say(&["export", "-d", text(&run), "-o", text(&file)]).succeeds();
+        say(&["import", text(&file), "-d", text(&copy)]).succeeds();
         assert_eq!(query(&copy, "SELECT * FROM tank ORDER BY time"), stored, "{ending}");
     }
 }
@@ -274,7 +276,7 @@ fn measurements_in_mdf_have_the_values_that_asammdf_reads() {
     for name in ["plain", "deflated", "transposed", "logger"] {
         let file = dir.path().join(format!("{name}.mf4"));
         for (rows, known) in [(80, 0), (0, 80)] {
-            let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+            let told = say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
             assert_eq!((&told[0]["rows"], &told[0]["known"]), (&json!(rows), &json!(known)));
         }
         for group in printed("mdf_peer.py", "read", &file) {
@@ -304,14 +306,14 @@ fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
     // The logger is switched off within its last record.
     bytes.truncate(bytes.len() - 2);
     std::fs::write(&file, &bytes).unwrap();
-    assert!(import(&[]).fine().tells(&["did not finish"]).out.contains("79 rows"));
-    import(&["--time-format", "ms"]).fails(1).tells(&["there twice"]);
-    import(&["--tag", "colour"]).fails(1).tells(&["no column `colour`", "`tilt`"]);
+    assert!(import(&[]).succeeds().stderr_contains(&["did not finish"]).out.contains("79 rows"));
+    import(&["--time-format", "ms"]).fails(1).stderr_contains(&["there twice"]);
+    import(&["--tag", "colour"]).fails(1).stderr_contains(&["no column `colour`", "`tilt`"]);
     // Its first group leads to itself.
     let group = bytes.windows(4).position(|bytes| bytes == b"##DG").unwrap();
     bytes[group + 24..group + 32].copy_from_slice(&(group as u64).to_le_bytes());
     std::fs::write(&file, &bytes).unwrap();
-    import(&[]).fails(1).tells(&["logger.mf4", &format!("byte {group}")]);
+    import(&[]).fails(1).stderr_contains(&["logger.mf4", &format!("byte {group}")]);
 }
 
 #[test]
@@ -320,8 +322,13 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     let [file, run, out] = ["robot.rrd", "run", "out.rrd"].map(|name| dir.path().join(name));
     printed("rerun_peer.py", "write", &file);
     let import = |file: &Path| say(&["import", text(file), "-d", text(&run)]);
-    import(&file).fine().tells(&["`stamp`", "static", "4 KiB", "`buffer` of /camera"]);
-    assert!(import(&file).fine().out.contains(": 0 rows"));
+    import(&file).succeeds().stderr_contains(&[
+        "`stamp`",
+        "static",
+        "4 KiB",
+        "`buffer` of /camera",
+    ]);
+    assert!(import(&file).succeeds().out.contains(": 0 rows"));
     let sql = r#"SELECT entity, frame, scalars, "translation[0]" AS x, text FROM robot
                  WHERE time = '2026-05-01T12:00:03Z' AND entity IN ('/arm/hand', '/arm/speed', '/log') ORDER BY entity"#;
     let rows = query(&run, sql);
@@ -333,22 +340,23 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     assert_eq!(cells("text"), json!([null, null, "Öl is low"]));
     let sql = r#"SELECT max("TextLog.text") AS a, max("TextDocument.text") AS b, count(scalars_list) AS c FROM robot"#;
     assert_eq!(query(&run, sql), json!([{"a": "short", "b": "long", "c": 1}]));
-    say(&["import", text(&file), "-d", text(&run), "--table", "steps", "--time", "frame"]).fine();
+    say(&["import", text(&file), "-d", text(&run), "--table", "steps", "--time", "frame"])
+        .succeeds();
     let sql =
         "SELECT scalars FROM steps WHERE time = '1970-01-01T00:01:43Z' AND entity = '/arm/speed'";
     assert_eq!(query(&run, sql), json!([{"scalars": 0.75}]));
 
     let bytes = std::fs::read(&file).unwrap();
     std::fs::write(&file, &bytes[..bytes.len() / 2]).unwrap();
-    import(&file).fails(1).tells(&["it ends within a chunk"]);
+    import(&file).fails(1).stderr_contains(&["it ends within a chunk"]);
 
     // More points in a second than a viewer gets.
     let lines =
         (0..1000).map(|row| format!("fan speed={row} {}\n", 1_777_636_800_000_000_000_i64 + row));
     let fan = dir.path().join("fan.lp");
     std::fs::write(&fan, lines.collect::<String>()).unwrap();
-    import(&fan).fine();
-    say(&["export", "-d", text(&run), "-o", text(&out), "--table", "fan"]).fine();
+    import(&fan).succeeds();
+    say(&["export", "-d", text(&run), "-o", text(&out), "--table", "fan"]).succeeds();
     let points = printed("rerun_peer.py", "read", &out);
     let point = |row| json!([points[0][0], 1_777_636_800_000_000_000_i64 + row, row as f64]);
     assert_eq!(points, (0..1000).map(point).collect::<Vec<_>>());

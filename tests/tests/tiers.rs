@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidewire_store::{Kind, TableName};
 use tidewire_tests::{
-    Child, EPOCH, PATIENCE, Peer, Recording, Said, Web, files, text, tidewire, until,
+    Child, CommandOutput, EPOCH, Peer, Recording, TIMEOUT, Web, files, text, tidewire, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -48,7 +48,7 @@ const QUESTIONS: [&str; 6] = [
 ];
 
 /// A command with the credentials of a bucket, if there is one.
-fn run(args: &[&str], bucket: Option<&str>) -> Said {
+fn run(args: &[&str], bucket: Option<&str>) -> CommandOutput {
     let mut command: Command = tidewire(args);
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("AWS_")) {
         command.env_remove(name);
@@ -61,11 +61,12 @@ fn run(args: &[&str], bucket: Option<&str>) -> Said {
         ];
         command.envs(known);
     }
-    Said::of(&mut command)
+    CommandOutput::of(&mut command)
 }
 
 fn answers(dir: &Path, bucket: Option<&str>) -> Vec<Value> {
-    let ask = |sql: &&str| run(&["query", "-d", text(dir), sql, "--json"], bucket).fine().json();
+    let ask =
+        |sql: &&str| run(&["query", "-d", text(dir), sql, "--json"], bucket).succeeds().json();
     QUESTIONS.iter().map(ask).collect()
 }
 
@@ -76,23 +77,23 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     record(&plant);
     let export = |name: &str, bucket: Option<&str>| {
         let file = dir.path().join(name);
-        run(&["export", "-d", text(&plant), "-o", text(&file)], bucket).fine();
+        run(&["export", "-d", text(&plant), "-o", text(&file)], bucket).succeeds();
         std::fs::read(file).unwrap()
     };
     let samples = export("before.mcap", None);
     let before = answers(&plant, None);
-    let info = run(&["info", text(&plant), "--json"], None).fine().json();
+    let info = run(&["info", text(&plant), "--json"], None).succeeds().json();
 
     let server = Child::spawn(Peer::python("object_peer.py").args(["serve", "archive"]));
-    let url = server.line(PATIENCE);
+    let url = server.line(TIMEOUT);
     let keys = || -> Vec<String> {
         server.say("");
-        serde_json::from_str(&server.line(PATIENCE)).unwrap()
+        serde_json::from_str(&server.line(TIMEOUT)).unwrap()
     };
     let place = "s3://archive/plant/line1";
     let send = ["tier", "-d", text(&plant), "--to", place, "--older", "1d", "--json"];
-    run(&send, None).fails(1).tells(&[place, "AWS_ACCESS_KEY_ID"]);
-    let moved = run(&send, Some(&url)).fine().json();
+    run(&send, None).fails(1).stderr_contains(&[place, "AWS_ACCESS_KEY_ID"]);
+    let moved = run(&send, Some(&url)).succeeds().json();
     // Four days of each; the second one is a rest.
     assert_eq!(
         (&moved["rows"], &moved["samples"], &moved["objects"]),
@@ -107,14 +108,14 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     assert_eq!(sent.len(), 13, "and a list of them: {sent:?}");
 
     // What there is, is known without the bucket; the rest is fetched once.
-    let told = run(&["info", text(&plant), "--json"], None).fine().json();
+    let told = run(&["info", text(&plant), "--json"], None).succeeds().json();
     assert_eq!((&told["topics"], &told["tables"]), (&info["topics"], &info["tables"]));
     assert_eq!(told["moved"][0]["place"], place);
     let lacking = run(&["query", "-d", text(&plant), QUESTIONS[1]], None).fails(1);
-    lacking.tells(&[place, "AWS_ACCESS_KEY_ID"]);
+    lacking.stderr_contains(&[place, "AWS_ACCESS_KEY_ID"]);
     assert_eq!(answers(&plant, Some(&url)), before);
     assert_eq!(answers(&plant, None), before, "now it is in the cache");
-    run(&["verify", text(&plant)], Some(&url)).fine();
+    run(&["verify", text(&plant)], Some(&url)).succeeds();
     let secret = files(&plant)
         .into_iter()
         .find(|file| std::fs::read(file).unwrap().windows(6).any(|part| part == b"secret"));
@@ -122,7 +123,7 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
 
     assert!(export("after.mcap", Some(&url)) == samples, "byte for byte");
 
-    run(&["tier", "-d", text(&plant), "--back"], Some(&url)).fine();
+    run(&["tier", "-d", text(&plant), "--back"], Some(&url)).succeeds();
     assert_eq!(keys(), [""; 0]);
     assert_eq!(answers(&plant, None), before);
 }
@@ -150,10 +151,10 @@ fn a_killed_move_loses_and_doubles_nothing() {
             break;
         }
     }
-    run(&send, None).fine();
+    run(&send, None).succeeds();
     assert_eq!(answers(&plant, None), before);
     // Nothing is there that the recording does not know.
-    let held = run(&["tier", "-d", text(&plant), "--json"], None).fine().json();
+    let held = run(&["tier", "-d", text(&plant), "--json"], None).succeeds().json();
     let objects = files(&archive)
         .iter()
         .filter(|file| file.extension().is_some_and(|it| it == "parquet"))
@@ -213,7 +214,7 @@ fn a_server_moves_what_is_old_and_lets_go_of_what_is_older_than_it_is_kept() {
     };
     // Rows go to files when there are enough, or when the server ends.
     web.server.signal(libc::SIGINT);
-    web.server.wait(PATIENCE);
+    web.server.wait(TIMEOUT);
     drop(web);
     let web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
     until("old rows are moved", || moved(1));
@@ -228,7 +229,7 @@ fn a_server_moves_what_is_old_and_lets_go_of_what_is_older_than_it_is_kept() {
     drop(web);
     let cluster =
         ["serve", "-d", text(&plant), "--cluster", "127.0.0.1:0", "--tier", &tier, "--for", "1s"];
-    run(&cluster, None).fails(1).tells(&["leave out --tier"]);
+    run(&cluster, None).fails(1).stderr_contains(&["leave out --tier"]);
 }
 
 #[test]
@@ -241,26 +242,30 @@ fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
     let (file, at) = (text(&file), text(&recording));
     let run = |args: &[&str]| run(args, None);
     let count = || {
-        run(&["query", "-d", at, "SELECT count(level) AS n FROM tide", "--json"]).fine().json()[0]["n"].clone()
+        run(&["query", "-d", at, "SELECT count(level) AS n FROM tide", "--json"]).succeeds().json()
+            [0]["n"]
+            .clone()
     };
     for moved in [30, 0] {
-        run(&["import", file, "-d", at]).fine();
-        run(&["tier", "-d", at, "--to", file, "--older", "1d"]).fails(1).tells(&["it is a file"]);
+        run(&["import", file, "-d", at]).succeeds();
+        run(&["tier", "-d", at, "--to", file, "--older", "1d"])
+            .fails(1)
+            .stderr_contains(&["it is a file"]);
         let told = run(&["tier", "-d", at, "--to", text(&archive), "--older", "30d", "--json"]);
-        assert_eq!(told.fine().json()["rows"], moved);
+        assert_eq!(told.succeeds().json()["rows"], moved);
     }
 
     std::fs::remove_dir_all(recording.join("index")).unwrap();
-    assert!(run(&["repair", at]).fine().out.contains("index"));
+    assert!(run(&["repair", at]).succeeds().out.contains("index"));
     assert_eq!(count(), 30);
 
     std::fs::remove_dir_all(archive.join("table=tide/date=2023-11-16")).unwrap();
     assert!(run(&["repair", at]).fails(1).out.contains("--give-up"));
     let away = dir.path().join("away");
     std::fs::rename(&archive, &away).unwrap();
-    run(&["tier", "-d", at, "--give-up"]).fails(1).tells(&["does not answer"]);
+    run(&["tier", "-d", at, "--give-up"]).fails(1).stderr_contains(&["does not answer"]);
     std::fs::rename(&away, &archive).unwrap();
-    assert!(run(&["tier", "-d", at, "--give-up"]).fine().out.contains("10 rows"));
-    run(&["tier", "-d", at, "--back"]).fine();
+    assert!(run(&["tier", "-d", at, "--give-up"]).succeeds().out.contains("10 rows"));
+    run(&["tier", "-d", at, "--back"]).succeeds();
     assert_eq!(count(), 20);
 }

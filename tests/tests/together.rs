@@ -16,7 +16,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, WriteError};
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, End, HOSTS, Namespace, PATIENCE, TwoHosts, Weather, binary, free_port, say, text,
+    Child, End, HOSTS, Impairment, Namespace, TIMEOUT, TwoHosts, binary, free_port, say, text,
     tidewire, until,
 };
 use tidewire_types::line::{Cell, Row, Scalar};
@@ -65,7 +65,7 @@ fn insist(write: impl Fn() -> Result<(), WriteError>) {
     let begun = Instant::now();
     while let Err(error) = write() {
         assert!(matches!(error, WriteError::Timeout { .. }), "{error}");
-        assert!(begun.elapsed() < PATIENCE / 4, "nobody says that it is dead");
+        assert!(begun.elapsed() < TIMEOUT / 4, "nobody says that it is dead");
     }
 }
 
@@ -75,7 +75,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
     let last = Duration::from_secs(number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(15));
     println!("TIDEWIRE_CLUSTER_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    let weather = Weather { loss: 0.5, delay: 1.0, ..Weather::default() };
+    let weather = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
     let (hosts, dir, domain) =
         (TwoHosts::joined(weather), tempfile::tempdir().unwrap(), free_domain());
     // One beside the writer, and two elsewhere.
@@ -105,8 +105,8 @@ fn each_sample_is_recorded_once_whoever_dies() {
         let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
         let numbers = bus.writer::<Temperature>("numbers", &Qos::reliable()).unwrap();
         let lines = bus.writer::<Row>("lines", &Qos::reliable()).unwrap();
-        numbers.wait_for_readers(1, PATIENCE).unwrap();
-        lines.wait_for_readers(1, PATIENCE).unwrap();
+        numbers.wait_for_readers(1, TIMEOUT).unwrap();
+        lines.wait_for_readers(1, TIMEOUT).unwrap();
         let mut count = 0_u64;
         while !stop.load(Ordering::Relaxed) {
             for _ in 0..10 {
@@ -183,7 +183,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
     }
     for mut recorder in recorders {
         recorder.signal(libc::SIGTERM);
-        assert!(recorder.child.take().unwrap().wait(PATIENCE).success());
-        say(&["verify", text(&recorder.dir)]).fine();
+        assert!(recorder.child.take().unwrap().wait(TIMEOUT).success());
+        say(&["verify", text(&recorder.dir)]).succeeds();
     }
 }

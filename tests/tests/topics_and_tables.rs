@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, EPOCH, PATIENCE, Recording, Said, Web, say, text, tidewire, until};
+use tidewire_tests::{
+    Child, CommandOutput, EPOCH, Recording, TIMEOUT, Web, say, text, tidewire, until,
+};
 use tidewire_types::sensor::Reading;
 
 const ROWS: u64 = 2880;
@@ -37,7 +39,7 @@ impl Both {
         };
         let lines = scratch.path().join("readings.lp");
         std::fs::write(&lines, (0..ROWS).map(line).collect::<String>()).unwrap();
-        say(&["import", text(&lines), "-d", text(&dirs[1])]).fine();
+        say(&["import", text(&lines), "-d", text(&dirs[1])]).succeeds();
         Self { dirs, _scratch: scratch }
     }
 
@@ -51,13 +53,13 @@ impl Both {
 }
 
 /// Runs a command in which `DIR` is the recording, and `DIR.x` a path beside it.
-fn command(dir: &Path, args: &[&str]) -> Said {
+fn command(dir: &Path, args: &[&str]) -> CommandOutput {
     let args: Vec<String> = args.iter().map(|it| it.replace("DIR", text(dir))).collect();
     say(&args.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 fn run(dir: &Path, args: &[&str]) -> String {
-    command(dir, args).fine().out.replace(text(dir), "DIR")
+    command(dir, args).succeeds().out.replace(text(dir), "DIR")
 }
 
 fn sql(dir: &Path, query: &str) -> String {
@@ -116,7 +118,7 @@ fn continuous_queries_detection_and_forecasts_give_the_same_results() {
     let windows = both.same(|dir| {
         let stream = Child::spawn(&mut tidewire(&["stream", hourly, "-d", text(dir), "--json"]));
         // The last hours are not complete.
-        let mut rows: Vec<String> = (0..80).map(|_| stream.line(PATIENCE)).collect();
+        let mut rows: Vec<String> = (0..80).map(|_| stream.line(TIMEOUT)).collect();
         rows.sort();
         rows
     });
@@ -166,7 +168,7 @@ fn online_deletion_rollups_and_retention_give_the_same_results() {
         let rollup = r#"SELECT sum(sum_value) FROM "tidewire.rollup_1h.readings""#;
         until("the rollup is complete", || web.sql(rollup) == "10040");
         web.server.signal(libc::SIGTERM);
-        web.server.wait(PATIENCE);
+        web.server.wait(TIMEOUT);
         let web = serve(dir, &["--rollup", "1h", "--keep", "2w"]);
         until("the rows expire", || web.sql("SELECT count(value + 0) FROM readings") == "0");
         assert_eq!(web.sql("SELECT sum(value) FROM readings"), "10040");
@@ -195,9 +197,9 @@ fn exports_hold_the_same_rows() {
     let [topic, table] = both
         .dirs
         .each_ref()
-        .map(|dir| command(dir, &["export", "-d", "DIR", "-o", "DIR.mcap"]).fine());
+        .map(|dir| command(dir, &["export", "-d", "DIR", "-o", "DIR.mcap"]).succeeds());
     assert!(topic.out.contains("2,880 messages"), "{topic}");
-    table.tells(&["1 table left out"]);
+    table.stderr_contains(&["1 table left out"]);
 }
 
 #[test]

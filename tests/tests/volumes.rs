@@ -22,7 +22,7 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
-    fn say(&self, at: usize, args: &[&str]) -> tidewire_tests::Said {
+    fn say(&self, at: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
         let server = format!("http://{}", self.nodes[at].http);
         say(&[&["cluster"], args, &["--server", &server]].concat())
     }
@@ -45,7 +45,7 @@ impl Group<'_> {
     }
 
     fn volumes(&self, at: usize) -> Vec<Value> {
-        let said = self.say(at, &["volumes", "--json"]).fine().json();
+        let said = self.say(at, &["volumes", "--json"]).succeeds().json();
         said["volumes"].as_array().unwrap().clone()
     }
 
@@ -92,13 +92,13 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     let mut group = Group { nodes, places };
     until("the cluster takes rows", || group.nodes[3].place().write("first", "other value=1"));
     group.say(0, &["copies", "0"]).fails(2);
-    group.say(0, &["copies", "2", "--after", "1s"]).fine();
+    group.say(0, &["copies", "2", "--after", "1s"]).succeeds();
     group.write_old(0..3 * ROWS);
     let mut rows: Vec<u64> = (0..3 * ROWS).collect();
     let volumes = group.settle(0, 2);
     println!("{volumes:#?}");
     group.check(&rows, "shared");
-    let table = group.say(1, &["volumes"]).fine().out;
+    let table = group.say(1, &["volumes"]).succeeds().out;
     assert!(table.contains("KEPT BY") && table.contains("2020-09-13"), "{table}");
 
     // What is deleted is gone for those, too, who had it from others.
@@ -145,29 +145,36 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     let volume = &group.volumes(0)[0];
     let (id, from) = (volume["volume"].to_string(), keepers(volume)[0].clone());
     let to = group.places.iter().find(|place| !keepers(volume).contains(place)).unwrap();
-    group.say(0, &["move", &id, &from, to]).fine();
-    group.say(0, &["move", &id, &from, to]).fails(1).tells(&["does not keep volume"]);
-    group.say(0, &["move", "1", &from, to]).fails(1).tells(&["no volume 1"]);
-    group.say(0, &["drain", "127.0.0.1:1"]).fails(1).tells(&["no recorder at 127.0.0.1:1"]);
+    group.say(0, &["move", &id, &from, to]).succeeds();
+    group.say(0, &["move", &id, &from, to]).fails(1).stderr_contains(&["does not keep volume"]);
+    group.say(0, &["move", "1", &from, to]).fails(1).stderr_contains(&["no volume 1"]);
+    group
+        .say(0, &["drain", "127.0.0.1:1"])
+        .fails(1)
+        .stderr_contains(&["no recorder at 127.0.0.1:1"]);
     group.settle(0, 2);
     group.check(&rows, "after a move");
 
     // One leaves for good.
     let gone = group.places[3].clone();
-    group.say(0, &["drain", &gone]).fine();
+    group.say(0, &["drain", &gone]).succeeds();
     until("nothing is left on it", || {
         let volumes = group.settle(0, 2);
         volumes.iter().all(|share| !keepers(share).contains(&gone))
     });
-    assert!(group.say(0, &["status"]).fine().out.contains("none left: it may go"));
+    assert!(group.say(0, &["status"]).succeeds().out.contains("none left: it may go"));
     group.nodes[3].kill();
     until("they go on without it", || group.say(0, &["remove", &gone]).code == Some(0));
     group.check(&rows, "without one for good");
 
     // Its folder alone says what it lacks.
     let alone = say(&["query", "-d", text(&group.nodes[3].dir), "SELECT count(*) FROM load"]);
-    alone.fails(1).tells(&["on other recorders of the cluster", "2020-09-13", "/api/v1/sql"]);
-    say(&["verify", text(&group.nodes[3].dir)]).fine();
+    alone.fails(1).stderr_contains(&[
+        "on other recorders of the cluster",
+        "2020-09-13",
+        "/api/v1/sql",
+    ]);
+    say(&["verify", text(&group.nodes[3].dir)]).succeeds();
 }
 
 #[test]
@@ -178,7 +185,7 @@ fn the_only_copy_outlives_files_from_others() {
     let places: Vec<String> = nodes.iter().map(|node| node.options[3].clone()).collect();
     let mut group = Group { nodes, places };
     until("the cluster takes rows", || group.nodes[3].place().write("first", "other value=1"));
-    group.say(0, &["copies", "1", "--after", "1s"]).fine();
+    group.say(0, &["copies", "1", "--after", "1s"]).succeeds();
     group.write_old(0..ROWS * 3);
     let volume = &group.settle(0, 1)[0];
     let keeper = volume["keepers"][0].as_str().unwrap();

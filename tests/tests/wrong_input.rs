@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, PATIENCE, Recording, Said, files, say, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, Recording, TIMEOUT, files, say, text, tidewire};
 use tidewire_types::sensor::{Temperature, Vibration};
 
 fn scratch() -> TempDir {
@@ -48,7 +48,10 @@ fn bad_idl_is_pointed_at_by_check() {
         let name = format!("bad{i}.idl");
         let file = file(&dir, &name, idl);
         let place = format!("{name}:{place}");
-        let said = say(&["idl", "check", &file]).fails(1).tells(&[&place]).tells(words);
+        let said = say(&["idl", "check", &file])
+            .fails(1)
+            .stderr_contains(&[&place])
+            .stderr_contains(words);
         assert!(said.err.contains("= help: "), "no remedy: {said}");
         let json = say(&["idl", "check", &file, "--json"]).fails(1).json();
         assert_eq!(json[0]["ok"], false);
@@ -71,10 +74,10 @@ fn bad_idl_is_pointed_at_by_every_command_that_takes_types() {
         &["sim", "csv", &out],
         &["view", "--save", &out],
     ] {
-        say(&[command, &bus].concat()).fails(1).tells(&["bad.idl:3:5", "did you mean"]);
+        say(&[command, &bus].concat()).fails(1).stderr_contains(&["bad.idl:3:5", "did you mean"]);
     }
-    say(&["idl", "print", "--types", types]).fails(1).tells(&["bad.idl:3:5"]);
-    say(&["idl", "print", "--types", &path(&dir, "none")]).fails(1).tells(&["none"]);
+    say(&["idl", "print", "--types", types]).fails(1).stderr_contains(&["bad.idl:3:5"]);
+    say(&["idl", "print", "--types", &path(&dir, "none")]).fails(1).stderr_contains(&["none"]);
 }
 
 // --- QoS ---------------------------------------------------------------------------------------
@@ -114,7 +117,10 @@ fn bad_qos_xml_is_pointed_at() {
         let name = format!("bad{i}.xml");
         let file = file(&dir, &name, &format!("{XML_HEAD}{inside}\n</qos_library>\n</dds>\n"));
         let place = format!("{name}:{place}");
-        let said = say(&["qos", "check", &file, "Event"]).fails(1).tells(&[&place]).tells(words);
+        let said = say(&["qos", "check", &file, "Event"])
+            .fails(1)
+            .stderr_contains(&[&place])
+            .stderr_contains(words);
         assert!(said.err.contains(" = "), "no remedy: {said}");
     }
 }
@@ -137,10 +143,10 @@ fn bad_qos_is_pointed_at_by_every_command_that_takes_it() {
     ] {
         say(&[command, &["--qos", &xml, "--domain", &domain]].concat())
             .fails(1)
-            .tells(&["bad.xml:4:"]);
+            .stderr_contains(&["bad.xml:4:"]);
         say(&[command, &["--qos", "Evetn", "--domain", &domain]].concat())
             .fails(1)
-            .tells(&["Evetn", "Event"]);
+            .stderr_contains(&["Evetn", "Event"]);
     }
 }
 
@@ -184,12 +190,13 @@ fn a_wrong_launch_file_is_pointed_at() {
         let name = format!("bad{i}.yaml");
         let file = file(&dir, &name, yaml);
         let place = format!("{name}:{place}");
-        let said = say(&["check", &file]).fails(1).tells(&[&place]).tells(words);
+        let said =
+            say(&["check", &file]).fails(1).stderr_contains(&[&place]).stderr_contains(words);
         assert!(said.err.contains(" = "), "no remedy: {said}");
         let json = say(&["check", &file, "--json"]).fails(1).json();
         assert!(json["problems"][0].as_str().is_some_and(|p| p.contains(&place)), "{json}");
-        say(&["graph", &file]).fails(1).tells(&[&place]);
-        say(&["up", &file, "-o", &path(&dir, "run")]).fails(1).tells(&[&place]);
+        say(&["graph", &file]).fails(1).stderr_contains(&[&place]);
+        say(&["up", &file, "-o", &path(&dir, "run")]).fails(1).stderr_contains(&[&place]);
         assert!(!dir.path().join("run").exists(), "`up` began a run of a wrong file");
     }
 }
@@ -202,10 +209,12 @@ fn wrong_arguments_of_a_launch_file_are_named() {
         "a.yaml",
         "args: {rate: 5}\nnodes: {g: {kind: gateway, params: {rate: \"${rate}\"}}}\n",
     );
-    say(&["check", &file, "raet:=7"]).fails(1).tells(&["raet", "did you mean `rate`?"]);
-    say(&["check", &file, "rate:=fast"]).fails(1).tells(&["rate", "fast"]);
-    say(&["check", &file, "rate=7"]).fails(1).tells(&["rate=7", ":="]);
-    say(&["check", &path(&dir, "none.yaml")]).fails(1).tells(&["none.yaml", "cannot read"]);
+    say(&["check", &file, "raet:=7"]).fails(1).stderr_contains(&["raet", "did you mean `rate`?"]);
+    say(&["check", &file, "rate:=fast"]).fails(1).stderr_contains(&["rate", "fast"]);
+    say(&["check", &file, "rate=7"]).fails(1).stderr_contains(&["rate=7", ":="]);
+    say(&["check", &path(&dir, "none.yaml")])
+        .fails(1)
+        .stderr_contains(&["none.yaml", "cannot read"]);
 }
 
 #[test]
@@ -214,7 +223,12 @@ fn a_program_that_does_not_exist_is_named() {
     let yaml = "nodes:\n  camera:\n    run: /no/such/program --fast\n    respawn: never\n";
     let file = file(&dir, "run.yaml", yaml);
     for command in [&["check", &file][..], &["up", &file, "-o", &path(&dir, "run")]] {
-        say(command).fails(1).tells(&["run.yaml:2:3", "camera", "/no/such/program", "PATH"]);
+        say(command).fails(1).stderr_contains(&[
+            "run.yaml:2:3",
+            "camera",
+            "/no/such/program",
+            "PATH",
+        ]);
     }
     // Where the file is there but cannot be run, only starting it tells.
     let script = self::file(&dir, "script", "#!/no/such/interpreter\n");
@@ -236,12 +250,16 @@ fn an_unknown_topic_is_told_with_what_there_is() {
     writer.write(&Temperature { point: "plant/boiler".into(), celsius: 90.0 }).unwrap();
     for command in [&["topic", "echo"][..], &["topic", "hz"], &["topic", "info"]] {
         let args = [command, &["temprature", "--timeout", "3s", "--domain", &number]].concat();
-        say(&args).fails(1).tells(&["`temprature`", "domain", "did you mean `temperature`?"]);
+        say(&args).fails(1).stderr_contains(&[
+            "`temprature`",
+            "domain",
+            "did you mean `temperature`?",
+        ]);
     }
     let nobody = free_domain().to_string();
     say(&["topic", "echo", "t", "--timeout", "1s", "--domain", &nobody])
         .fails(1)
-        .tells(&["`t`", "--domain"]);
+        .stderr_contains(&["`t`", "--domain"]);
 }
 
 #[test]
@@ -256,14 +274,20 @@ fn a_wrong_filter_is_told_with_its_place() {
     let echo = |topic: &str, filter: &str| {
         say(&["topic", "echo", topic, "--filter", filter, "--timeout", "5s", "--domain", &number])
     };
-    echo("temperature", "celsius == 3").fails(2).tells(&["--filter", "filter:1:9", "write `=`"]);
-    echo("temperature", "celcius > 3").fails(2).tells(&["filter:1:1", "did you mean `celsius`?"]);
-    echo("blob", "x > 3").fails(1).tells(&["type is not known", "--types"]);
+    echo("temperature", "celsius == 3").fails(2).stderr_contains(&[
+        "--filter",
+        "filter:1:9",
+        "write `=`",
+    ]);
+    echo("temperature", "celcius > 3")
+        .fails(2)
+        .stderr_contains(&["filter:1:1", "did you mean `celsius`?"]);
+    echo("blob", "x > 3").fails(1).stderr_contains(&["type is not known", "--types"]);
     let dir = scratch();
     for (filter, told) in [("temperature:=celsius >", "filter:1:10"), ("celsius > 3", ":=")] {
         say(&["record", "-o", &path(&dir, "run"), "--filter", filter, "--domain", &number])
             .fails(2)
-            .tells(&["--filter", told]);
+            .stderr_contains(&["--filter", told]);
     }
 }
 
@@ -294,26 +318,32 @@ fn wrong_sql_is_told_with_the_remedy() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     let ask = |sql: &str| say(&["query", "-d", text(&recording), sql]);
-    ask("SELECT * FROM vibraton").fails(1).tells(&[
+    ask("SELECT * FROM vibraton").fails(1).stderr_contains(&[
         "vibraton",
         "did you mean \"vibration\"?",
         "plant/temperature",
     ]);
-    ask("SELECT xx FROM vibration").fails(1).tells(&["\"xx\"", "did you mean \"x\"?", "point"]);
-    ask("SELECT *\nFORM vibration").fails(1).tells(&["line 2, column 1", "FORM"]);
-    ask("SELECT * FROM plant/temperature").fails(1).tells(&["quote", "\"plant/temperature\""]);
-    ask("DROP TABLE vibration").fails(1).tells(&["only read", "SELECT"]);
+    ask("SELECT xx FROM vibration").fails(1).stderr_contains(&[
+        "\"xx\"",
+        "did you mean \"x\"?",
+        "point",
+    ]);
+    ask("SELECT *\nFORM vibration").fails(1).stderr_contains(&["line 2, column 1", "FORM"]);
+    ask("SELECT * FROM plant/temperature")
+        .fails(1)
+        .stderr_contains(&["quote", "\"plant/temperature\""]);
+    ask("DROP TABLE vibration").fails(1).stderr_contains(&["only read", "SELECT"]);
     ask("SELECT x + 'a' FROM vibration").fails(1);
-    ask("SELECT nosuch(x) FROM vibration").fails(1).tells(&["nosuch"]);
-    ask("").fails(2).tells(&["empty"]);
+    ask("SELECT nosuch(x) FROM vibration").fails(1).stderr_contains(&["nosuch"]);
+    ask("").fails(2).stderr_contains(&["empty"]);
     let ask = |influxql: &str| say(&["query", "-d", text(&recording), "--influxql", influxql]);
-    ask("SELECT x FROM vibration LIMIT 1").fine();
-    ask("SELECT xx FROM vibration").fails(1).tells(&["`xx`", "did you mean `x`?"]);
-    ask("DROP MEASUREMENT vibration").fails(1).tells(&["only read", "SELECT"]);
+    ask("SELECT x FROM vibration LIMIT 1").succeeds();
+    ask("SELECT xx FROM vibration").fails(1).stderr_contains(&["`xx`", "did you mean `x`?"]);
+    ask("DROP MEASUREMENT vibration").fails(1).stderr_contains(&["only read", "SELECT"]);
     say(&["query", "-d", text(&recording), "-f", "xml", "SELECT 1"])
         .fails(2)
-        .tells(&["csv", "json"]);
-    say(&["query", "SELECT 1"]).fails(2).tells(&["--dir"]);
+        .stderr_contains(&["csv", "json"]);
+    say(&["query", "SELECT 1"]).fails(2).stderr_contains(&["--dir"]);
 }
 
 // --- ports -------------------------------------------------------------------------------------
@@ -326,16 +356,16 @@ fn a_busy_port_is_named() {
     for option in ["--web-port", "--port"] {
         say(&["view", "--web", option, &port, "--domain", &domain])
             .fails(1)
-            .tells(&[&port, "busy", option]);
+            .stderr_contains(&[&port, "busy", option]);
     }
     let listen = format!("tcp/127.0.0.1:{port}");
     say(&["bridge", "--site", "plant", "--listen", &listen, "--domain", &domain])
         .fails(1)
-        .tells(&[&listen, "port"]);
+        .stderr_contains(&[&listen, "port"]);
     let wrong = "tpc/127.0.0.1:7447";
     say(&["bridge", "--site", "plant", "--listen", wrong, "--domain", &domain])
         .fails(1)
-        .tells(&[wrong, "tcp/"]);
+        .stderr_contains(&[wrong, "tcp/"]);
 }
 
 // --- recordings --------------------------------------------------------------------------------
@@ -355,7 +385,7 @@ fn readers(dir: &str) -> Vec<Vec<String>> {
     .collect()
 }
 
-fn run(args: &[String]) -> Said {
+fn run(args: &[String]) -> CommandOutput {
     say(&args.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
@@ -366,21 +396,19 @@ fn a_folder_that_is_no_recording_is_told() {
     let nowhere = path(&dir, "nowhere");
     for folder in [text(dir.path()), &nowhere] {
         for args in readers(folder) {
-            run(&args).fails(1).tells(&[folder, "not a recording", "tidewire record"]);
+            run(&args).fails(1).stderr_contains(&[folder, "not a recording", "tidewire record"]);
         }
     }
     for args in readers(&inside) {
-        run(&args).fails(1).tells(&[&inside]);
+        run(&args).fails(1).stderr_contains(&[&inside]);
     }
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(dir.path()), "--for", "1s", "--domain", &domain]).fails(1).tells(&[
-        text(dir.path()),
-        "not a recording",
-        "new folder",
-    ]);
+    say(&["record", "-o", text(dir.path()), "--for", "1s", "--domain", &domain])
+        .fails(1)
+        .stderr_contains(&[text(dir.path()), "not a recording", "new folder"]);
     say(&["record", "-o", &format!("{inside}/run"), "--for", "1s", "--domain", &domain])
         .fails(1)
-        .tells(&[&inside]);
+        .stderr_contains(&[&inside]);
 }
 
 #[test]
@@ -395,17 +423,17 @@ fn a_recording_from_a_newer_version_is_left_alone() {
     std::fs::write(&manifest, json.to_string()).unwrap();
     let out = text(&recording);
     for args in readers(out) {
-        run(&args).fails(1).tells(&[out, "format version 99", "newer"]);
+        run(&args).fails(1).stderr_contains(&[out, "format version 99", "newer"]);
     }
     let domain = free_domain().to_string();
     let before = std::fs::read(&manifest).unwrap();
     say(&["record", "-o", out, "--for", "1s", "--domain", &domain])
         .fails(1)
-        .tells(&["format version 99"]);
+        .stderr_contains(&["format version 99"]);
     assert_eq!(std::fs::read(&manifest).unwrap(), before);
     std::fs::write(&manifest, "{\"kind\": ").unwrap();
     for args in readers(out) {
-        run(&args).fails(1).tells(&["tidewire.json", "not JSON", "restore"]);
+        run(&args).fails(1).stderr_contains(&["tidewire.json", "not JSON", "restore"]);
     }
 }
 
@@ -424,7 +452,7 @@ fn problems(dir: &Path) -> Vec<Value> {
 }
 
 /// A reader of a damaged recording answers or fails with a message; it never crashes.
-fn read_without_crash(dir: &Path) -> [Said; 2] {
+fn read_without_crash(dir: &Path) -> [CommandOutput; 2] {
     let sql = "SELECT count(*), sum(x), max(z) FROM vibration";
     let said = [say(&["query", "-d", text(dir), sql]), say(&["info", text(dir)])];
     for said in &said {
@@ -451,7 +479,7 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
         assert!(!problems.is_empty(), "{size} of {} bytes and no problem", whole.len());
         assert_eq!(problems[0]["file"], text(&data));
         for said in read_without_crash(&recording) {
-            let said = said.fails(1).tells(&[text(data.parent().unwrap())]);
+            let said = said.fails(1).stderr_contains(&[text(data.parent().unwrap())]);
             assert_eq!(said.err.matches(text(&data)).count(), 1, "told once: {said}");
         }
     }
@@ -464,8 +492,8 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
         std::fs::write(&index, &whole[..size]).unwrap();
         assert_eq!(problems(&recording)[0]["file"], text(&index), "{size} of {}", whole.len());
         let [query, info] = read_without_crash(&recording);
-        assert_eq!(query.fine().out, right.out);
-        info.fails(1).tells(&[text(&index)]);
+        assert_eq!(query.succeeds().out, right.out);
+        info.fails(1).stderr_contains(&[text(&index)]);
     }
 }
 
@@ -488,7 +516,7 @@ fn flipped_bytes_in_a_file_are_found_and_crash_nobody() {
         let [query, _] = read_without_crash(&recording);
         if problems(&recording).is_empty() {
             // A byte that stands for nothing: then the answer must be the right one.
-            query.fine();
+            query.succeeds();
             silent.push(place);
         } else {
             found += 1;
@@ -530,13 +558,13 @@ fn two_recorders_do_not_share_a_folder() {
     let domain = free_domain().to_string();
     let first = Child::spawn(&mut tidewire(&["record", "-o", &out, "--domain", &domain]));
     let lock = dir.path().join("recording/lock");
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     let holder = first.pid().to_string();
     while !std::fs::read_to_string(&lock).is_ok_and(|pid| pid.trim() == holder) {
         assert!(std::time::Instant::now() < deadline, "the first recorder takes the lock");
         std::thread::sleep(Duration::from_millis(20));
     }
-    say(&["record", "-o", &out, "--domain", &domain, "--for", "1s"]).fails(1).tells(&[
+    say(&["record", "-o", &out, "--domain", &domain, "--for", "1s"]).fails(1).stderr_contains(&[
         &out,
         &format!("process {holder} is recording"),
         "another folder",
@@ -550,11 +578,13 @@ fn an_empty_recording_has_nothing_to_replay() {
     Recording::open(&recording).close().unwrap();
     let out = text(&recording);
     let domain = free_domain().to_string();
-    say(&["replay", out, "--domain", &domain]).fails(1).tells(&["no", "topic"]);
-    say(&["info", out]).fine();
-    say(&["verify", out]).fine();
-    say(&["query", "-d", out, "SELECT 1 AS one"]).fine();
-    say(&["query", "-d", out, "SELECT * FROM vibration"]).fails(1).tells(&["vibration", "none"]);
+    say(&["replay", out, "--domain", &domain]).fails(1).stderr_contains(&["no", "topic"]);
+    say(&["info", out]).succeeds();
+    say(&["verify", out]).succeeds();
+    say(&["query", "-d", out, "SELECT 1 AS one"]).succeeds();
+    say(&["query", "-d", out, "SELECT * FROM vibration"])
+        .fails(1)
+        .stderr_contains(&["vibration", "none"]);
 }
 
 // --- arguments ---------------------------------------------------------------------------------
@@ -585,11 +615,11 @@ fn wrong_arguments_are_wrong_usage() {
         (&["bench", "fastest"], &["bus", "store"]),
         (&["topic", "list", "--dds", "fastdds"], &["`fastdds`", "rustdds", "cyclone"]),
     ] {
-        say(args).fails(2).tells(words);
+        say(args).fails(2).stderr_contains(words);
     }
     assert!(!Path::new(&out).exists(), "wrong usage leaves nothing behind");
     let mut command = tidewire(&["topic", "list"]);
-    Said::of(command.env("TIDEWIRE_DOMAIN", "300")).fails(2).tells(&["300"]);
+    CommandOutput::of(command.env("TIDEWIRE_DOMAIN", "300")).fails(2).stderr_contains(&["300"]);
 }
 
 #[test]
@@ -599,12 +629,12 @@ fn names_that_are_not_in_a_recording_are_told_with_those_that_are() {
     let domain = free_domain().to_string();
     let replay =
         |more: &[&str]| say(&[&["replay", text(&recording), "--domain", &domain], more].concat());
-    replay(&["--topics", "vibraton"]).fails(1).tells(&["vibraton", "vibration"]);
-    replay(&["--remap", "vibraton:=v"]).fails(1).tells(&["vibraton", "vibration"]);
-    replay(&["--regex", "^nothing$"]).fails(1).tells(&["vibration"]);
+    replay(&["--topics", "vibraton"]).fails(1).stderr_contains(&["vibraton", "vibration"]);
+    replay(&["--remap", "vibraton:=v"]).fails(1).stderr_contains(&["vibraton", "vibration"]);
+    replay(&["--regex", "^nothing$"]).fails(1).stderr_contains(&["vibration"]);
     say(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain])
         .fails(1)
-        .tells(&["none.csv"]);
+        .stderr_contains(&["none.csv"]);
     say(&[
         "record",
         "-o",
@@ -617,5 +647,5 @@ fn names_that_are_not_in_a_recording_are_told_with_those_that_are() {
         &domain,
     ])
     .fails(1)
-    .tells(&["nope0"]);
+    .stderr_contains(&["nope0"]);
 }

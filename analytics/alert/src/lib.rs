@@ -1,5 +1,7 @@
 //! Alerting rules over recordings and anomalies, and notifications to receivers.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A rule queries a recording periodically, or reads the anomalies of detectors. Each matching row
 //! is an alert: pending, then firing, then resolved. Alerts are sent to the bus, to webhooks and to
 //! Prometheus's Alertmanager. Start at [`Rules`] for the file, `evaluator` for evaluation,

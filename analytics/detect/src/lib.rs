@@ -1,5 +1,7 @@
 //! Anomaly detection and forecasts, on live topics or on a recording, by the same code.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate trains models from recordings ([`train()`]), runs them on the bus ([`run`]) or on a
 //! recording ([`scan`]) and publishes `Anomaly` samples. Topics without a model are compared with
 //! their own history ([`OnlineDetector`]); [`score`] matches anomalies with injected faults. Start reading

@@ -1,5 +1,7 @@
 //! Time-series forecasts with prediction intervals.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`Forecaster`] backtests several methods, and uses the one with the lowest recent error.
 
 mod deprecated;

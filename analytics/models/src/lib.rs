@@ -1,5 +1,7 @@
 //! Models of normal operation, and how far a window is from it.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate trains detectors on windows ([`Model::train`]), saves them in small files ([`model`])
 //! and scores windows with them ([`Scorer`]). Only [`network`] uses Burn. Start reading at
 //! [`detector`].

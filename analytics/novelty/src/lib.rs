@@ -1,5 +1,7 @@
 //! Online novelty detection in time series, without training.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`Field`] scores the values of one field, [`State`] all fields together, and [`Watch`] turns the
 //! scores into findings with a start and an end.
 

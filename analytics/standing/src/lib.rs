@@ -1,5 +1,7 @@
 //! Continuous SQL queries: emits the windows of a growing recording as they become complete.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`run`] queries the recording periodically for the new windows. A late row changes the result of
 //! its window, which is then emitted again. The final rows equal those of the same statement over
 //! the whole recording.

@@ -1,5 +1,7 @@
 //! Event-time streams over samples: numeric rows, watermarks, windows.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate turns payloads into rows ([`extract`]), puts rows into event-time order ([`Reorder`])
 //! and cuts them into windows ([`Windows`]), the same for a live subscription and for a recording.
 //! Start reading at [`operator`].

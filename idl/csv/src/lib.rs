@@ -1,6 +1,8 @@
 //! Tables in CSV files as instruments, spreadsheets and loggers write them: columns with names, units and kinds, and
 //! rows with their times.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`Table::open`] scans the file once, and infers from all its cells the delimiter, the header,
 //! and the formats of times and numbers. If a file is ambiguous, it stops with an error that names
 //! the line, the value and the option that resolves it. [`Table::rows`] reads the file again, row

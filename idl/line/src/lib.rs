@@ -1,5 +1,7 @@
 //! InfluxDB line protocol: splitting into lines ([`lines`], [`Search`]), and parsing ([`parse`]).
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! ```
 //! use tidewire_line::{FieldValue, lines, parse};
 //!

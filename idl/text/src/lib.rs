@@ -1,5 +1,7 @@
 //! Text that users type: [`duration`]s, [`size`]s, name [`pattern`]s, and suggestions for misspelt names ([`suggest`]).
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Also text files in the encodings of editors and spreadsheets: UTF-8 with or without a byte-order mark, UTF-16 in either
 //! byte order, or a legacy code page that the user names.
 //!

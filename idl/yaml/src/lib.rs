@@ -1,5 +1,7 @@
 //! Hand-written YAML files: every value with its span, every error with a remedy.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Launch files and alert rules are read with it, but it knows none of their keys. Start at
 //! [`Source`] and [`read()`], which give a tree of [`Node`]s; [`Problems`] takes the tree apart and
 //! collects diagnostics.

@@ -1,5 +1,7 @@
 //! The authenticated tunnel from a launcher to the agent of another host.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Both hold the same [`Key`], and each proves that to the other in TLS 1.3 with raw public keys (RFC 7250). Either side then gets
 //! a plain local socket. This crate knows nothing of the protocol inside. Start at [`Listener`] and [`connect`].
 //!

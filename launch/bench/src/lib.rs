@@ -1,5 +1,7 @@
 //! Side-by-side benchmarks of Tidewire and its peers, interleaved in one run.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Each benchmark alternates the contenders run by run, so that a busy machine slows both, and
 //! reports the medians of at least five runs and of the ratios of neighbouring runs. Start at
 //! [`bus::run`], [`dds::run`], [`store::run`], [`robot::run`], [`files::run`], [`ingress::run()`],

@@ -1,5 +1,7 @@
 //! Launch files: YAML in, a checked graph of nodes in start order out.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate knows the file format and nothing of processes, buses or kinds: the caller supplies the kinds' schemas and runs the result.
 //! Start at [`load`], which returns a [`Graph`] or every problem with file, line, column and remedy; [`to_mermaid`] and [`to_dot`] draw it.
 //! [`Document`] reads a single value the same way.
@@ -44,7 +46,7 @@
 //!
 //! # The file
 //!
-//! `launch/launch.schema.json` lists every key, and docs/launch.md explains them.
+//! `launch/launch.schema.json` lists every key, and docs/reference/launch-files.md explains them.
 //!
 //! In every value, `${name}` is an argument, `${env:NAME}` or `${env:NAME:-default}` the environment,
 //! `${launch_dir}` the file's folder, and `$${` a plain `${`. Inside `{…}` and `[…]` YAML wants quotes

@@ -1,5 +1,7 @@
 //! `tidewire._native`: the extension module under the Python package, and the whole command line.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! The public API is written in Python, under `tidewire/`; `_native.pyi` has the types of this
 //! module. Start at `bus` and `recording`. `sample` turns payloads into objects and back, `wait`
 //! blocks with the GIL released.

@@ -1,5 +1,7 @@
 //! Manages CPU and memory for the nodes of a host, according to their resource classes.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate knows processes by pid, and nothing of buses or node kinds. Start at [`Manager`],
 //! which measures and applies. It hands each [`Reading`] to a [`Controller`], which only decides.
 //! [`host`] wraps the Linux interfaces, [`place`] chooses among hosts, and [`report`] shows

@@ -1,5 +1,7 @@
 //! Collection points to try Tidewire with: physical simulators and a CSV player.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Each source only writes typed samples to the bus. Faults are injected at seeded times, and the
 //! ground truth is published on a topic of its own ([`fault`]). Start at [`pump`]: its physics is
 //! plain arithmetic without a bus, its `run` is the node; [`arm`], [`gateway`] and [`csv`] have the

@@ -28,7 +28,7 @@ pub fn share() {}
 
 /// Returns the memory that writers and the allocator have cached to the system.
 pub fn tidy() {
-    tidewire_bus::tidy_writers();
+    tidewire_bus::trim_writers();
     // SAFETY: any thread may call it at any time.
     #[cfg(target_env = "gnu")]
     unsafe {

@@ -101,7 +101,7 @@ pub fn run(
         let topics = options.topics.clone();
         move || report(&participant, &stats, &output, models, &topics)
     });
-    tidewire_detect::run_telling(&participant, &types, &options, stop.flag(), &stats, emit)?;
+    tidewire_detect::run_explained(&participant, &types, &options, stop.flag(), &stats, emit)?;
     Ok(())
 }
 

@@ -89,6 +89,6 @@ pub fn run(
             }
         }
     });
-    tidewire_detect::foretell(&participant, &types, &options, stop.flag(), &stats, emit)?;
+    tidewire_detect::forecast(&participant, &types, &options, stop.flag(), &stats, emit)?;
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Shows live buses and recordings in Rerun.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! No other crate uses Rerun's SDK. This one reads raw samples of every topic whose type is known.
 //! It turns numbers into scalars, anomalies into text, and the messages of ROS 2 into images and
 //! shapes (`robot`), and lays them out in a blueprint. Start reading at [`run`], or at [`Recorded`]

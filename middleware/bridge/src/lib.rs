@@ -1,5 +1,7 @@
 //! Joins sites over zenoh: chosen topics of a DDS domain appear in another one.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This is the only crate that uses zenoh. A sample's path:
 //!
 //! 1. `outbound` reads it from the bus and appends it to the topic's in-memory `log`.

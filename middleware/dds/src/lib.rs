@@ -1,5 +1,7 @@
 //! The RustDDS backend of the bus: endpoints that carry serialised payloads unchanged.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate handles RTPS discovery, QoS announcement and flow control. Payloads are opaque: the
 //! caller computes keys. Start at [`DdsParticipant`], then [`Sink`], which receives a reader's
 //! samples.

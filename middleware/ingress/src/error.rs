@@ -71,7 +71,7 @@ impl IngressError {
     }
 }
 
-/// Why a frame or a line was refused. The numbers are those of reply frames (docs/ingress.md).
+/// Why a frame or a line was refused. The numbers are those of reply frames (docs/reference/ingress.md).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u16)]
 pub enum Reason {

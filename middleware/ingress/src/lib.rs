@@ -1,9 +1,11 @@
 //! Ingests samples over Unix domain sockets and UDP, from programs that do not link Tidewire.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A client sends frames (CDR with its topic, [`frame`]) or InfluxDB line protocol ([`line`]). The
 //! ingress validates them and writes them to the bus. Start at [`run()`]; [`split`] cuts streams
 //! into frames or lines, `publish` writes them, and `unix` and `udp` (with AF_XDP) are the
-//! transports. docs/ingress.md is the guide for client authors.
+//! transports. docs/reference/ingress.md is the guide for client authors.
 //!
 //! ```
 //! use tidewire_ingress::{IngressOptions, Rung};

@@ -1,5 +1,6 @@
-//! The mechanism under all of Tidewire's logs: the journal, the Raft log, the bridge's log and the client's buffer. This crate is
-//! internal: its API may change in any release, except what `tidewire_store::files` re-exports.
+//! The mechanism under all of Tidewire's logs: the journal, the Raft log, the bridge's log and the client's buffer.
+//!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! A log is a folder of numbered [`Segments`], each a sequence of checksummed frames. Its owner supplies the [`Framing`] and the
 //! policy: when to sync and roll, and what to do about damage.

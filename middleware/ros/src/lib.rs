@@ -1,5 +1,7 @@
 //! What ROS 2 adds to DDS, as far as a recorder and a player need it.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition of a type, and [`Node`] makes our own
 //! writers a node. Names are in `tidewire_qos::names`.
 //!

@@ -1,5 +1,7 @@
 //! The shared-memory transport: zero-copy samples between the processes of one host.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate carries samples over iceoryx2. It discovers local participants through one locked
 //! file each, wakes them with a futex, and cleans up after killed ones. Start at [`ShmDomain`],
 //! then [`ShmWriter`] and [`ShmReader`].

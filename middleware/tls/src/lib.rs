@@ -1,5 +1,7 @@
 //! The TLS set-up of all clients and servers: one crypto provider, and certificates and keys from PEM files.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! ```
 //! let error = tidewire_tls::certificates("ca.pem".as_ref()).unwrap_err();
 //! assert!(error.to_string().starts_with("ca.pem: No such file"));

@@ -1,5 +1,7 @@
 //! What every transport shares: the description of an endpoint, the header of a sample, counters.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! This crate holds plain data only. `tidewire-dds` and `tidewire-shm` implement transports with
 //! it, and `tidewire-bus` combines them. Start at [`SampleMeta`].
 //!

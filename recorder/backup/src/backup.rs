@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
 
 use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files, verify_other_files};
-use tidewire_store::volumes::{Item, Lend, ReadAt};
+use tidewire_store::volumes::{Item, ReadAt, RemoteVolumes};
 
 use crate::manifest::{CHUNK_BYTES, FORMAT, File, Volume};
 use crate::repository::{CHUNKS, digest};
@@ -52,7 +52,7 @@ impl Repository {
     pub fn back_up(
         &self,
         dir: &Path,
-        remote_volumes: Option<&dyn Lend>,
+        remote_volumes: Option<&dyn RemoteVolumes>,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
         let id = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
@@ -198,7 +198,7 @@ impl<'a> Upload<'a> {
     fn volume(
         &mut self,
         id: u64,
-        remote_volumes: Option<&dyn Lend>,
+        remote_volumes: Option<&dyn RemoteVolumes>,
     ) -> Result<Volume, BackupError> {
         let loans = remote_volumes
             .map_or_else(|| Err("its location is unknown".to_owned()), |it| it.borrow(id));

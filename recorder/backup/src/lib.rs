@@ -1,7 +1,9 @@
 //! Consistent, incremental backups of a recording, also while another process writes it.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A repository is a folder or a bucket. `chunks/` has the contents of files, in pieces named by their SHA-256. `backups/` has one
-//! manifest for each backup, which is written last. `docs/backup.md` is the guide.
+//! manifest for each backup, which is written last. `docs/guides/backup.md` is the guide.
 //!
 //! ```
 //! use tidewire_backup::Repository;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
 use tidewire_idl::{Guid, InstanceState, Sample};
-use tidewire_store::agree::{Agree, Captured, Change, Samples, Span};
+use tidewire_store::replication::{Captured, Change, Replicator, Samples, Span};
 use tidewire_store::{Batch, Store, StoreError, TopicId, TopicMeta};
 
 use crate::error::CaptureError;
@@ -88,7 +88,7 @@ struct ProposalResult {
 
 pub(crate) struct ClusterFeed {
     store: Arc<Store>,
-    peers: Arc<dyn Agree>,
+    peers: Arc<dyn Replicator>,
     queues: HashMap<Guid, WriterQueue>,
     parts: Vec<Role>,
     /// Topic registrations that may not be replicated yet.

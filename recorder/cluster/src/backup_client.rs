@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidewire_store::volumes::{Item, Lend, Loan, Loans, ReadAt};
+use tidewire_store::volumes::{Item, Loan, Loans, ReadAt, RemoteVolumes};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::ClusterError;
@@ -75,7 +75,7 @@ impl BackupClient {
     }
 }
 
-impl Lend for BackupClient {
+impl RemoteVolumes for BackupClient {
     fn borrow(&self, volume: u64) -> Result<Loans, String> {
         let mut reasons = Vec::new();
         for peer in &self.others {

@@ -14,7 +14,7 @@ use openraft::{BasicNode, Config};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidewire_store::Store;
-use tidewire_store::agree::Agree;
+use tidewire_store::replication::Replicator;
 use tidewire_store::tables::Catalog;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};

@@ -2,8 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
-use tidewire_store::agree::{Change, Key, Span, Told};
 use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::{Change, Key, Span, WriteOutcome};
 
 use crate::chunks::Chunks;
 use crate::volumes::PlacementCommand;
@@ -57,7 +57,7 @@ pub struct Applied {
     /// Its log index.
     pub index: u64,
     #[serde(rename = "told")]
-    pub outcome: Told,
+    pub outcome: WriteOutcome,
     /// Samples that other recorders had proposed before.
     #[serde(default)]
     pub known: u64,

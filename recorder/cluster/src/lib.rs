@@ -1,9 +1,11 @@
 //! Replication of a recording across recorders, with Raft.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A [`Cluster`] turns each write into a
 //! `command`. The `proposer` forwards it to the leader, whose `batcher` appends it to the `raft` log. The write returns once a
 //! quorum has committed it. `rpc` connects the recorders, `snapshot` catches up followers that lag too far, and `volumes` places
-//! old data on some recorders only. `docs/cluster.md` has the guarantees and the files on disk.
+//! old data on some recorders only. `docs/concepts/replication.md` has the guarantees and the files on disk.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidewire_store::Store;
-use tidewire_store::agree::Member;
+use tidewire_store::replication::Member;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep};
 

@@ -14,10 +14,11 @@ use openraft::{BasicNode, StoredMembership};
 use parking_lot::{Mutex, RwLock};
 use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
-use tidewire_store::agree::{
-    Agree, Arrange, Captured, Change, Host, Key, Member, Mourn, Shares, StaysError, Told,
-};
 use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::{
+    Captured, Change, Host, Key, Member, MembershipError, Mourn, PlacementChange, Replicator,
+    Shares, WriteOutcome,
+};
 use tidewire_store::store::now_ns;
 use tidewire_store::volumes::Loans;
 use tidewire_store::{Store, StoreError};
@@ -331,27 +332,28 @@ impl Proposer {
         self.propose(Vec::new(), head).is_some()
     }
 
-    async fn remove(&self, address: String) -> Result<(), StaysError> {
+    async fn remove(&self, address: String) -> Result<(), MembershipError> {
         let members = self.members().await;
         let Some(member) = members.iter().find(|member| member.address == address) else {
             let known: Vec<&str> = members.iter().map(|member| member.address.as_str()).collect();
-            return Err(StaysError::Unknown { address, known: known.join(", ") });
+            return Err(MembershipError::Unknown { address, known: known.join(", ") });
         };
         if member.answers {
-            return Err(StaysError::Runs(address));
+            return Err(MembershipError::Runs(address));
         }
         // IMPORTANT: a membership change takes effect before it is committed, so it must not be proposed without a quorum.
         let voters = || members.iter().filter(|it| it.votes);
         let (here, all) = (voters().filter(|it| it.answers).count(), voters().count());
         if 2 * here <= all {
-            return Err(StaysError::Alone(format!("{here} of {all}")));
+            return Err(MembershipError::Alone(format!("{here} of {all}")));
         }
         let own = members.iter().find(|member| member.here);
-        let own = own.ok_or_else(|| StaysError::Alone("this one has not joined yet".into()))?;
+        let own =
+            own.ok_or_else(|| MembershipError::Alone("this one has not joined yet".into()))?;
         // This recorder's RPC handler forwards it to the leader.
         match self.peer(&own.address).request(Request::Leave { address }).await {
             Ok(Response::Left) => Ok(()),
-            other => Err(StaysError::Alone(Response::error_text(other))),
+            other => Err(MembershipError::Alone(Response::error_text(other))),
         }
     }
 }
@@ -367,8 +369,8 @@ impl RaftReplicator {
     }
 }
 
-impl Agree for RaftReplicator {
-    fn rows(&self, batch: Vec<u8>, key: Option<Key>) -> Result<Told, StoreError> {
+impl Replicator for RaftReplicator {
+    fn rows(&self, batch: Vec<u8>, key: Option<Key>) -> Result<WriteOutcome, StoreError> {
         Ok(self.propose(batch, CommandHeader { key, ..Default::default() })?.outcome)
     }
 
@@ -386,7 +388,7 @@ impl Agree for RaftReplicator {
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
         let done =
             self.propose(batch, CommandHeader { basis: Some(basis), ..Default::default() })?;
-        Ok((done.outcome == Told::Written).then_some(done.index))
+        Ok((done.outcome == WriteOutcome::Written).then_some(done.index))
     }
 
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
@@ -447,7 +449,7 @@ impl Agree for RaftReplicator {
 
     fn wait_for(&self, index: u64) -> bool {
         let wait = |own: Arc<Proposer>| async move { own.wait_applied(index, APPLY_TIMEOUT).await };
-        Agree::reached(self) >= index || self.0.wait(wait).flatten().is_some()
+        Replicator::reached(self) >= index || self.0.wait(wait).flatten().is_some()
     }
 
     fn catch_up(&self) {
@@ -478,7 +480,7 @@ impl Agree for RaftReplicator {
         self.0.shares()
     }
 
-    fn arrange(&self, change: Arrange) -> Result<(), StaysError> {
+    fn arrange(&self, change: PlacementChange) -> Result<(), MembershipError> {
         self.0.arrange(change)
     }
 
@@ -490,10 +492,10 @@ impl Agree for RaftReplicator {
         self.0.wait(|own| async move { own.members_with_damage().await }).unwrap_or_default()
     }
 
-    fn remove(&self, address: &str) -> Result<(), StaysError> {
+    fn remove(&self, address: &str) -> Result<(), MembershipError> {
         let address = address.to_owned();
         let removed = self.0.wait(|own| async move { own.remove(address).await });
-        removed.unwrap_or_else(|| Err(StaysError::Alone("this recorder is stopping".into())))
+        removed.unwrap_or_else(|| Err(MembershipError::Alone("this recorder is stopping".into())))
     }
 }
 
@@ -501,8 +503,8 @@ impl Agree for RaftReplicator {
 #[derive(Debug)]
 pub struct Stopped;
 
-impl Agree for Stopped {
-    fn rows(&self, _: Vec<u8>, _: Option<Key>) -> Result<Told, StoreError> {
+impl Replicator for Stopped {
+    fn rows(&self, _: Vec<u8>, _: Option<Key>) -> Result<WriteOutcome, StoreError> {
         Err(StoreError::Closed)
     }
 

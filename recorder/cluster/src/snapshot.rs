@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::sync_dir;
-use tidewire_store::agree::while_closed;
+use tidewire_store::replication::while_closed;
 use tidewire_store::volumes::has_more;
 use tidewire_store::{Problem, Store, StoreError};
 use tokio::task::{block_in_place, spawn_blocking};

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_cluster::{Cluster, ClusterOptions};
-use tidewire_store::agree::{Key, Told};
+use tidewire_store::replication::{Key, WriteOutcome};
 use tidewire_store::{Kind, Piece, Store, StoreOptions, TableName, Value, Want};
 
 use crate::{Node, until};
@@ -91,7 +91,7 @@ impl Owner {
                     self.rows.insert(at, self.steps);
                 }
                 let key = Key { text: format!("{} {}", self.name, self.steps), body: None };
-                assert_eq!(store.write_once(&mut batch, key).unwrap(), Some(Told::Written));
+                assert_eq!(store.write_once(&mut batch, key).unwrap(), Some(WriteOutcome::Written));
             }
         }
     }

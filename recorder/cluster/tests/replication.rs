@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_cluster::{Cluster, ClusterError, ClusterOptions};
-use tidewire_store::agree::{Key, Told};
+use tidewire_store::replication::{Key, WriteOutcome};
 use tidewire_store::{Batch, Kind, Store, StoreOptions, TableName, Value};
 
 use crate::{Node, until};
@@ -60,8 +60,8 @@ fn a_write_to_one_recorder_is_replicated_to_all() {
     }
     let key = Key { text: "once".into(), body: Some(1) };
     let once = |store: &Store| store.write_once(&mut row(store, "once", 1), key.clone()).unwrap();
-    assert_eq!(once(&first.store), Some(Told::Written));
-    assert_eq!(once(&second.store), Some(Told::Before(Some(1))));
+    assert_eq!(once(&first.store), Some(WriteOutcome::Written));
+    assert_eq!(once(&second.store), Some(WriteOutcome::Before(Some(1))));
     second.store.drop_table(&TableName::new("old")).unwrap();
     first.store.create_database("plant").unwrap();
     for node in [&first, &second] {

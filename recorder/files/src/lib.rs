@@ -1,5 +1,7 @@
 //! Import and export: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`import`] adds a file of messages to a recording, [`export`] writes topics to one. [`rows`] imports tabular files.
 //!
 //! ```

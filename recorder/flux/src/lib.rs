@@ -1,5 +1,7 @@
 //! Flux, the query language of InfluxDB 2: the commonly used subset.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`execute`] parses and evaluates a query, reads the data through InfluxQL statements that the caller runs, and
 //! writes the annotated CSV that InfluxDB 2 clients read. `syntax` has the lexer, parser and AST. `evaluate` turns the
 //! AST into streams, `source` pushes down what InfluxQL can do, and `transform` applies the rest in memory.

@@ -1,5 +1,7 @@
 //! InfluxQL, the query language of InfluxDB 1: parser, planner and executor.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! The caller supplies the data through the traits [`Source`] and [`Table`]. [`parse()`] turns a query into
 //! [statements](statement), [`run()`] executes one of them, and [`result::json`] writes results as InfluxDB does.
 //! Statements that change something are parsed for the caller to carry out; [`affected`] finds what a `DELETE` selects.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidewire_store::agree::Agree;
+use tidewire_store::replication::Replicator;
 
 use crate::continuous::{ContinuousQuery, TimedRow};
 use crate::distributed::{DataLocation, PeerListener, Peers};
@@ -59,7 +59,7 @@ impl Engine {
 
     #[doc(hidden)]
     #[deprecated(note = "use `with_replicator`")]
-    pub fn borrow_from(self, replicator: Arc<dyn Agree>) -> Self {
+    pub fn borrow_from(self, replicator: Arc<dyn Replicator>) -> Self {
         self.with_replicator(replicator)
     }
 

@@ -1,5 +1,7 @@
 //! Replays a recording onto the bus, with the recorded timing, bytes, keys and QoS.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! Payloads are passed through without decoding; only the `rows` of tables are encoded as samples again. Start at
 //! [`run`]: `plan` decides what is played, `pace` when, and `play` writes it through a `publisher` for each topic. `controller`
 //! executes the commands of [`Controls`] and of remote programs. [`Timeline`] offers the recording in time order to

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tidewire_idl::Sample;
-use tidewire_store::{Gate, Inspect, Rollup, Store, StoreError, TopicMeta};
+use tidewire_store::{Inspect, Rollup, Store, StoreError, TopicMeta, WriteHook};
 use tidewire_table::{
     Batch, Cells, Column, Kind, Registry, Rows as Coming, Table, TableName, Value,
 };
@@ -247,7 +247,7 @@ impl RuleEngine {
     }
 }
 
-impl Gate for RuleEngine {
+impl WriteHook for RuleEngine {
     fn watches(&self, table: &TableName) -> bool {
         // Such databases are internal to the server.
         !table.database.starts_with('_')

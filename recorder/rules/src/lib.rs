@@ -1,8 +1,10 @@
 //! Ingest rules: validate and transform rows before they are recorded.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A YAML file specifies what to do with the rows of which tables ([`Rules`]). A [`RuleEngine`] applies it column by
-//! column, as the [write hook](tidewire_store::Gate) of a store. Rejected rows go to the table [`QUARANTINE`], with the
-//! reason. `rule` has a file for each kind of rule; the user manual is `docs/rules.md`.
+//! column, as the [write hook](tidewire_store::WriteHook) of a store. Rejected rows go to the table [`QUARANTINE`], with the
+//! reason. `rule` has a file for each kind of rule; the user manual is `docs/guides/rules.md`.
 
 mod bundle;
 mod counters;

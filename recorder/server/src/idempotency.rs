@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use tidewire_influxql::{Options, Value as Cell, parse};
-use tidewire_query::influx::Influx;
-use tidewire_store::agree::{Key, Told};
+use tidewire_query::influxql::Influx;
+use tidewire_store::replication::{Key, WriteOutcome};
 use tidewire_store::tables::Policy;
 use tidewire_store::{Batch, DATABASE, Kind, POLICY, Store, TableName, Value};
 
@@ -194,7 +194,7 @@ impl KeyGuard<'_> {
         // In a cluster, the replicator tracks the keys.
         let key = Key { text: self.key.to_string(), body: checksum };
         if let Some(outcome) = store.write_once(&mut batch, key)? {
-            let before = if let Told::Before(before) = outcome { before } else { checksum };
+            let before = if let WriteOutcome::Before(before) = outcome { before } else { checksum };
             self.written = Some(Written { seq: 0, checksum: before });
             let same = checksum.zip(before).is_none_or(|(checksum, before)| checksum == before);
             return if same { Ok(()) } else { Err(key_conflict()) };

@@ -1,8 +1,10 @@
 //! The server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and Prometheus APIs.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! [`Server`] serves an open [`Store`](tidewire_store::Store) until it is stopped. A request passes `auth`
 //! (authentication and authorization) and `admission` (concurrency and memory limits) on its way to a handler in
-//! `routes`, which has a file for each URL path. The user manual is `docs/server.md`.
+//! `routes`, which has a file for each URL path. The user manual is `docs/reference/http.md`.
 //!
 //! ```
 //! use std::io::{Read, Write};

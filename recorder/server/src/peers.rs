@@ -6,9 +6,9 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_query::{Engine, Home, Others, QueryError};
+use tidewire_query::{Engine, Home, Peers, QueryError};
 use tidewire_store::Store;
-use tidewire_store::agree::{Agree, Member};
+use tidewire_store::replication::{Member, Replicator};
 
 /// How long the list of peers is cached.
 const PEER_CACHE_TTL: Duration = Duration::from_secs(5);
@@ -20,7 +20,7 @@ const MAX_LOG_LAG: u64 = 1000;
 struct ClusterPeers {
     /// IMPORTANT: running queries must not keep the store open.
     store: Weak<Store>,
-    peers: Arc<dyn Agree>,
+    peers: Arc<dyn Replicator>,
     places: Mutex<Option<(Instant, Vec<String>)>>,
 }
 
@@ -34,7 +34,7 @@ pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryErr
     Ok(engine)
 }
 
-impl Others for ClusterPeers {
+impl Peers for ClusterPeers {
     fn places(&self) -> Vec<String> {
         let known = self.places.lock().clone();
         if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < PEER_CACHE_TTL) {

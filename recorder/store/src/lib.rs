@@ -5,7 +5,7 @@
 //! retention removes old ones.
 //!
 //! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and [`fn@verify`] checks it.
-//! `docs/format.md` has the bytes on disk, and shows why a crash loses nothing that was acknowledged.
+//! `docs/reference/file-formats.md` has the bytes on disk, and shows why a crash loses nothing that was acknowledged.
 //!
 //! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`, `catalog`, `index`, `samples`,
 //! `v1`, `rows`, `recovery`, `reader`, `engine`, `rollups`, `maintenance`, `deletion`, `replication`, `store`, `load`.

@@ -1,4 +1,4 @@
-//! The bytes on disk, as `docs/format.md` draws them. A change here is a new format version.
+//! The bytes on disk, as `docs/reference/file-formats.md` draws them. A change here is a new format version.
 
 use std::fs;
 

@@ -1,7 +1,9 @@
 //! Row tables: time series with tags and typed fields, in memory and in columnar files.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A [`Batch`] collects rows, a [`Run`] holds them sorted, [`wire`] encodes them for the journal, and [`part`] stores millions of them
-//! compressed in a file. [`Registry`] numbers tables, columns and series. Threads and file locks belong to the store. `docs/format.md`
+//! compressed in a file. [`Registry`] numbers tables, columns and series. Threads and file locks belong to the store. `docs/reference/file-formats.md`
 //! describes the bytes.
 
 mod batch;

@@ -1,9 +1,11 @@
 //! Tiered storage: old rows and samples of a recording as Parquet in an object store, which is a folder or a bucket.
 //!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//!
 //! A recording has [volumes](tidewire_store::volumes). [`offload`] writes one as objects, reads them back, compares,
 //! and only then deletes the local files. [`Mover`] does that in the background. For readers, `reader` and `fetch` rebuild
 //! a block file from an object when a query needs it, and cache it. Start at `offload.rs`; `format` defines the objects'
-//! format, and the user manual is `docs/tiers.md`.
+//! format, and the user manual is `docs/guides/tiers.md`.
 //!
 //! ```
 //! use std::sync::Arc;

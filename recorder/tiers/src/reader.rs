@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tidewire_store::TableName;
-use tidewire_store::volumes::{Content, Lend, Loan, Loans, Removal};
+use tidewire_store::volumes::{Content, Loan, Loans, RemoteVolumes, Removal};
 
 use crate::fetch::{Fetcher, RemoteObject};
 use crate::heads::Heads;
@@ -35,12 +35,12 @@ static INSTANCES: Mutex<Vec<Weak<Tiers>>> = Mutex::new(Vec::new());
 
 /// Registers tiered storage in this process, so that every reader finds moved data.
 pub fn install() {
-    tidewire_store::volumes::lend_by(remote_volumes);
+    tidewire_store::volumes::set_remote_finder(remote_volumes);
 }
 
 /// Access to the volumes that a recording has moved, if it has moved any.
-pub fn remote_volumes(dir: &Path) -> Option<Arc<dyn Lend>> {
-    dir.join(FOLDER).is_dir().then(|| Tiers::of(dir) as Arc<dyn Lend>)
+pub fn remote_volumes(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
+    dir.join(FOLDER).is_dir().then(|| Tiers::of(dir) as Arc<dyn RemoteVolumes>)
 }
 
 impl Tiers {
@@ -99,7 +99,7 @@ impl Tiers {
     }
 }
 
-impl Lend for Tiers {
+impl RemoteVolumes for Tiers {
     fn borrow(&self, volume: u64) -> Result<Loans, String> {
         self.loans(volume).map_err(|error| error.to_string())
     }

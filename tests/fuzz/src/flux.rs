@@ -1,7 +1,7 @@
 //! Flux queries.
 
-use tidewire_flux::{FluxError, Question, answer};
-use tidewire_influxql::answer::{Answer, Series};
+use tidewire_flux::{FluxError, Question, execute};
+use tidewire_influxql::result::{Answer, Series};
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, run as ask_influxql};
 
@@ -32,7 +32,7 @@ pub fn run(data: &[u8]) {
     };
     bounded(data.len(), || {
         if let Err(FluxError::Invalid { line: line @ 1.., column, message, .. }) =
-            answer(&request, &options, &mut ask, &mut Vec::new())
+            execute(&request, &options, &mut ask, &mut Vec::new())
         {
             let line = request.text().split('\n').nth(line - 1).unwrap_or_default();
             assert!(column <= line.chars().count() + 1, "{column}: {message}");

@@ -9,7 +9,7 @@ pub fn run(data: &[u8]) {
     bounded(data.len(), || is_message(data));
 }
 
-/// One of each kind, as `docs/sites.md` draws them.
+/// One of each kind, as `docs/reference/file-formats.md` draws them.
 pub fn seeds() -> Vec<Vec<u8>> {
     let about = br#"{"id":1,"born":1,"way":["mine"],"in_order":false,"topic":{"name":"t","type_name":"T","keyed":true,"qos":{}}}"#;
     let entry = [&[0x1c, 2, 2, 2, 0][..], &[1; 32], b"\x01p\x04\0\x01\0\0"].concat();

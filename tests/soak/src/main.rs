@@ -1,7 +1,7 @@
 //! Soak test of the bus: writers and readers run in separate processes that are killed, stopped and restarted at random, and
 //! their sample counts must match.
 //!
-//! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of them. `docs/testing.md` lists the
+//! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of them. `docs/guides/testing.md` lists the
 //! invariants. [`day`] is a soak test of the server's tiering, rollups and retention.
 
 mod day;

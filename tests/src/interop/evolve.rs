@@ -3,7 +3,7 @@ use tidewire_qos::Qos;
 
 use super::exchange::{default_like, write};
 use super::{Load, Meeting, Vendor, Work, assert_same, by_instance, in_encoding, option, take};
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// Sample number `i` of `written`, as a reader of version `read` sees it.
 fn seen(written: &Work, read: &Work, i: u32) -> Value {
@@ -35,7 +35,7 @@ pub fn we_read_another_version(
     let create = format!("writer w evolution {} {}", theirs.word, option(load.encoding));
     peer.tell(&create, "created");
     peer.tell("await w 1", "matched");
-    reader.wait_for_writers(1, PATIENCE).expect("their writer is found");
+    reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
     peer.tell(&format!("write w 0 {}", load.count), "written");
     let samples = take(&reader, load.count as usize);
     let got = by_instance(&ours, samples.iter().map(|sample| ours.decode(&sample.payload)));
@@ -61,7 +61,7 @@ pub fn they_read_another_version(
     let peer = &meeting.peer;
     let create = format!("reader r evolution {} {}", theirs.word, option(load.encoding));
     peer.tell(&create, "created");
-    writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.tell("await r 1", "matched");
     for i in 0..load.count {
         write(&writer, &ours.payload(i, 0, load.encoding));

@@ -6,7 +6,7 @@ use tidewire_idl::Encoding;
 use tidewire_qos::{Qos, Reliability};
 
 use super::{Meeting, Vendor, Work, assert_same, by_instance, in_encoding, option, take};
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// How many bytes the encapsulation header takes (RTPS 2.5, 10.2).
 const ENCAPSULATION: usize = 4;
@@ -69,10 +69,10 @@ pub fn theirs(meeting: &Meeting, work: &Work, load: Load) {
     let peer = &meeting.peer;
     peer.tell(&format!("writer w {topic} {} {}", work.word, option(load.encoding)), "created");
     peer.tell("await w 1", "matched");
-    reader.wait_for_writers(1, PATIENCE).expect("their writer is found");
+    reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
     peer.send(&format!("write w 0 {} size={}", load.count, load.size));
     let samples = take(&reader, load.count as usize);
-    peer.answer("written", PATIENCE);
+    peer.answer("written", TIMEOUT);
     check(work, &samples, load);
     assert_eq!(reader.lost(), 0);
     peer.tell("close w", "closed");
@@ -156,13 +156,13 @@ pub fn ours(meeting: &Meeting, work: &Work, load: Load) {
     let writer = meeting.writer(work, &topic, &in_encoding(reliable_qos(), load.encoding));
     let peer = &meeting.peer;
     peer.tell(&format!("reader r {topic} {} {}", work.word, option(load.encoding)), "created");
-    writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.tell("await r 1", "matched");
     for i in 0..load.count {
         write(&writer, &work.payload(i, load.size, load.encoding));
     }
     // Lost fragments are repaired a few at a time.
-    let timeout = if load.size > 1 << 20 { 4 * PATIENCE } else { PATIENCE };
+    let timeout = if load.size > 1 << 20 { 4 * TIMEOUT } else { TIMEOUT };
     let printed: Vec<Value> = (0..load.count).map(|_| peer.answer("received", timeout)).collect();
     let got = by_instance(work, printed.iter().map(|line| line["value"].clone()));
     let wanted = by_instance(work, (0..load.count).map(|i| work.json(i, load.size)));
@@ -179,7 +179,7 @@ pub fn ours(meeting: &Meeting, work: &Work, load: Load) {
 /// # Panics
 /// The queue stays full.
 pub fn write(writer: &RawWriter, payload: &[u8]) {
-    for _ in 0..PATIENCE.as_secs() {
+    for _ in 0..TIMEOUT.as_secs() {
         match writer.write(payload, now_ns(), None) {
             Ok(()) => return,
             Err(WriteError::Timeout { .. }) => std::thread::yield_now(),

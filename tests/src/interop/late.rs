@@ -7,7 +7,7 @@ use tidewire_qos::{Durability, History, Qos};
 
 use super::exchange::write;
 use super::{Meeting, Vendor, Work, assert_same, by_instance, take};
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 const WRITTEN: u32 = 60;
 const DEPTH: usize = 3;
@@ -57,7 +57,7 @@ pub fn late_joiners_get_history(vendor: Vendor, word: &'static str) {
         write(&writer, &work.payload(i, 0, Encoding::XCDR1));
     }
     peer.tell(&format!("reader late our_past {word} transient_local"), "created");
-    writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     // A reader may receive one instance after the other; each ends with its newest sample.
     let all = by_instance(&work, (0..WRITTEN).map(|i| work.json(i, 0)));
     let mut printed = BTreeMap::<String, Vec<Value>>::new();
@@ -107,7 +107,7 @@ fn their_disposes(meeting: &Meeting, work: &Work) {
     let reader = meeting.reader(work, "theirs", &Qos::reliable());
     peer.tell(&format!("writer w theirs {word}"), "created");
     peer.tell("await w 1", "matched");
-    reader.wait_for_writers(1, PATIENCE).expect("their writer is found");
+    reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
     peer.tell("write w 0 3 size=0", "written");
     let hashes: BTreeMap<String, KeyHash> = take(&reader, 3)
         .iter()
@@ -131,7 +131,7 @@ fn our_disposes(meeting: &Meeting, work: &Work, last: bool) {
     let keys = KeyReader::new(&work.ty).expect("a type with a key");
     let writer = meeting.writer(work, "ours", &Qos::reliable());
     peer.tell(&format!("reader r ours {}", work.word), "created");
-    writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.tell("await r 1", "matched");
     for i in 0..3 {
         write(&writer, &work.payload(i, 0, Encoding::XCDR1));
@@ -145,7 +145,7 @@ fn our_disposes(meeting: &Meeting, work: &Work, last: bool) {
     let (key, hash) = (keys.key_payload(&payload), keys.key_hash(&payload));
     let (key, hash) = (key.expect("a key"), hash.expect("a key hash"));
     writer.dispose(&key, Some(hash), now_ns()).expect("disposed");
-    let gone = peer.answer("gone", PATIENCE);
+    let gone = peer.answer("gone", TIMEOUT);
     assert_eq!(gone["state"], "disposed", "{gone}");
     assert_eq!(work.key(&gone["key"]), work.key(&work.json(1, 0)), "{gone}");
     write(&writer, &payload);

@@ -30,7 +30,7 @@ pub use ros::{a_ros_talker_is_understood, we_talk_to_a_ros_listener};
 pub use tools::{the_tools_serve_their_topics, unknown_types_are_recorded_and_replayed};
 pub use work::{Work, octets, pattern};
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// A Tidewire participant and a vendor's program in a private domain.
 pub struct Meeting {
@@ -118,7 +118,7 @@ pub fn take(reader: &RawReader, count: usize) -> Vec<Sample> {
             heard = Instant::now();
         }
         let (came, lost) = (samples.len(), reader.lost());
-        assert!(heard.elapsed() < PATIENCE, "only {came} of {count} samples came, {lost} lost");
+        assert!(heard.elapsed() < TIMEOUT, "only {came} of {count} samples came, {lost} lost");
     }
     samples
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Child, PATIENCE, root};
+use crate::{Child, TIMEOUT, root};
 
 /// Another vendor's DDS in C or C++, with a program in `tests/interop/native`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -222,7 +222,7 @@ impl NativePeer {
     /// The response is wrong or missing.
     pub fn tell(&self, command: &str, answer: &str) -> Value {
         self.send(command);
-        self.answer(answer, PATIENCE)
+        self.answer(answer, TIMEOUT)
     }
 
     /// The next line with this `event`, skipping any samples before it.
@@ -244,7 +244,7 @@ impl NativePeer {
     /// # Panics
     /// Fewer arrive.
     pub fn received(&self, count: usize) -> Vec<Value> {
-        (0..count).map(|_| self.answer("received", PATIENCE)).collect()
+        (0..count).map(|_| self.answer("received", TIMEOUT)).collect()
     }
 
     /// The output that has not been read yet.
@@ -259,7 +259,7 @@ impl NativePeer {
     /// It fails, or hangs.
     pub fn quit(mut self) {
         self.send("quit");
-        let status = self.child.wait(PATIENCE);
+        let status = self.child.wait(TIMEOUT);
         assert!(status.success(), "the peer ended with {status}");
     }
 }

@@ -6,7 +6,7 @@ use tidewire_qos::Qos;
 
 use super::tools::{interrupt, recorded, run, run_json};
 use super::{Vendor, participant};
-use crate::{Child, PATIENCE, text, tidewire, until};
+use crate::{Child, TIMEOUT, text, tidewire, until};
 
 impl Vendor {
     /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
@@ -103,7 +103,7 @@ fn talker(vendor: Vendor) {
     std::thread::sleep(std::time::Duration::from_millis(500));
     peer.tell("write chatter 0 20 gap_us=1000", "written");
     for i in 0..20 {
-        let line: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
         assert_eq!(line["value"], json!({ "data": format!("Hello World: {i}") }));
     }
     until("all samples are recorded", || recorded(&dir, "rt/chatter").len() >= 20);
@@ -118,7 +118,7 @@ fn talker(vendor: Vendor) {
     ));
     peer.tell("await imu 1", "matched");
     peer.tell("write imu 0 300 gap_us=5000", "written");
-    let line: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+    let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
     let imu = &line["value"];
     let i = imu["header"]["stamp"]["sec"].as_i64().unwrap_or(-1);
     assert!(i >= 0, "{line}");
@@ -143,7 +143,7 @@ pub fn we_talk_to_a_ros_listener(vendor: Vendor) {
     let topic = RawTopic::new("rt/chatter", &string.name, false);
     let writer = bus.raw_writer(&topic, &Qos::reliable()).expect("a writer");
     peer.tell("reader r rt/chatter String keep_last=10", "created");
-    writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
+    writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
     peer.tell("await r 1", "matched");
     for i in 0..20 {
         let json = json!({ "data": format!("Hello ROS: {i}") });

@@ -8,7 +8,7 @@ use tidewire_store::StoreReader;
 
 use super::exchange::assert_bytes;
 use super::{Vendor, Work, assert_same, by_instance};
-use crate::{Child, PATIENCE, root, text, tidewire, until};
+use crate::{Child, TIMEOUT, root, text, tidewire, until};
 use tidewire_bus::testing::free_domain;
 
 /// Runs the binary to its end.
@@ -61,7 +61,7 @@ pub fn record(domain: u16, topic: &str, dir: &Path, types: Option<&Path>) -> Chi
 /// It fails.
 pub fn interrupt(mut recorder: Child) {
     recorder.signal(libc::SIGINT);
-    let status = recorder.wait(PATIENCE);
+    let status = recorder.wait(TIMEOUT);
     assert!(status.success(), "record ended with {status}");
 }
 
@@ -114,7 +114,7 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
     ));
     peer.tell("write w 0 20", "written");
     let values = (0..20).map(|_| {
-        let line: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
         line["value"].clone()
     });
     let wanted = by_instance(&work, (0..20).map(|i| work.json(i, 0)));

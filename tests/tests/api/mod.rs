@@ -40,8 +40,11 @@ fn lines(text: &str) -> Items {
 
 #[test]
 fn public_rust_items_stay() {
+    // Internal crates keep what they have released, and promise nothing more.
+    let released = lines(&std::fs::read_to_string(root().join("tests/api/rust.txt")).unwrap());
+    let all = rust::of_crates(root(), crate::architecture::workspace()).into_iter();
     let items: Vec<String> =
-        rust::of_crates(&root(), crate::architecture::workspace()).into_iter().collect();
+        all.filter(|it| rust::is_supported(it) || released.contains(it)).collect();
     check("rust.txt", &(items.join("\n") + "\n"), lines);
 }
 

@@ -15,12 +15,18 @@ use crate::modules::{
 };
 
 /// Crates that no program depends on.
-const INTERNAL: [&str; 3] = ["tests", ".ci", "launch/python"];
+const UNUSED: [&str; 3] = ["tests", ".ci", "launch/python"];
+
+/// Whether a path is in a crate that the manual teaches.
+pub fn is_supported(path: &str) -> bool {
+    let name = path.split(':').next().unwrap_or_default();
+    crate::architecture::SUPPORTED.contains(&name.replace('_', "-").as_str())
+}
 
 pub fn of_crates(root: &Path, crates: BTreeMap<String, String>) -> BTreeSet<String> {
     let mut tree = Modules::default();
     for (folder, name) in crates {
-        if !INTERNAL.iter().any(|it| folder.starts_with(it)) {
+        if !UNUSED.iter().any(|it| folder.starts_with(it)) {
             tree.add_crate(&name.replace('-', "_"), &root.join(folder).join("src"));
         }
     }
@@ -112,12 +118,9 @@ impl<'a> Index<'a> {
             let Some(item) = self.tree.find(path, name, MAX_HOPS) else { continue };
             let lines = [Some(&item), self.aliases.get(&item)].into_iter().flatten();
             let lines: Vec<&String> = lines.filter_map(|it| self.lines.get(it)).flatten().collect();
-            // Another crate's types and modules are listed there, unless they have moved there.
+            // A supported crate's types and modules are listed there.
             let is_function = lines.first().is_some_and(|line| line.starts_with('('));
-            if shown.split(':').next() != Some(&item[0])
-                && !is_function
-                && !self.released.contains_key(&item)
-            {
+            if shown.split(':').next() != Some(&item[0]) && is_supported(&item[0]) && !is_function {
                 continue;
             }
             found.extend(lines.iter().map(|line| format!("{seen_as}{line}")));

@@ -22,7 +22,7 @@ struct Load(Child);
 impl Drop for Load {
     fn drop(&mut self) {
         self.0.signal(libc::SIGTERM);
-        self.0.wait(PATIENCE);
+        self.0.wait(TIMEOUT);
     }
 }
 
@@ -55,13 +55,13 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
     let echo = Child::spawn(
         &mut scene.command(&format!("topic echo _tidewire/resources --json --domain {domain}")),
     );
-    let line = echo.line_where(PATIENCE, |line| line.contains("1 of 8 samples"));
+    let line = echo.line_where(TIMEOUT, |line| line.contains("1 of 8 samples"));
     assert!(line.contains(r#""node":"viewer""#) && line.contains("CPU"), "{line}");
     let page = read(&run.err)
         .lines()
         .find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
         .unwrap();
-    let shown = Said::of(
+    let shown = CommandOutput::of(
         Peer::python("steps.py").args([&page, "viewer\tshows\t1 of 4 samples\t1 of 8 samples"]),
     );
     assert!(Peer::program("chromium").is_none() || shown.code == Some(0), "{shown}");

@@ -48,7 +48,8 @@ fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
     assert!(status(pump, "VmLck") != "0 kB" && status(recorder, "VmLck") == "0 kB");
     let wakes = i32::from_ne_bytes(fs::read("/dev/cpu_dma_latency").unwrap().try_into().unwrap());
     assert!(wakes <= 250, "processors wake within {wakes} µs");
-    let io = |pid: u32| Said::of(Command::new("ionice").args(["-p", &pid.to_string()])).out;
+    let io =
+        |pid: u32| CommandOutput::of(Command::new("ionice").args(["-p", &pid.to_string()])).out;
     assert_eq!([io(recorder), io(eyes)], ["best-effort: prio 0\n", "best-effort: prio 7\n"]);
     let groups = [recorder, eyes].map(|pid| group(pid, "cpu"));
     let weights = groups.each_ref().map(|dir| {
@@ -122,7 +123,11 @@ fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
     until("it says what is missing", || lacks.iter().all(|it| read(&run.err).contains(it)));
     let (_, said, is_fine) = run.end();
     assert!(is_fine, "{said}");
-    scene.say("check run.yaml").fine().tells(&lacks).tells(&["run.yaml:7:", "LimitRTPRIO=20"]);
+    scene
+        .say("check run.yaml")
+        .succeeds()
+        .stderr_contains(&lacks)
+        .stderr_contains(&["run.yaml:7:", "LimitRTPRIO=20"]);
     let doctor = scene.say("doctor");
     assert!(
         ["warn  real-time priority", "warn  processor shares", "Delegate=yes"]
@@ -161,7 +166,7 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("host: edge", "declare it: `hosts: {edge:"),
     ] {
         scene.write("a.yaml", &format!("nodes:\n  pump: {{kind: pump, {keys}}}\n"));
-        scene.say("check a.yaml").fails(1).tells(&["a.yaml:2:", told]);
+        scene.say("check a.yaml").fails(1).stderr_contains(&["a.yaml:2:", told]);
     }
     for (host, told) in [
         ("edge: {}", "either `ssh` or `agent`"),
@@ -174,6 +179,6 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("local: {ssh: edge}", "cannot name a host"),
     ] {
         scene.write("a.yaml", &format!("hosts:\n  {host}\nnodes: {{pump: {{kind: pump}}}}\n"));
-        scene.say("check a.yaml").fails(1).tells(&["a.yaml:2:", told]);
+        scene.say("check a.yaml").fails(1).stderr_contains(&["a.yaml:2:", told]);
     }
 }

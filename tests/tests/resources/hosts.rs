@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{HOSTS, Mesh, Namespace, Peer, TwoHosts, Weather, free_port, root, text};
+use tidewire_tests::{HOSTS, Impairment, Mesh, Namespace, Peer, TwoHosts, free_port, root, text};
 
 use super::*;
 
@@ -20,7 +20,7 @@ impl Scene {
             &mut self
                 .on(host, &format!("agent --json --key edge.key --dir {name} --listen {address}")),
         );
-        assert!(agent.line(PATIENCE).contains(&format!("{address}:7350")));
+        assert!(agent.line(TIMEOUT).contains(&format!("{address}:7350")));
         agent
     }
 }
@@ -40,7 +40,7 @@ fn places(summary: &Value) -> Vec<String> {
 
 #[test]
 fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts() {
-    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    let Some(hosts) = TwoHosts::joined(Impairment::default()) else { return };
     let scene = Scene::new();
     let _agent = scene.agent(&hosts.right, "edge", HOSTS[1]);
     // The agent's folder has no model: it comes with the node. The pump shares no memory with the other host.
@@ -57,16 +57,18 @@ fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts(
     scene.write("run.yaml", &file);
 
     let other = Child::spawn(&mut scene.on(&hosts.left, "agent --key other.key"));
-    other.line_where(PATIENCE, |line| line.contains("127.0.0.1:7350, for this host only"));
-    Said::of(&mut scene.on(&hosts.left, "up run.yaml key:=other.key"))
+    other.line_where(TIMEOUT, |line| line.contains("127.0.0.1:7350, for this host only"));
+    CommandOutput::of(&mut scene.on(&hosts.left, "up run.yaml key:=other.key"))
         .fails(1)
-        .tells(&["nowhere to run", "has another key"]);
+        .stderr_contains(&["nowhere to run", "has another key"]);
     let mut stranger = hosts.left.enter(|| std::net::TcpStream::connect((HOSTS[1], 7350))).unwrap();
     stranger.write_all(b"{\"start\":{}}\n").unwrap();
     assert!(!scene.path("edge/was-here").exists());
 
-    let said =
-        Said::of(&mut scene.on(&hosts.left, "up run.yaml --json --latency --for 3s -o run")).fine();
+    let said = CommandOutput::of(
+        &mut scene.on(&hosts.left, "up run.yaml --json --latency --for 3s -o run"),
+    )
+    .succeeds();
     let summary = said.json();
     assert_eq!(places(&summary)[..2], ["plant/recorder edge 0", "plant/detector edge 0"]);
     let book =
@@ -80,12 +82,12 @@ fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts(
     assert!(scene.path("edge/was-here").exists() && !scene.path("run/plant").exists());
 
     fs::set_permissions(scene.path("edge.key"), Permissions::from_mode(0o644)).unwrap();
-    scene.say("check run.yaml").fails(1).tells(&["chmod 600"]);
+    scene.say("check run.yaml").fails(1).stderr_contains(&["chmod 600"]);
 }
 
 #[test]
 fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
-    let Some(mesh) = Mesh::of(3, Weather::default()) else { return };
+    let Some(mesh) = Mesh::of(3, Impairment::default()) else { return };
     let scene = Scene::new();
     let [a, b] = [1, 2].map(Mesh::address);
     let (_one, other) =
@@ -148,7 +150,7 @@ fn a_node_that_its_agent_has_stopped_in_a_short_silence_comes_back() {
     let scene = Scene::new();
     let agent =
         Child::spawn(&mut scene.command("agent --json --key edge.key --listen 127.0.0.1:0"));
-    let address = serde_json::from_str::<Value>(&agent.line(PATIENCE)).unwrap()["listen"].clone();
+    let address = serde_json::from_str::<Value>(&agent.line(TIMEOUT)).unwrap()["listen"].clone();
     let script = r#"trap "echo down >> life; exit 0" TERM; echo up >> life; sleep 600 & wait"#;
     let file = format!(
         "hosts: {{edge: {{agent: {address}, key: edge.key, timeout: 4s}}}}\nnodes: {{a: {{run: [sh, -c, '{script}'], host: edge}}}}"
@@ -168,12 +170,12 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
     let (scene, port) = (Scene::new(), free_port());
     let dir = text(scene.dir.path());
     for key in ["host", "user", "other"] {
-        Said::of(
+        CommandOutput::of(
             Command::new("ssh-keygen")
                 .args(["-q", "-t", "ed25519", "-N", "", "-f"])
                 .arg(scene.path(key)),
         )
-        .fine();
+        .succeeds();
     }
     let config = format!(
         "ListenAddress 127.0.0.1:{port}\nHostKey {dir}/host\nAuthorizedKeysFile {dir}/user.pub\nStrictModes no\nPidFile none\n"
@@ -204,9 +206,9 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
     scene
         .say("up run.yaml key:=other")
         .fails(1)
-        .tells(&["the host `edge` cannot be reached", "Permission denied"]);
-    scene.say("up run.yaml program:=nothing").fails(1).tells(&["nothing: not found"]);
-    let summary = scene.say("up run.yaml --json --for 2s").fine().json();
+        .stderr_contains(&["the host `edge` cannot be reached", "Permission denied"]);
+    scene.say("up run.yaml program:=nothing").fails(1).stderr_contains(&["nothing: not found"]);
+    let summary = scene.say("up run.yaml --json --for 2s").succeeds().json();
     assert_eq!(places(&summary), ["recorder local 0", "pump edge 0", "witness edge 0"]);
     assert!(
         summary["topics"].as_array().unwrap().iter().any(|it| it["queried"].as_u64() > Some(0)),

@@ -60,17 +60,20 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
             .is_sorted()
     );
 
-    assert_eq!(scene.say("latency run --json").fine().json(), summary["latency"]);
-    let table = scene.say("latency run").fine().out;
+    assert_eq!(scene.say("latency run --json").succeeds().json(), summary["latency"]);
+    let table = scene.say("latency run").succeeds().out;
     assert!(
         ["P99.99", "TOO LATE", "until it was on disk"].iter().all(|it| table.contains(it)),
         "{table}"
     );
     assert!(scene.read("run/latency.html").contains("<rect"));
-    let alone = scene.say("latency run/recorder --json --html alone.html").fine().json();
+    let alone = scene.say("latency run/recorder --json --html alone.html").succeeds().json();
     assert_eq!(find(&alone, &[("topic", "vibration")])["samples"], written);
     assert!(scene.read("alone.html").contains("vibration"));
-    scene.say("latency run/logs").fails(1).tells(&["neither the folder of a run nor a recording"]);
+    scene
+        .say("latency run/logs")
+        .fails(1)
+        .stderr_contains(&["neither the folder of a run nor a recording"]);
 }
 
 #[test]

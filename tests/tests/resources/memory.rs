@@ -57,7 +57,7 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
     };
     until("it listens", || page().is_some());
     let curl = |path: &str, words: &[&str]| {
-        Said::of(
+        CommandOutput::of(
             Command::new("curl")
                 .arg("-s")
                 .arg(page().unwrap() + path)
@@ -86,7 +86,7 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
     run.await_step("door memory");
     assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
     scene.write("small.yaml", "nodes: {door: {kind: serve, resources: {memory: 16MiB}}}");
-    scene.say("check small.yaml").fine().tells(&["with less than 128 MiB"]);
+    scene.say("check small.yaml").succeeds().stderr_contains(&["with less than 128 MiB"]);
 }
 
 #[test]

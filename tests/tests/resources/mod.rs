@@ -15,7 +15,7 @@ use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
-use tidewire_tests::{Child, PATIENCE, Said, binary, until};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, binary, until};
 
 const NOBODY: u32 = 65534;
 
@@ -63,8 +63,8 @@ impl Scene {
         command
     }
 
-    fn say(&self, words: &str) -> Said {
-        Said::of(&mut self.command(words))
+    fn say(&self, words: &str) -> CommandOutput {
+        CommandOutput::of(&mut self.command(words))
     }
 
     /// Whether `doctor` finds these things fine.
@@ -125,9 +125,9 @@ impl Run {
     fn await_step(&self, begins: &str) -> usize {
         let place = || self.steps().iter().position(|step| step.starts_with(begins));
         // A controller takes a second or more for each.
-        let deadline = std::time::Instant::now() + 4 * PATIENCE;
+        let deadline = std::time::Instant::now() + 4 * TIMEOUT;
         while place().is_none() && std::time::Instant::now() < deadline {
-            std::thread::sleep(PATIENCE / 600);
+            std::thread::sleep(TIMEOUT / 600);
         }
         place().unwrap_or_else(|| panic!("no `{begins}` in {:#?}", self.steps()))
     }
@@ -157,8 +157,8 @@ impl Run {
     /// Its summary, what it has said besides, and whether it ended well.
     fn end(mut self) -> (Value, String, bool) {
         self.launcher.signal(libc::SIGINT);
-        let lines = self.launcher.rest(2 * PATIENCE);
-        let (is_fine, said) = (self.launcher.wait(PATIENCE).success(), read(&self.err));
+        let lines = self.launcher.rest(2 * TIMEOUT);
+        let (is_fine, said) = (self.launcher.wait(TIMEOUT).success(), read(&self.err));
         (serde_json::from_str(lines.last().expect(&said)).unwrap(), said, is_fine)
     }
 }

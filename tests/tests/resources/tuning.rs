@@ -26,7 +26,7 @@ fn pump(domain: u16) -> Launched {
 fn stop(mut node: Launched) -> Value {
     node.tell(&json!({"stop": "drain"}));
     let last = node.hear("final", |_| true);
-    assert!(node.child.wait(PATIENCE).success());
+    assert!(node.child.wait(TIMEOUT).success());
     last
 }
 

@@ -10,9 +10,9 @@ fn messages_of_one_time_keep_the_order_of_the_file() {
     let scratch = tempfile::tempdir().unwrap();
     let (file, copy) = (bag(scratch.path(), "ties"), scratch.path().join("copy.mcap"));
     let dir = scratch.path().join("run");
-    say(&["import", &file, "-d", text(&dir)]).fine();
+    say(&["import", &file, "-d", text(&dir)]).succeeds();
     let exported = |more: &[&str]| -> Vec<u32> {
-        say(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).fine();
+        say(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).succeeds();
         let read = python("mcap_peer.py", &["read", text(&copy)]);
         read.iter().map(|it| it["value"]["data"].as_str().unwrap().parse().unwrap()).collect()
     };
@@ -24,7 +24,8 @@ fn messages_of_one_time_keep_the_order_of_the_file() {
 fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)]).tells(&["does not fit"]);
+    say(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)])
+        .stderr_contains(&["does not fit"]);
     let line = sql(&dir, r#"SELECT level, msg FROM "/rosout""#);
     assert_eq!(line, json!([{ "level": 20, "msg": "hello" }]));
 }
@@ -33,8 +34,8 @@ fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
 fn retention_keeps_the_static_transforms() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).fine();
-    say(&["compact", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).succeeds();
+    say(&["compact", text(&dir)]).succeeds();
     let count =
         |topic: &str| sql(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
     let _server = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--keep", "/*=1d"]);
@@ -46,7 +47,7 @@ fn retention_keeps_the_static_transforms() {
 fn a_part_of_a_bag_has_the_static_transforms() {
     let scratch = tempfile::tempdir().unwrap();
     let (dir, part) = (scratch.path().join("run"), scratch.path().join("part"));
-    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).succeeds();
     say(&[
         "export",
         "-d",
@@ -57,7 +58,7 @@ fn a_part_of_a_bag_has_the_static_transforms() {
         "--from",
         "2023-11-14T22:13:21Z",
     ])
-    .fine();
+    .succeeds();
     let topics: Vec<Value> =
         python("bag_peer.py", &["read", text(&part)]).iter().map(|it| it[0].clone()).collect();
     assert_eq!(topics, ["/tf_static", "/tf_static", "/chatter"]);
@@ -95,7 +96,7 @@ fn the_shipped_messages_have_the_hashes_of_ros() {
 fn every_query_language_takes_the_name_that_ros_has_for_a_topic() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
     let web = Web::serve(&dir);
     let count = r#"SELECT count(data) FROM "/chatter""#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)

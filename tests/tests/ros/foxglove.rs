@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, Peer, Web, free_port, say, text};
+use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_port, say, text};
 
 use super::{ask, bag, on};
 
@@ -31,13 +31,13 @@ fn handshake(web: &Web, path: &str, origin: &str) -> u16 {
 fn connect(url: &str, topics: &[&str]) -> (Child, Value) {
     let client =
         Child::spawn(Peer::python("foxglove_peer.py").arg(format!("ws://{url}")).args(topics));
-    let ready = client.event("ready", PATIENCE);
+    let ready = client.event("ready", TIMEOUT);
     (client, ready)
 }
 
 /// The topic and the value of each of the next messages.
 fn messages(client: &Child, count: usize) -> Vec<Value> {
-    let next = |_| client.event("message", PATIENCE);
+    let next = |_| client.event("message", TIMEOUT);
     (0..count).map(next).map(|it| json!([it["topic"], it["value"]])).collect()
 }
 
@@ -70,7 +70,7 @@ fn a_client_gets_live_topics_and_what_is_latched() {
 fn a_recording_is_played_with_seeking() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
     let web = Web::serve(&dir);
     let (client, ready) = connect(&web.http, &["/chatter", "/tf_static"]);
     assert_eq!(ready["server"]["dataEndTime"], json!({ "sec": 1_700_000_001, "nsec": 0 }));
@@ -78,7 +78,7 @@ fn a_recording_is_played_with_seeking() {
     assert_eq!(messages(&client, 1), std::slice::from_ref(&latched));
     client.say("play");
     assert_eq!(messages(&client, 20), texts(1..21));
-    client.event("ended", PATIENCE);
+    client.event("ended", TIMEOUT);
 
     // A seek brings the last message of each topic.
     let time = START + 725_000_000;
@@ -97,14 +97,14 @@ fn a_recording_is_played_with_seeking() {
 fn tokens_and_origins_apply() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
     let web = Web::serve(&dir);
     assert_eq!(handshake(&web, "/", "https://app.foxglove.dev"), 101);
     assert_eq!(handshake(&web, "/", "https://example.com"), 403);
     assert_eq!(handshake(&web, "/?p=tw_guessed", "https://example.com"), 401);
 
     let add = ["token", "add", "viewer", "-d", text(&dir), "--json", "--read", "/chat*"];
-    let token = say(&add).fine().json()["token"].take();
+    let token = say(&add).succeeds().json()["token"].take();
     let path = format!("/?p={}", token.as_str().unwrap());
     assert_eq!(handshake(&web, &path, "https://example.com"), 101);
     let (_client, ready) = connect(&format!("{}{path}", web.http), &[]);

@@ -9,7 +9,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Backend, Participant, RawTopic, now_ns};
 use tidewire_idl::{Codec, Encoding};
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, PATIENCE, Peer, Said, free_port, say, text, tidewire, until};
+use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, free_port, say, text, tidewire, until};
 
 const TOPICS: [&str; 6] = ["/chatter", "/imu", "/joint_states", "/custom", "/camera", "/tf_static"];
 
@@ -45,21 +45,21 @@ fn on(domain: u16, args: &[&str]) -> Command {
 
 fn ask(node: &Child, command: &str, event: &str) -> Value {
     node.say(command);
-    node.event(event, 2 * PATIENCE)
+    node.event(event, 2 * TIMEOUT)
 }
 
 fn stop(mut program: Child) {
     program.signal(libc::SIGINT);
-    assert!(program.wait(PATIENCE).success());
+    assert!(program.wait(TIMEOUT).success());
 }
 
 fn sql(dir: &Path, statement: &str) -> Value {
-    say(&["query", "-d", text(dir), "--json", statement]).fine().json()
+    say(&["query", "-d", text(dir), "--json", statement]).succeeds().json()
 }
 
 /// The lines of JSON that a script of `tests/interop` prints.
 fn python(script: &str, args: &[&str]) -> Vec<Value> {
-    let said = Said::of(Peer::python(script).args(args)).fine();
+    let said = CommandOutput::of(Peer::python(script).args(args)).succeeds();
     said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -123,12 +123,12 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     let custom = r#"SELECT point, sum(alignment_check) n FROM "/custom" GROUP BY point"#;
     assert_eq!(sql(&dir, custom), json!([{ "point": "/robot", "n": 190 }]));
     assert_exports_open(&dir, &sent);
-    let listed = say(&["info", text(&dir), "--json"]).fine().out;
+    let listed = say(&["info", text(&dir), "--json"]).succeeds().out;
     assert!(!listed.contains("\"rq/") && !listed.contains("\"rr/"), "{listed}");
 
     ask(&robot, "silence", "silent");
     let listener = Peer::ros(release, domain, &[&["listener"], &TOPICS[..]].concat());
-    Said::of(&mut on(domain, &["replay", text(&dir)])).fine();
+    CommandOutput::of(&mut on(domain, &["replay", text(&dir)])).succeeds();
     assert_heard(&listener, &TOPICS, &sent);
     call(&panel);
     let calls = ask(&robot, "calls", "calls");
@@ -138,7 +138,7 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
 /// In `mcap-ros2-support` and in `rosbags`, with nothing but the definitions in the files.
 fn assert_exports_open(dir: &Path, sent: &Value) {
     let (file, bag) = (dir.with_extension("mcap"), dir.with_file_name("bag"));
-    say(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).fine();
+    say(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).succeeds();
     let read = python("bag_peer.py", &["read", text(&bag)]);
     for topic in TOPICS {
         let own: Vec<&Value> = read.iter().filter(|message| message[0] == topic).collect();
@@ -146,11 +146,11 @@ fn assert_exports_open(dir: &Path, sent: &Value) {
         assert!(own[0][2].as_str().unwrap().starts_with("RIHS01_"), "{}", own[0]);
     }
     let (again, feedback) = (dir.with_file_name("again"), "/count/_action/feedback");
-    say(&["import", text(&bag), "-d", text(&again)]).fine();
+    say(&["import", text(&bag), "-d", text(&again)]).succeeds();
     let all = format!(r#"SELECT * FROM "{feedback}""#);
     assert_eq!(sql(&again, &all), sql(dir, &all));
     let topics = ["--topic", "/custom", "--topic", "/imu"];
-    say(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).fine();
+    say(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).succeeds();
     let read = python("mcap_peer.py", &["read", text(&file)]);
     let values = |topic| read.iter().filter(move |it| it["topic"] == topic).map(|it| &it["value"]);
     assert_eq!(json!(values("/imu").collect::<Vec<_>>()), sent["/imu"]);
@@ -166,7 +166,7 @@ fn a_robot_that_keeps_to_localhost_is_found(release: &str) {
         .env("ROS_AUTOMATIC_DISCOVERY_RANGE", "LOCALHOST")
         .env_remove("FASTDDS_BUILTIN_TRANSPORTS");
     let robot = Child::spawn(&mut robot);
-    robot.event("ready", PATIENCE);
+    robot.event("ready", TIMEOUT);
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
     let sent = ask(&robot, "publish /chatter", "published")["messages"].take();
     stop(recorder);
@@ -185,7 +185,7 @@ fn recorded_requests_are_replayed_only_by_name() {
     // What a client sends. A real one sends nothing while a recorder reads its requests.
     let topic = RawTopic::new("rq/brakeRequest", "std_srvs::srv::dds_::SetBool_Request_", false);
     let client = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
-    client.wait_for_readers(2, PATIENCE).unwrap();
+    client.wait_for_readers(2, TIMEOUT).unwrap();
     client.write(b"\0\x01\0\0\x01\0\0\0", now_ns(), None).unwrap();
     let calls = || ask(&robot, "calls", "calls")["calls"].as_array().unwrap().len();
     until("the service is called", || calls() == 1);
@@ -197,12 +197,14 @@ fn recorded_requests_are_replayed_only_by_name() {
         [&[][..], &["--topics", "*"], &["--regex", "."], &["--regex", "rq/other|brake|tf"]]
     {
         let replay = [&["replay", text(&dir), "--wait", "0.5"], patterns].concat();
-        Said::of(&mut on(domain, &replay)).fine().tells(&["not played", "'rq/*'"]);
+        CommandOutput::of(&mut on(domain, &replay))
+            .succeeds()
+            .stderr_contains(&["not played", "'rq/*'"]);
     }
     assert_eq!(calls(), 1);
     for (expected, named) in [(2, ["--topics", "rq/*"]), (3, ["--regex", "other|rq/brake"])] {
         let replay = [&["replay", text(&dir), "--wait", "30"], &named[..]].concat();
-        Said::of(&mut on(domain, &replay)).fine();
+        CommandOutput::of(&mut on(domain, &replay)).succeeds();
         until("the service is called again", || calls() == expected);
     }
 }
@@ -260,7 +262,7 @@ fn sequences_of_rust_programs_and_topic_pub_arrive(release: &str) {
             let codec = Codec::new(&ty).unwrap();
             let raw = RawTopic::new(format!("rt{topic}"), &ty.name, false);
             let writer = bus.raw_writer_of(&raw, &ty, &Qos::reliable()).unwrap();
-            writer.wait_for_readers(1, PATIENCE).unwrap();
+            writer.wait_for_readers(1, TIMEOUT).unwrap();
             let value = codec.value_from_json(written).unwrap();
             writer
                 .write(&codec.encode(&value, Encoding::default()).unwrap(), now_ns(), None)
@@ -270,7 +272,7 @@ fn sequences_of_rust_programs_and_topic_pub_arrive(release: &str) {
     }
     let (ty, message) = ("sensor_msgs/msg/JointState", joints.to_string());
     let publish = ["topic", "pub", "--ros", topics[0], ty, &message, "--once", "--wait", "1"];
-    Said::of(&mut on(domain, &publish)).fine();
+    CommandOutput::of(&mut on(domain, &publish)).succeeds();
     note(topics[0], &joints);
 }
 

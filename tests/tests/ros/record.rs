@@ -33,7 +33,7 @@ fn a_rate_limit_for_a_misspelled_topic_is_reported() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let (domain, dir) = (domain.to_string(), scratch.path().join("run"));
     let options = ["--max-hz", "/scna:=1", "--for", "1s", "--domain", &domain, "-o", text(&dir)];
-    let said = say(&[&["record", "--ros"], &options[..]].concat()).fine();
+    let said = say(&[&["record", "--ros"], &options[..]].concat()).succeeds();
     assert!(said.err.contains("--max-hz had no effect: no recorded topic is `/scna`"), "{said}");
 }
 
@@ -44,7 +44,7 @@ fn the_recorder_of_a_launch_file_stops_beside_a_node_that_goes_on() {
     let nodes = "nodes:\n  recorder: {kind: record, params: {topics: [/clock]}}\n";
     std::fs::write(&file, format!("version: 1\ndomain: {domain}\n{nodes}")).unwrap();
     let _simulator = Peer::ros("kilted", domain, &["simulator"]);
-    let said = say(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).fine();
+    let said = say(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).succeeds();
     assert!(said.out.contains("rt/clock"), "{said}");
 }
 
@@ -62,7 +62,7 @@ fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
     assert_eq!(sql(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
 
-/// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/dds.md`).
+/// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/concepts/dds.md`).
 fn a_camera_takes_bounded_memory(release: &str) {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let dir = scratch.path().join("run");

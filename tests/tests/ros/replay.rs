@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, PATIENCE, Peer, Said, say, text};
+use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, say, text};
 
 use super::{ask, bag, on, python, stop};
 
@@ -16,13 +16,13 @@ beside_both_releases!(
 fn an_old_latched_message_delays_nothing(release: &str) {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
     let period = ["--from", "2023-11-14T22:13:20.5Z", "--to", "2023-11-14T22:13:20.7Z"];
     for (options, texts) in [(&[][..], 1..21), (&["--order", "source"], 1..21), (&period, 10..14)] {
         let domain = free_domain();
         let listener = Peer::ros(release, domain, &["listener", "/chatter", "/tf_static"]);
         let replay = [&["replay", text(&dir), "--wait", "30"], options].concat();
-        assert!(Child::spawn(&mut on(domain, &replay)).wait(2 * PATIENCE).success());
+        assert!(Child::spawn(&mut on(domain, &replay)).wait(2 * TIMEOUT).success());
         let heard = ask(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
         let texts: Vec<Value> = texts.map(|it| json!({ "data": it.to_string() })).collect();
         assert_eq!(
@@ -52,7 +52,7 @@ fn the_clock_is_the_simulated_one(release: &str) {
     ask(&simulator, "publish 2", "published");
     recorders.into_iter().for_each(stop);
     let file = scratch.path().join("simulated.mcap");
-    say(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).fine();
+    say(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).succeeds();
     let read = python("mcap_peer.py", &["read", text(&file)]);
     let is_simulated = |it: &&Value| SECONDS.contains(&(it["logged"].as_f64().unwrap() / 1e9));
     assert_eq!(read.iter().filter(is_simulated).count(), 20, "{read:?}");
@@ -60,7 +60,11 @@ fn the_clock_is_the_simulated_one(release: &str) {
     for dir in &dirs {
         let domain = free_domain();
         let follower = Peer::ros(release, domain, &["follower"]);
-        Said::of(&mut on(domain, &["replay", text(dir), "--clock", "100", "--wait", "30"])).fine();
+        CommandOutput::of(&mut on(
+            domain,
+            &["replay", text(dir), "--clock", "100", "--wait", "30"],
+        ))
+        .succeeds();
         let taken = ask(&follower, "take", "taken");
         assert!(SECONDS.contains(&taken["seconds"].as_f64().unwrap()), "{taken}");
     }
@@ -74,14 +78,14 @@ fn each_writer_keeps_its_qos(release: &str) {
         Child::spawn(&mut on(domain, &["record", "--ros", "/state", "/frames", "-o", text(&dir)]));
     ask(&mixed, "publish", "published");
     stop(recorder);
-    say(&["export", "-d", text(&dir), "-o", text(&file)]).fine();
+    say(&["export", "-d", text(&dir), "-o", text(&file)]).succeeds();
 
     let state: Vec<String> = (0..20).map(|number| format!("reliable {number}")).collect();
     for (path, dds) in [(&dir, "cyclone"), (&file, "cyclone"), (&dir, "rustdds")] {
         let domain = free_domain();
         let user = Peer::ros(release, domain, &["demanding"]);
         let mut replay = on(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);
-        let said = Said::of(replay.env("XDG_CACHE_HOME", scratch.path())).fine();
+        let said = CommandOutput::of(replay.env("XDG_CACHE_HOME", scratch.path())).succeeds();
         let taken = ask(&user, "take", "taken");
         assert_eq!(
             (&taken["state"], &taken["frames"]),
@@ -89,7 +93,7 @@ fn each_writer_keeps_its_qos(release: &str) {
             "{dds}"
         );
         if dds == "rustdds" {
-            said.tells(&["USER_DATA"]);
+            said.stderr_contains(&["USER_DATA"]);
         }
     }
 }
@@ -104,7 +108,7 @@ fn a_replay_is_one_node_with_type_hashes(release: &str) {
     stop(recorder);
     // It has no hashes.
     say(&["import", &bag(scratch.path(), "latched"), "-d", text(&scratch.path().join("bag"))])
-        .fine();
+        .succeeds();
 
     for (name, topic) in [("run", "/custom"), ("bag", "/chatter")] {
         let (domain, dir) = (free_domain(), scratch.path().join(name));

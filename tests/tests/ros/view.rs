@@ -1,7 +1,7 @@
 //! What Rerun gets of a robot, read with its Python package.
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, Said, say, text};
+use tidewire_tests::{Child, CommandOutput, Peer, say, text};
 
 use super::{ask, on, python, stop};
 
@@ -18,10 +18,10 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     let published = ask(&rover, "publish 2 10", "published")["last"].take();
     stop(recorder);
     stop(viewer);
-    say(&["export", "-d", &dir, "-o", &exported]).fine();
-    say(&["export", "-d", &dir, "-o", &bag]).fine();
+    say(&["export", "-d", &dir, "-o", &exported]).succeeds();
+    say(&["export", "-d", &dir, "-o", &bag]).succeeds();
     let mut view = on(domain, &["view", &bag, "--save", &viewed]);
-    Said::of(view.env("XDG_CACHE_HOME", scratch.path())).fine();
+    CommandOutput::of(view.env("XDG_CACHE_HOME", scratch.path())).succeeds();
     for file in [live, exported, viewed] {
         let shown = python("rerun_peer.py", &["last", &file]).remove(0);
         for (component, value) in published.as_object().unwrap() {
@@ -30,7 +30,7 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     }
 
     // Most bytes are of point clouds.
-    let ours = say(&["compact", &dir, "--json"]).fine().json()["bytes_after"].as_u64().unwrap();
+    let ours = say(&["compact", &dir, "--json"]).succeeds().json()["bytes_after"].as_u64().unwrap();
     let theirs = std::fs::metadata(&bag).unwrap().len();
     assert!(ours < theirs * 13 / 10, "{ours} bytes, and {theirs} as MCAP with zstd");
 }

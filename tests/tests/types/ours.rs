@@ -6,7 +6,7 @@ use tidewire_bus::{Backend, Participant, RawTopic, RawWriter, Transports};
 use tidewire_idl::xtypes::{Relation, TypeObjects};
 use tidewire_idl::{Encoding, Representation, TypeHandle};
 use tidewire_qos::{DataRepresentation, Qos};
-use tidewire_tests::{Child, PATIENCE, Peer};
+use tidewire_tests::{Child, Peer, TIMEOUT};
 
 use crate::types::{COUNT, twin};
 
@@ -26,13 +26,13 @@ impl Ours {
         let told = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
         let ty = twin(word);
         let objects = TypeObjects::of(&ty).ok();
-        let theirs = told.event("type", PATIENCE);
+        let theirs = told.event("type", TIMEOUT);
         let same = objects.is_some_and(|objects| {
             let hash = |relation| objects.hash(relation).to_string();
             theirs["minimal"] == hash(Relation::Minimal)
                 && theirs["complete"] == hash(Relation::Complete)
         });
-        let values = (0..COUNT).map(|_| told.event("value", PATIENCE)["value"].take()).collect();
+        let values = (0..COUNT).map(|_| told.event("value", TIMEOUT)["value"].take()).collect();
 
         let builder = Participant::builder().domain(domain).name("types").dds(Backend::Cyclone);
         let builder = builder.transports(Transports { dds: true, shm: false });
@@ -46,7 +46,7 @@ impl Ours {
 
     /// Every value comes to `reader`, in order within its instance.
     fn reach(&self, reader: &Child) {
-        self.writer.wait_for_readers(1, PATIENCE).expect("the peer's reader is found");
+        self.writer.wait_for_readers(1, TIMEOUT).expect("the peer's reader is found");
         let encoding = Encoding { representation: Representation::Xcdr2, ..Encoding::default() };
         for (i, value) in self.values.iter().enumerate() {
             let value = tidewire_idl::Value::from_json(&self.ty, value).expect("it fits the type");
@@ -54,7 +54,7 @@ impl Ours {
             self.writer.write(&payload, i as i64 + 1, None).expect("there is room");
         }
         let mut received: Vec<_> = (0..COUNT)
-            .map(|_| reader.event("received", PATIENCE))
+            .map(|_| reader.event("received", TIMEOUT))
             .map(|mut it| (it["source"].as_i64(), it["value"].take()))
             .collect();
         received.sort_by_key(|(time, _)| *time);
@@ -69,7 +69,7 @@ fn read_without_idl(word: &str) {
     let ours = Ours::new(domain, topic, word);
     assert!(ours.same, "its hashes differ");
     let reader = Peer::cyclone("read", domain, topic, "-", COUNT);
-    assert_eq!(reader.event("type", PATIENCE)["name"], format!("works::{word}"));
+    assert_eq!(reader.event("type", TIMEOUT)["name"], format!("works::{word}"));
     ours.reach(&reader);
 }
 

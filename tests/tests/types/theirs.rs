@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::xtypes::{Relation, TypeObjects};
 use tidewire_tests::interop::tools::{interrupt, recorded};
-use tidewire_tests::{Child, PATIENCE, Peer, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, text, tidewire, until};
 
 use crate::types::{COUNT, twin};
 
@@ -39,14 +39,14 @@ impl Publisher {
 
     /// All of them, once they are written.
     fn values(&self) -> Vec<Value> {
-        let sent = (0..COUNT).map(|_| self.0.event("sent", PATIENCE)["value"].take()).collect();
-        self.0.event("done", PATIENCE);
+        let sent = (0..COUNT).map(|_| self.0.event("sent", TIMEOUT)["value"].take()).collect();
+        self.0.event("done", TIMEOUT);
         sent
     }
 
     fn leave(mut self) {
         self.0.close_stdin();
-        assert!(self.0.wait(PATIENCE).success());
+        assert!(self.0.wait(TIMEOUT).success());
     }
 }
 
@@ -58,10 +58,10 @@ fn echoed_by_itself(ty: &str) {
     let publisher = Publisher::start(domain, &topic, ty, &[]);
     let sent = publisher.values();
     for wanted in &sent {
-        let line: Value = serde_json::from_str(&echo.line(PATIENCE)).expect("a JSON line");
+        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
         assert_eq!(line["value"], *wanted, "{line}");
     }
-    assert!(echo.wait(PATIENCE).success());
+    assert!(echo.wait(TIMEOUT).success());
 
     let info = output_json(&["topic", "info", &topic, "--json", "--domain", &number]);
     let twin = twin(ty);

@@ -356,7 +356,7 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = &import_cache::folder(dir, json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
-    let all = tidewire_detect::foretell_recorded(dir, &types, &args.options(), &stats)
+    let all = tidewire_detect::forecast_recorded(dir, &types, &args.options(), &stats)
         .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
         anyhow::bail!(

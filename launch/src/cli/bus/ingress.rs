@@ -13,7 +13,7 @@ use crate::kinds::params::Declared;
                   tidewire ingress --listen line+unix:///run/lines.sock --types idl/ --map pump=plant::Pump\n  \
                   tidewire ingress --listen line+udp://127.0.0.1:8089 --server http://plant.example:8080 --buffer waiting\n\n\
                   Endpoints: unix:///PATH, unixpacket:///PATH, udp://ADDRESS:PORT; `line+` in front for line protocol.\n\
-                  docs/ingress.md has the byte layout and clients in C and Python."
+                  docs/reference/ingress.md has the byte layout and clients in C and Python."
 )]
 pub struct Args {
     #[command(flatten)]

@@ -47,7 +47,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let listener = Door::open(&args.listen, &key)
         .remedy("name an address of this host, and a free port: --listen ADDRESS:PORT")?;
     let address = listener.address();
-    tidewire_resources::host::make_room();
+    tidewire_resources::host::delegate_cgroups();
     if json {
         output::say(&json!({ "listen": address, "key": file, "new_key": is_new }).to_string());
     } else {

@@ -105,7 +105,7 @@ fn remove_stale_recordings() {
         let recording = entry.path().join("recording");
         if is_ours && recording.join("lock").exists() {
             // Another user's folder cannot be removed.
-            let _ = tidewire_store::agree::while_closed(&recording, || {
+            let _ = tidewire_store::replication::while_closed(&recording, || {
                 std::fs::remove_dir_all(entry.path())
             });
         }

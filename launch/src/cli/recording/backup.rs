@@ -7,7 +7,7 @@ use anyhow::Context;
 use serde_json::{Value, json};
 use tidewire_backup::{Backup, Repository};
 use tidewire_cluster::BackupClient;
-use tidewire_store::volumes::Lend;
+use tidewire_store::volumes::RemoteVolumes;
 
 use super::verify;
 use crate::base::output::{self, bytes};
@@ -65,7 +65,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
     let client = BackupClient::of(&args.dir, &std::env::var(SECRET_ENV).unwrap_or_default())?;
     let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
-    let lender = client.as_ref().map(|client| client as &dyn Lend);
+    let lender = client.as_ref().map(|client| client as &dyn RemoteVolumes);
     let made = repository.back_up(&args.dir, lender, &mut show(&mut line));
     line.clear();
     let made = made.with_context(|| format!("cannot back up {}", args.dir.display()))?;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
-use tidewire_tiers::{Manifest, Moved, Place, bring_back, send};
+use tidewire_tiers::{Manifest, Moved, Place, offload, recall};
 
 use crate::base::output::{self, bytes, count, number};
 use crate::base::{Progress, Usage};
@@ -84,7 +84,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             let failed = || format!("cannot move all old data from {}", dir.display());
             let store = open(dir).with_context(failed)?;
             let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
-            let moved = moved.and_then(|()| send(&store, &place, until, &|| false, progress));
+            let moved = moved.and_then(|()| offload(&store, &place, until, &|| false, progress));
             let moved = moved.with_context(failed)?;
             let is_stuck =
                 |own: &VolumeState| own.volume.away.is_none() && own.volume.until > until;
@@ -101,7 +101,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         _ if *back => {
             let failed = || format!("cannot bring all back to {}", dir.display());
             let store = open(dir).with_context(failed)?;
-            let moved = bring_back(&store, progress).with_context(failed)?;
+            let moved = recall(&store, progress).with_context(failed)?;
             store.close().with_context(failed)?;
             (moved, None)
         }
@@ -127,7 +127,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
     let (store, mut line) = (open(dir)?, Progress::new(json));
-    let lost = tidewire_tiers::give_up(&store, &mut |read| {
+    let lost = tidewire_tiers::abandon_lost(&store, &mut |read| {
         line.show(|| format!("{} read", number(read, "object")))
     });
     line.clear();

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 use tidewire_client::{Client, Precision};
-use tidewire_store::agree::{Member, Share, Shares};
+use tidewire_store::replication::{Member, Share, Shares};
 
 use crate::base::output::{self, shell_word};
 use crate::base::{AlreadyReported, Remedy};

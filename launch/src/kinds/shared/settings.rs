@@ -1,7 +1,7 @@
 //! Retention, rollups and rules, which are the same on all recorders of a cluster.
 //!
 //! Each has a version, and the highest version wins. A recorder creates a new version when it founds the cluster, or is started with other
-//! options than the last time. See `docs/cluster.md`.
+//! options than the last time. See `docs/concepts/replication.md`.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

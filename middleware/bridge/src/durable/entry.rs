@@ -1,4 +1,4 @@
-//! The encoding of samples, on disk and on the link. Each stores only what differs from the one before it (`docs/sites.md`).
+//! The encoding of samples, on disk and on the link. Each stores only what differs from the one before it (`docs/reference/file-formats.md`).
 
 use bytes::{Buf, Bytes};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each consumer of a log remembers its index, and the log is trimmed to what some consumer still lacks. The origin site numbers
-//! each sample, and every log accepts each number once, so a sample may be resent or come by two routes. `docs/sites.md` has the
+//! each sample, and every log accepts each number once, so a sample may be resent or come by two routes. `docs/guides/store-and-forward.md` has the
 //! guarantees and the formats.
 //!
 //! Start reading at [`run`]. `disk` has the logs, `link` the protocol between two sites, `bus` the readers and writers within one.

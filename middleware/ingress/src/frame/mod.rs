@@ -1,6 +1,6 @@
 //! The frame: one sample with its topic, in a form any language writes in twenty lines.
 //!
-//! Little endian throughout; docs/ingress.md draws it byte by byte and has a client in C and one in
+//! Little endian throughout; docs/reference/ingress.md draws it byte by byte and has a client in C and one in
 //! Python.
 //!
 //! ```

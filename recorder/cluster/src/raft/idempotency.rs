@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_store::agree::Key;
+use tidewire_store::replication::Key;
 use tidewire_store::store::now_ns;
 use tidewire_store::{Batch, Kind, POLICY, Store, StoreError, TableName, Value, Want};
 

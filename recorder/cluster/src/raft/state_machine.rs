@@ -2,7 +2,7 @@
 //!
 //! The Raft log makes entries durable, so applying does not wait for the store's journal. [`Checkpointer`] periodically does, and
 //! saves the applied index. After a crash everything from there on is applied again, which is idempotent
-//! (`docs/decisions/0013-cluster.md`).
+//! (`docs/decisions/0013-raft-replication.md`).
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use openraft::{
     StorageIOError, StoredMembership,
 };
 use parking_lot::{Mutex, RwLock};
-use tidewire_store::agree::{Change, Told};
+use tidewire_store::replication::{Change, WriteOutcome};
 use tidewire_store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -118,10 +118,14 @@ impl StateMachine {
     }
 
     /// Applies the samples that no recorder has proposed before. Also returns the number of duplicates.
-    fn apply_samples(&mut self, command: Command, entry: u64) -> Result<(Told, u64), StoreError> {
+    fn apply_samples(
+        &mut self,
+        command: Command,
+        entry: u64,
+    ) -> Result<(WriteOutcome, u64), StoreError> {
         let Command { head, rows: packed } = command;
         if !self.state.is_new(&head, entry) {
-            return Ok((Told::Written, 0));
+            return Ok((WriteOutcome::Written, 0));
         }
         let samples = persist(|| self.store.unpack(packed.clone()))?;
         let mut known = 0;
@@ -142,7 +146,7 @@ impl StateMachine {
                 known += u64::from(!is_new);
             }
         }
-        Ok((Told::Written, known))
+        Ok((WriteOutcome::Written, known))
     }
 
     /// `seen` has the keys of earlier commands in the same entry. Also returns the number of duplicate spans of samples.
@@ -151,14 +155,14 @@ impl StateMachine {
         command: Command,
         entry: u64,
         seen: &mut HashSet<String>,
-    ) -> Result<(Told, u64), StoreError> {
+    ) -> Result<(WriteOutcome, u64), StoreError> {
         let Command { head, rows } = command;
         let mut known = 0;
         let is_new = self.state.is_new(&head, entry);
         if let Some(basis) = head.basis {
             // The proposer of a duplicate cannot know the first outcome, and computes the rollups again.
             if !is_new || basis < self.state.rollups_changed {
-                return Ok((Told::Before(None), 0));
+                return Ok((WriteOutcome::Before(None), 0));
             }
             self.state.rollups_changed = entry;
         }
@@ -170,7 +174,7 @@ impl StateMachine {
                 verdict => verdict,
             };
             if let Verdict::Duplicate(body) = verdict {
-                return Ok((Told::Before(body), 0));
+                return Ok((WriteOutcome::Before(body), 0));
             }
             seen.insert(key.text.clone());
             persist(|| self.store.take_rows(&rows))?;
@@ -209,7 +213,7 @@ impl StateMachine {
                 persist(|| self.store.take_change(change.clone()))?;
             }
         }
-        Ok((Told::Written, known))
+        Ok((WriteOutcome::Written, known))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::SampleInfo;
-use tidewire_store::agree::{Heard, Span};
+use tidewire_store::replication::{Heard, Span};
 
 /// The writers that have been silent longest are evicted first.
 const MAX_WRITERS: usize = 16_384;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tidewire_store::agree::{Arrange, Share, Shares, StaysError};
+use tidewire_store::replication::{MembershipError, PlacementChange, Share, Shares};
 use tidewire_store::volumes::{Content, VolumeState};
 
 use super::{PlacedVolume, PlacementCommand};
@@ -32,9 +32,9 @@ impl Proposer {
     }
 
     /// Validates a change and proposes it.
-    pub fn arrange(self: &Arc<Self>, change: Arrange) -> Result<(), StaysError> {
+    pub fn arrange(self: &Arc<Self>, change: PlacementChange) -> Result<(), MembershipError> {
         let members = self.wait(|own| async move { own.members().await }).unwrap_or_default();
-        let impossible = |what| Err(StaysError::Impossible(what));
+        let impossible = |what| Err(MembershipError::Impossible(what));
         if let Some(old) = members.iter().find(|it| it.answers && it.volumes.is_none()) {
             let what = format!("{} runs an older release, which knows nothing of it", old.address);
             return impossible(what);
@@ -45,18 +45,20 @@ impl Proposer {
             known.map(|(node, _)| *node).ok_or_else(|| {
                 let mut known: Vec<&str> = addresses.values().map(String::as_str).collect();
                 known.sort_unstable();
-                StaysError::Unknown { address, known: known.join(", ") }
+                MembershipError::Unknown { address, known: known.join(", ") }
             })
         };
         let command = match change {
-            Arrange::All { copies: Some(0), .. } => {
+            PlacementChange::All { copies: Some(0), .. } => {
                 return impossible("a volume needs a replica: copies begin at 1".into());
             }
-            Arrange::All { copies, after_s } => PlacementCommand::Configure { copies, after_s },
-            Arrange::Drain { address, stays } => {
+            PlacementChange::All { copies, after_s } => {
+                PlacementCommand::Configure { copies, after_s }
+            }
+            PlacementChange::Drain { address, stays } => {
                 PlacementCommand::Drain { node: node(address)?, stays }
             }
-            Arrange::GiveUp { volume } => {
+            PlacementChange::GiveUp { volume } => {
                 if !self.volumes.placement.read().volumes.contains_key(&volume) {
                     return Err(unknown(volume));
                 }
@@ -75,7 +77,7 @@ impl Proposer {
                 }
                 PlacementCommand::GiveUp { volume }
             }
-            Arrange::Move { volume, from, to } => {
+            PlacementChange::Move { volume, from, to } => {
                 let (old, new) = (node(from.clone())?, node(to.clone())?);
                 let placed = self.volumes.placement.read().volumes.get(&volume).cloned();
                 let mut replicas = placed.ok_or_else(|| unknown(volume))?.replicas;
@@ -91,11 +93,13 @@ impl Proposer {
                 PlacementCommand::Assign { volume, replicas }
             }
         };
-        let alone = || StaysError::Alone(self.trouble().unwrap_or_else(|| "no answer".into()));
+        let alone = || MembershipError::Alone(self.trouble().unwrap_or_else(|| "no answer".into()));
         self.propose_placement(command).then_some(()).ok_or_else(alone)
     }
 }
 
-fn unknown(volume: u64) -> StaysError {
-    StaysError::Impossible(format!("there is no volume {volume}: see tidewire cluster volumes"))
+fn unknown(volume: u64) -> MembershipError {
+    MembershipError::Impossible(format!(
+        "there is no volume {volume}: see tidewire cluster volumes"
+    ))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidewire_store::Store;
-use tidewire_store::agree::Member;
+use tidewire_store::replication::Member;
 use tidewire_store::store::now_ns;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

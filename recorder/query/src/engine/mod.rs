@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, mpsc};
 
 use futures::executor::block_on;
-use tidewire_store::agree::Agree;
+use tidewire_store::replication::Replicator;
 use tidewire_store::{StoreError, TopicSummary};
 use tokio::runtime::Runtime;
 
@@ -98,7 +98,7 @@ impl Engine {
     }
 
     /// Reads the volumes that this recorder does not store from those that do.
-    pub fn with_replicator(self, replicator: Arc<dyn Agree>) -> Self {
+    pub fn with_replicator(self, replicator: Arc<dyn Replicator>) -> Self {
         self.shared.pool.set_replicator(replicator);
         self
     }

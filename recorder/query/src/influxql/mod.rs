@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use tidewire_influxql::answer::{Epoch, json};
+//! use tidewire_influxql::result::{Epoch, json};
 //! use tidewire_influxql::{Options, parse};
 //! use tidewire_query::influxql::Influx;
 //! use tidewire_store::{Kind, Store, StoreOptions, TableName, Value};
@@ -41,7 +41,7 @@ mod ros_names;
 
 use std::sync::Arc;
 
-use tidewire_influxql::answer::Answer;
+use tidewire_influxql::result::Answer;
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, Source};
 use tidewire_store::{DATABASE, Store};

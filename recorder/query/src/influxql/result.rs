@@ -8,7 +8,7 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::datatypes::{Field, Schema};
 use tidewire_influxql::Value;
-use tidewire_influxql::answer::{Answer, Series};
+use tidewire_influxql::result::{Answer, Series};
 
 use crate::error::QueryError;
 use crate::output::Table;

@@ -8,7 +8,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::error::Result;
 use tidewire_idl::InstanceState;
 use tidewire_store::tables::Catalog;
-use tidewire_store::{News, TableView, TopicMeta, Want};
+use tidewire_store::{FeedEvent, TableView, TopicMeta, Want};
 use tidewire_table::{Layer, Run, Table};
 
 use super::rows::{RowBatchBuilder, RowSchema};
@@ -59,7 +59,7 @@ impl Live {
     /// kept, the newest of each series. If there are more series than that, they rotate from call to call.
     pub fn tables(
         &mut self,
-        news: &[News],
+        news: &[FeedEvent],
         catalog: &Catalog,
         wanted: &dyn Fn(&str) -> bool,
         most: usize,
@@ -69,7 +69,7 @@ impl Live {
         let mut topics: Vec<(Arc<TopicMeta>, BatchBuilder)> = Vec::new();
         for news in news {
             match news {
-                News::Rows(table, run) => {
+                FeedEvent::Rows(table, run) => {
                     let name = catalog.title(&table.name);
                     if wanted(&name)
                         && let Ok(Some(rows)) = rows(table, run, most.max(1), self.turn)
@@ -78,7 +78,7 @@ impl Live {
                         tables.push(LiveRows { name, rows, missed });
                     }
                 }
-                News::Sample(meta, sample) => {
+                FeedEvent::Sample(meta, sample) => {
                     if sample.info.state != InstanceState::Alive || !wanted(&meta.name) {
                         continue;
                     }

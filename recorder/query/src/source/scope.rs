@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use tidewire_store::tables::{Catalog, Named, fits, names_database};
+use tidewire_store::tables::{Catalog, Named, matches_pattern, names_database};
 use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
 
 /// The topics and tables that a query may read. All others appear not to exist.
@@ -71,7 +71,9 @@ impl ReadScope {
 
     /// Whether a topic or table of this name is visible.
     pub fn sees(&self, name: &str) -> bool {
-        self.only.as_ref().is_none_or(|all| all.iter().any(|pattern| fits(pattern, name)))
+        self.only
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|pattern| matches_pattern(pattern, name)))
     }
 
     /// Whether a database is visible: the default one, one that a pattern names, or one with a visible table.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use tidewire_store::agree::Agree;
+use tidewire_store::replication::Replicator;
 use tidewire_store::{Chunk, Leaves, StoreError, StoreReader, Tables, TopicSummary};
 
 use crate::source::{Diagnostics, ReadScope};
@@ -19,7 +19,7 @@ pub(crate) struct ReaderPool {
     dir: PathBuf,
     idle: Mutex<Vec<StoreReader>>,
     /// Reads the volumes that this recorder does not store.
-    replicator: OnceLock<Arc<dyn Agree>>,
+    replicator: OnceLock<Arc<dyn Replicator>>,
     /// Counts files that were gone when a query opened them.
     moved: Arc<AtomicU64>,
     /// Always decode whole samples, for tests.
@@ -37,7 +37,7 @@ impl ReaderPool {
         }
     }
 
-    pub(crate) fn set_replicator(&self, replicator: Arc<dyn Agree>) {
+    pub(crate) fn set_replicator(&self, replicator: Arc<dyn Replicator>) {
         self.replicator.get_or_init(|| replicator);
         self.idle().clear();
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use support::cases::check;
 use support::lines::Line;
 use support::{Database, now};
-use tidewire_influxql::answer::Answer;
+use tidewire_influxql::result::Answer;
 use tidewire_influxql::{self as influxql, Options, QueryError, Statement};
 use tidewire_query::influxql::Influx;
 use tidewire_store::{Store, StoreOptions, TableName, Value};

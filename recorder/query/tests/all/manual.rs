@@ -1,4 +1,4 @@
-//! The queries of `docs/query.md` have the results that the page gives.
+//! The queries of `docs/reference/query-examples.md` have the results that the page gives.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use tidewire_store::{Store, StoreOptions, TableName, Value};
 const TAGS: [&str; 2] = ["site", "pump"];
 
 fn page() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/query.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/query-examples.md");
     std::fs::read_to_string(path).unwrap()
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use tidewire_idl::{Encoding, TypeRegistry, encode};
-use tidewire_influxql::answer::{Epoch, json as to_json};
+use tidewire_influxql::result::{Epoch, json as to_json};
 use tidewire_query::influxql::Influx;
 use tidewire_query::rollup::{Builder, Spec};
 use tidewire_query::{Engine, Live, QueryError, ReadScope, Table};

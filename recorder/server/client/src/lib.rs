@@ -26,7 +26,7 @@
 //!
 //! [`Client::write`] sends lines without a folder, and returns when they are stored.
 //!
-//! Start reading at `client.rs`, which sends, and at `buffer/mod.rs`. docs/format.md describes the folder.
+//! Start reading at `client.rs`, which sends, and at `buffer/mod.rs`. docs/reference/file-formats.md describes the folder.
 
 mod buffer;
 mod client;

@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tidewire_store::json;
 use tidewire_store::manifest::MANIFEST;
-use tidewire_store::tables::fits;
+use tidewire_store::tables::matches_pattern;
 
 /// The prefix of every token's secret.
 pub const PREFIX: &str = "tw_";
@@ -81,12 +81,12 @@ impl Scope {
 
     /// Whether a topic or table may be queried.
     pub fn may_read(&self, table: &str) -> bool {
-        self.admin || self.read.iter().any(|pattern| fits(pattern, table))
+        self.admin || self.read.iter().any(|pattern| matches_pattern(pattern, table))
     }
 
     /// Whether a table may be written.
     pub fn may_write(&self, table: &str) -> bool {
-        self.admin || self.write.iter().any(|pattern| fits(pattern, table))
+        self.admin || self.write.iter().any(|pattern| matches_pattern(pattern, table))
     }
 }
 

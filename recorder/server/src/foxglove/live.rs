@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidewire_store::{News, Store};
+use tidewire_store::{FeedEvent, Store};
 
 use super::protocol;
 use super::session::{Change, End, Session, open};
@@ -31,7 +31,7 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
             }
         }
         for news in feed.next(POLL_INTERVAL).iter().flat_map(|news| news.iter()) {
-            if let News::Sample(meta, sample) = news {
+            if let FeedEvent::Sample(meta, sample) = news {
                 session.advertise([meta])?;
                 session.deliver(&meta.name, sample.info.reception_time, sample)?;
             }

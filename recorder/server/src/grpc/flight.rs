@@ -26,7 +26,7 @@ use tidewire_query::Sight;
 use tidewire_query::arrow::array::{AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
-use tidewire_query::influx::DAMAGE;
+use tidewire_query::influxql::DAMAGE;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::{Caller, credential};

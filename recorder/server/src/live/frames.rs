@@ -8,7 +8,7 @@ use prost::Message as _;
 use serde_json::json;
 use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::{Encoder, Encoding, LiveRows};
-use tidewire_store::News;
+use tidewire_store::FeedEvent;
 use tidewire_store::tables::Catalog;
 
 use crate::grpc::proto;
@@ -17,7 +17,7 @@ use crate::grpc::proto;
 pub enum MessageFormat {
     /// A JSON array with an object for each table.
     Json,
-    /// The message `News` of `tidewire.proto`.
+    /// The message `FeedEvent` of `tidewire.proto`.
     Proto,
 }
 
@@ -39,13 +39,13 @@ struct Table {
 pub type Names = HashMap<usize, String>;
 
 /// The topics and tables that have both new data and a subscriber.
-pub fn names(news: &[News], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) -> Names {
+pub fn names(news: &[FeedEvent], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) -> Names {
     let mut names = Names::new();
     for news in news {
         let Some(key) = key(news) else { continue };
         names.entry(key).or_insert_with(|| match news {
-            News::Rows(table, _) => catalog.title(&table.name),
-            News::Sample(meta, _) => meta.name.clone(),
+            FeedEvent::Rows(table, _) => catalog.title(&table.name),
+            FeedEvent::Sample(meta, _) => meta.name.clone(),
             _ => String::new(),
         });
     }
@@ -53,20 +53,20 @@ pub fn names(news: &[News], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) ->
     names
 }
 
-fn key(news: &News) -> Option<usize> {
+fn key(news: &FeedEvent) -> Option<usize> {
     match news {
-        News::Rows(table, _) => Some(Arc::as_ptr(table) as usize),
-        News::Sample(meta, _) => Some(Arc::as_ptr(meta) as usize),
+        FeedEvent::Rows(table, _) => Some(Arc::as_ptr(table) as usize),
+        FeedEvent::Sample(meta, _) => Some(Arc::as_ptr(meta) as usize),
         _ => None,
     }
 }
 
 /// Drops data without subscribers, keeps the newest `limit` rows of each table, and counts the rest.
 pub fn limit_rows(
-    news: Vec<News>,
+    news: Vec<FeedEvent>,
     names: &Names,
     limit: usize,
-) -> (Vec<News>, HashMap<String, u64>) {
+) -> (Vec<FeedEvent>, HashMap<String, u64>) {
     let mut rows: HashMap<usize, (usize, u64)> = HashMap::new();
     let mut kept = Vec::new();
     for news in news.into_iter().rev() {
@@ -142,7 +142,7 @@ impl Frames {
                 MessageFormat::Json => json_of(wanted).into(),
                 MessageFormat::Proto => {
                     let tables = wanted.flat_map(Table::proto).collect();
-                    proto::News { tables, missed: 0 }.encode_to_vec().into()
+                    proto::FeedEvent { tables, missed: 0 }.encode_to_vec().into()
                 }
             }
         });

@@ -23,7 +23,7 @@ use hyper::header::{HOST, ORIGIN, UPGRADE};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Method};
 use tidewire_points::Heads;
-use tidewire_query::influx::Influx;
+use tidewire_query::influxql::Influx;
 use tidewire_query::{Engine, Sight};
 use tidewire_store::{DATABASE, Store};
 use tokio::sync::Semaphore;

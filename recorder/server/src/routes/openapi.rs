@@ -11,7 +11,7 @@ use crate::response::{Body, typed};
 #[openapi(
     info(
         title = "Tidewire",
-        description = "A time-series database, written and queried over HTTP. docs/server.md is its manual.",
+        description = "A time-series database, written and queried over HTTP. docs/reference/http.md is its manual.",
     ),
     tags(
         (name = "write", description = "Points in."),

@@ -101,7 +101,7 @@ fn the_commands_of_the_documents_work() {
         let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/");
         std::fs::read_to_string(docs.to_owned() + name).unwrap()
     };
-    let page = [page("server.md"), page("points.md"), ASK.to_owned()].concat();
+    let page = [page("reference/http.md"), page("reference/points.md"), ASK.to_owned()].concat();
     let db = TestServer::open();
     let address = db.server.address().to_string();
     let examples = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());

@@ -76,7 +76,7 @@ pub use seen::SeenSamples;
 
 /// Commits writes on all replicas. A write that returns an error, as without a quorum, may be applied all the same.
 pub trait Replicator: Debug + Send + Sync {
-    /// Returns once a batch of rows (`docs/format.md` has its bytes) is committed and this store has applied it. A batch whose key
+    /// Returns once a batch of rows (`docs/reference/file-formats.md` has its bytes) is committed and this store has applied it. A batch whose key
     /// is known is skipped.
     fn rows(&self, batch: Vec<u8>, key: Option<IdempotencyKey>)
     -> Result<WriteOutcome, StoreError>;

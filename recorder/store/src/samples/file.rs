@@ -188,7 +188,7 @@ impl SampleFile {
 }
 
 /// A view of a sample file with flipped bits corrected: at most one in each block and one in the directory.
-pub fn mend(file: Arc<dyn ReadAt>) -> io::Result<Mended> {
+pub fn salvage(file: Arc<dyn ReadAt>) -> io::Result<Mended> {
     let mut mended = Mended { file, flips: Vec::new() };
     if mended.ends(MAGIC, VERSION, TRAILER, 16)?.is_none() {
         return Ok(mended);

@@ -1,6 +1,6 @@
 //! Samples of topics: their buffers, their blocks and the immutable `.tws` files.
 //!
-//! A block holds samples of one series, and a file holds blocks of many series. `docs/format.md` has the bytes.
+//! A block holds samples of one series, and a file holds blocks of many series. `docs/reference/file-formats.md` has the bytes.
 
 pub mod block;
 mod buffer;
@@ -18,7 +18,7 @@ pub(crate) use block::plan::Plan;
 pub(crate) use block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 pub(crate) use buffer::{BLOCK_PERIOD_NS, SampleBuffers, rows_cost};
 pub(crate) use directory::{Block, Directory};
-pub(crate) use file::{SampleFile, image, mend};
+pub(crate) use file::{SampleFile, image, salvage};
 pub(crate) use merge::{merge_blocks, select, unpack};
 pub(crate) use remote::{RemoteSampleFile, SampleSource};
 pub(crate) use topics::Topics;

@@ -1,6 +1,6 @@
 //! Part files: immutable, sorted and compressed blocks with the rows of any tables.
 //!
-//! A file is self-describing: its directory names its tables, columns and series, and lists every block. See `docs/format.md`.
+//! A file is self-describing: its directory names its tables, columns and series, and lists every block. See `docs/reference/file-formats.md`.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Column streams: numbers through pco, bytes through a dictionary or zstd, constants as one value.
 //!
 //! Every stream is `codec u8 | length u32 | bytes`, so a reader can step over columns it does not
-//! want. `docs/format.md` lists the codecs.
+//! want. `docs/reference/file-formats.md` lists the codecs.
 
 mod compact;
 mod excerpt;

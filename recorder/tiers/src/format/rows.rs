@@ -15,7 +15,7 @@ use arrow::datatypes::{
 };
 use bytes::Bytes;
 use parquet::errors::ParquetError;
-use tidewire_table::part::{Cache, Part, PartWriter, ReadAt, Without, hand_over};
+use tidewire_table::part::{Cache, Part, PartWriter, ReadAt, Without, merge_runs};
 use tidewire_table::{
     Batch, Cells, Kind, Layer, Registry, Run, Table, TableError, TableName, Value, Values,
 };
@@ -157,7 +157,7 @@ pub fn encode<E: From<RowsError>>(
             false => Ok(()),
         }
     };
-    hand_over(table, layers.to_vec(), times, without, &mut |run| match each(run) {
+    merge_runs(table, layers.to_vec(), times, without, &mut |run| match each(run) {
         Ok(()) => ControlFlow::Continue(()),
         Err(error) => {
             failed = Some(error);
@@ -283,7 +283,7 @@ pub fn opened(file: Arc<dyn ReadAt>) -> Result<Vec<(Arc<Table>, Layer)>, TableEr
 pub fn sum(file: Arc<dyn ReadAt>) -> Result<Fingerprint, TableError> {
     let mut sum = Fingerprint::default();
     for (table, layer) in opened(file)? {
-        hand_over(&table, vec![layer], &ALL, None, &mut |run| {
+        merge_runs(&table, vec![layer], &ALL, None, &mut |run| {
             sum.add(&table, &run);
             ControlFlow::Continue(())
         })?;

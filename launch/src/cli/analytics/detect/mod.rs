@@ -202,7 +202,7 @@ fn scan_recording(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Res
     let types = args.bus.registry()?;
     let stats = Arc::new(DetectStats::default());
     let mut found = Vec::new();
-    tidewire_detect::scan_telling(
+    tidewire_detect::scan_explained(
         dir,
         &types,
         &options,

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
 use tidewire_influxql::{QueryError, Statement, parse_with};
-use tidewire_query::influx::Stopped;
+use tidewire_query::influxql::Stopped;
 
 use super::Shared;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};

@@ -1,4 +1,4 @@
-//! A model-based test of the whole recorder (`docs/testing.md`).
+//! A model-based test of the whole recorder (`docs/guides/testing.md`).
 //!
 //! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it continues with further ones.
 
@@ -20,7 +20,7 @@ use tidewire_backup::Repository;
 use tidewire_files::rows;
 use tidewire_idl::{Guid, Sample, SampleInfo};
 use tidewire_store::TopicMeta;
-use tidewire_store::agree::{Captured, Samples};
+use tidewire_store::replication::{Captured, Samples};
 
 use model::Model;
 use node::{Node, until};

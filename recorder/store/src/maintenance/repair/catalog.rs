@@ -26,7 +26,7 @@ impl Repair<'_> {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(StoreError::io(&path, "read")(error)),
         }
-        let (flips, has_file) = (log::mend(&mut bytes), !bytes.is_empty());
+        let (flips, has_file) = (log::correct_bit_flips(&mut bytes), !bytes.is_empty());
         damage.extend(flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)));
         if let Head::Bad(what) = segment::read_header(&bytes, CATALOG_MAGIC) {
             damage.push(Damage::new(&path, 0, what));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidewire_table::Registry;
-use tidewire_table::part::{Cache, Cost, Mended, Part, PartWriter, ReadAt, mend};
+use tidewire_table::part::{Cache, Cost, Mended, Part, PartWriter, ReadAt, repair as salvage_rows};
 
 use super::index::{Listed, whole};
 use super::journal::FLIPPED;
@@ -16,7 +16,7 @@ use crate::files::{OsFiles, sync_names};
 use crate::index::{Entry, Kind};
 use crate::maintenance::verify::shard::check_rows;
 use crate::rows::table_error;
-use crate::samples::{Encoding, SampleFile, image, mend as mend_samples};
+use crate::samples::{Encoding, SampleFile, image, salvage as salvage_samples};
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
@@ -56,8 +56,8 @@ impl Repair<'_> {
             return Ok(());
         }
         let mended = match entry.kind {
-            Kind::Tables => mend(file.clone()),
-            Kind::Samples => mend_samples(file.clone()),
+            Kind::Tables => salvage_rows(file.clone()),
+            Kind::Samples => salvage_samples(file.clone()),
         };
         // After an I/O error there is nothing to correct.
         let mended = Arc::new(mended.unwrap_or(Mended { file, flips: Vec::new() }));

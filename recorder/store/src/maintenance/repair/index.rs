@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidewire_table::part::{Mended, mend};
+use tidewire_table::part::{Mended, repair as salvage_rows};
 use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Repair};
@@ -14,7 +14,7 @@ use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::read::check;
 use crate::index::{self, Entry, Index, Listing, number};
-use crate::samples::mend as mend_samples;
+use crate::samples::salvage as salvage_samples;
 
 /// The listing, and the index once it has to be changed.
 pub struct Listed {
@@ -135,8 +135,8 @@ impl Repair<'_> {
             }
             let file = fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
             let mended = match kind {
-                "twp" => mend(Arc::new(file)),
-                _ => mend_samples(Arc::new(file)),
+                "twp" => salvage_rows(Arc::new(file)),
+                _ => salvage_samples(Arc::new(file)),
             };
             let mended: Mended = mended.map_err(StoreError::io(&path, "read"))?;
             if !mended.flips.is_empty() {

@@ -18,7 +18,7 @@ impl Repair<'_> {
             let path = file.path;
             let mut bytes = fs::read(&path).map_err(StoreError::io(&path, "read"))?;
             self.advance(bytes.len() as u64);
-            let flips = log::mend(&mut bytes);
+            let flips = log::correct_bit_flips(&mut bytes);
             let mended = flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)).collect();
             if !flips.is_empty() && self.quarantine(&path, mended)? {
                 replace(&OsFiles, &path, &bytes).map_err(StoreError::io(&path, "write"))?;

@@ -6,7 +6,7 @@ use crate::journal::record::{MARK_BODY, MAX_BODY, PREFIX, Step, resync, step, u3
 use crate::journal::segment::HEADER;
 
 /// Corrects each header and record that has one flipped bit. Returns the offsets of those bits.
-pub fn mend(bytes: &mut [u8]) -> Vec<u64> {
+pub fn correct_bit_flips(bytes: &mut [u8]) -> Vec<u64> {
     let mut mended = Vec::new();
     if bytes.len() < HEADER {
         return mended;

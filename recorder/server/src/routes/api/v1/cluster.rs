@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use serde_json::json;
-use tidewire_store::agree::{Agree, Arrange, Member, Shares, StaysError};
+use tidewire_store::replication::{Member, MembershipError, PlacementChange, Replicator, Shares};
 
 use crate::auth::{Authorized, ClusterAdmin, Read};
 use crate::request::Parameters;
@@ -66,7 +66,7 @@ pub async fn post(
     settle(call_cluster(peers, move |peers| peers.arrange(change)).await?)
 }
 
-fn arrange(parameters: &Parameters) -> Result<Arrange, String> {
+fn arrange(parameters: &Parameters) -> Result<PlacementChange, String> {
     let text = |name: &str| parameters.get(name).map(str::to_owned);
     let number = |name: &str| {
         let invalid = |value: &str| format!("{name}={value} is not an integer");
@@ -74,15 +74,15 @@ fn arrange(parameters: &Parameters) -> Result<Arrange, String> {
     };
     let (copies, after_s) = (number("copies")?.map(|copies| copies as usize), number("after")?);
     if let Some(volume) = number("lost")? {
-        return Ok(Arrange::GiveUp { volume });
+        return Ok(PlacementChange::GiveUp { volume });
     }
     match (text("drain"), text("stay"), number("volume")?, text("from"), text("to")) {
         (None, None, None, None, None) if copies.is_some() || after_s.is_some() => {
-            Ok(Arrange::All { copies, after_s })
+            Ok(PlacementChange::All { copies, after_s })
         }
-        (Some(address), None, None, None, None) => Ok(Arrange::Drain { address, stays: false }),
-        (None, Some(address), None, None, None) => Ok(Arrange::Drain { address, stays: true }),
-        (None, None, Some(volume), Some(from), Some(to)) => Ok(Arrange::Move { volume, from, to }),
+        (Some(address), None, None, None, None) => Ok(PlacementChange::Drain { address, stays: false }),
+        (None, Some(address), None, None, None) => Ok(PlacementChange::Drain { address, stays: true }),
+        (None, None, Some(volume), Some(from), Some(to)) => Ok(PlacementChange::Move { volume, from, to }),
         _ => Err("say one thing: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
     }
 }
@@ -108,17 +108,17 @@ pub async fn delete(
     settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
 }
 
-fn cluster(shared: &Shared) -> Result<Arc<dyn Agree>, ApiError> {
+fn cluster(shared: &Shared) -> Result<Arc<dyn Replicator>, ApiError> {
     shared.store.others().ok_or_else(|| ApiError::new(409, "this server is in no cluster"))
 }
 
-fn settle(changed: Result<(), StaysError>) -> Result<Response, ApiError> {
+fn settle(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {
     match changed {
         Ok(()) => Ok(done()),
         Err(error) => {
             let status = match error {
-                StaysError::Unknown { .. } => 404,
-                StaysError::Runs(_) | StaysError::Impossible(_) => 409,
+                MembershipError::Unknown { .. } => 404,
+                MembershipError::Runs(_) | MembershipError::Impossible(_) => 409,
                 _ => 503,
             };
             Err(ApiError::new(status, error.to_string()))
@@ -128,8 +128,8 @@ fn settle(changed: Result<(), StaysError>) -> Result<Response, ApiError> {
 
 /// Runs on a blocking thread: the peers may be slow to respond.
 async fn call_cluster<T: Send + 'static>(
-    peers: Arc<dyn Agree>,
-    ask: impl FnOnce(&dyn Agree) -> T + Send + 'static,
+    peers: Arc<dyn Replicator>,
+    ask: impl FnOnce(&dyn Replicator) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     let asked = tokio::task::spawn_blocking(move || ask(&*peers));
     asked.await.map_err(|error| ApiError::new(500, error.to_string()))

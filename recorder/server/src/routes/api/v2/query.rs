@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tidewire_flux::{FluxError, Options, Request as FluxRequest};
 use tidewire_influxql::QueryError;
 use tidewire_influxql::statement::Statement;
-use tidewire_query::influx::{DAMAGE, Stopped};
+use tidewire_query::influxql::{DAMAGE, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::auth::{Authorized, Caller, Read};
