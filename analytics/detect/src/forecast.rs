@@ -289,7 +289,7 @@ pub fn forecast_recorded(
             Ok((source, sample)) => {
                 drop(topics[source].push(&sample, i64::MAX, &mut watched, stats))
             }
-            Err(error) => recording.damage.tell(&error),
+            Err(error) => recording.damage.report(&error),
         }
     }
     stats.damaged.store(recording.damage.count(), Relaxed);

@@ -88,7 +88,7 @@ pub fn scan_explained(
         let (source, sample) = match item {
             Ok(item) => item,
             Err(error) => {
-                recording.damage.tell(&error);
+                recording.damage.report(&error);
                 continue;
             }
         };

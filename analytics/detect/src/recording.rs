@@ -125,7 +125,7 @@ impl<'a> Recording<'a> {
         let never = RangeInclusive::new(i64::MAX, i64::MIN);
         let damage = &mut self.damage;
         let tables = self.reader.tables();
-        let view = tables.view_past_damage(table, &never, &mut |error| damage.tell(&error))?;
+        let view = tables.view_past_damage(table, &never, &mut |error| damage.report(&error))?;
         let fields = view.iter().flat_map(|view| view.fields());
         let numeric = fields.filter(|field| field.kind != Kind::Text);
         let known: Vec<String> = numeric.map(|field| field.name.to_string()).collect();
@@ -151,7 +151,7 @@ impl<'a> Recording<'a> {
             match item {
                 Ok((_, sample)) if sample.info.state == InstanceState::Alive => take(&sample),
                 Ok(_) => {}
-                Err(error) => self.damage.tell(&error),
+                Err(error) => self.damage.report(&error),
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tidewire_query::{Found, Standing};
+use tidewire_query::{ContinuousQuery, TimedRow};
 
 /// A new or updated result row.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,7 +29,7 @@ const TOLERANCE: f64 = 1e-9;
 
 impl EmittedRows {
     /// Takes the rows of some windows, and returns those that are new or have changed.
-    pub fn take(&mut self, standing: &Standing, found: Vec<Found>) -> Vec<Row> {
+    pub fn take(&mut self, standing: &ContinuousQuery, found: Vec<TimedRow>) -> Vec<Row> {
         let mut new = Vec::new();
         for own in found.chunk_by(|one, other| one.time == other.time) {
             let time = own[0].time;
@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn only_new_and_changed_rows_are_emitted() {
-        let standing = Standing::of_columns(&[("pump", true), ("mean", false)]);
+        let standing = ContinuousQuery::of_columns(&[("pump", true), ("mean", false)]);
         let row =
-            |time, pump: &str, mean: f64| Found { time, values: vec![json!(pump), json!(mean)] };
+            |time, pump: &str, mean: f64| TimedRow { time, values: vec![json!(pump), json!(mean)] };
         let mut emitted = EmittedRows::default();
         let first =
             emitted.take(&standing, vec![row(1, "a", 5.0), row(1, "b", 6.0), row(2, "a", 7.0)]);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tidewire_bus::{Participant, Writer, now_ns};
 use tidewire_qos::Qos;
-use tidewire_query::{Engine, QueryError, Standing};
+use tidewire_query::{ContinuousQuery, Engine, QueryError};
 use tidewire_types::line::{self, Cell, Scalar, write_tags};
 
 use crate::StandingError;
@@ -132,7 +132,7 @@ fn open(
     options: &Options,
     stop: &AtomicBool,
     stats: &Stats,
-) -> Result<Option<(Engine, Standing)>, StandingError> {
+) -> Result<Option<(Engine, ContinuousQuery)>, StandingError> {
     let mut engine = None;
     while !stop.load(Relaxed) {
         let opened = match engine.take() {
@@ -140,7 +140,7 @@ fn open(
             None => Engine::open(&options.dir),
         };
         match opened {
-            Ok(opened) => match opened.standing(&options.sql) {
+            Ok(opened) => match opened.continuous(&options.sql) {
                 Ok(standing) => return Ok(Some((opened, standing))),
                 Err(error @ QueryError::UnknownTable { .. }) => {
                     *stats.waits.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
@@ -159,7 +159,7 @@ fn open(
 
 struct Runner {
     engine: Engine,
-    standing: Standing,
+    standing: ContinuousQuery,
     emitted: EmittedRows,
     late: i64,
     /// Result rows are stored, so those of one time must differ in their keys.
@@ -179,7 +179,11 @@ struct Runner {
 }
 
 impl Runner {
-    fn new(options: &Options, engine: Engine, standing: Standing) -> Result<Self, StandingError> {
+    fn new(
+        options: &Options,
+        engine: Engine,
+        standing: ContinuousQuery,
+    ) -> Result<Self, StandingError> {
         let late = i64::try_from(options.late.as_nanos()).unwrap_or(i64::MAX);
         let late = if standing.pause.is_some() { late.max(HOUR) } else { late };
         let mut own = Self {
@@ -264,7 +268,7 @@ impl Runner {
             self.step /= 4;
             until = end.min(first.saturating_add(before).saturating_add(self.step));
         }
-        let mut found = self.engine.stretch(&self.standing, first, until, HOUR)?;
+        let mut found = self.engine.run_continuous(&self.standing, first, until, HOUR)?;
         found.retain(|row| {
             row.time >= first && row.time.saturating_add(self.standing.size) <= until
         });

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use tidewire::embed;
-use tidewire_query::{Running, Sight};
+use tidewire_query::{ReadScope, Running};
 
 use crate::error::{QueryError, Raise, RecordingError};
 use crate::fork_safe::ForkSafe;
@@ -63,7 +63,7 @@ impl Engine {
     }
 
     fn start(&self, py: Python<'_>, sql: &str) -> PyResult<Answer> {
-        let (engine, sight) = (self.0.get()?, Sight::all());
+        let (engine, sight) = (self.0.get()?, ReadScope::all());
         let mut starting = Box::pin(engine.start(sql, &sight));
         loop {
             if let Some(running) =

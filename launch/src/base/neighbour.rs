@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Class;
 use tidewire_resources::Step;
-use tidewire_server::Figure;
+use tidewire_server::Metric;
 
 /// All nodes of a launch file, and the latest steps of the resource manager.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub struct Neighbour {
 }
 
 /// The overview as metrics for `/metrics`.
-pub fn figures(all: &Neighbourhood) -> Vec<Figure> {
+pub fn figures(all: &Neighbourhood) -> Vec<Metric> {
     let is_same = |one: &Step, other: &Step| *one == Step { time_ns: one.time_ns, ..other.clone() };
     // No two series of a metric may have the same labels.
     let steps = all
@@ -50,7 +50,7 @@ pub fn figures(all: &Neighbourhood) -> Vec<Figure> {
     all.nodes.iter().flat_map(of).chain(steps.map(|(_, it)| step(it))).collect()
 }
 
-fn step(Step { time_ns, node, setting, before, after, reason }: &Step) -> Figure {
+fn step(Step { time_ns, node, setting, before, after, reason }: &Step) -> Metric {
     let labels = [
         ("node", node),
         ("setting", setting),
@@ -58,7 +58,7 @@ fn step(Step { time_ns, node, setting, before, after, reason }: &Step) -> Figure
         ("after", after),
         ("reason", reason),
     ];
-    Figure {
+    Metric {
         name: "node_step_seconds",
         help: "Unix time of a recent step of the resource manager",
         labels: labels.map(|(name, value)| (name.to_owned(), value.clone())).into(),
@@ -66,11 +66,11 @@ fn step(Step { time_ns, node, setting, before, after, reason }: &Step) -> Figure
     }
 }
 
-fn of(node: &Neighbour) -> Vec<Figure> {
+fn of(node: &Neighbour) -> Vec<Metric> {
     let labels = [("site", &node.site), ("node", &node.name), ("kind", &node.kind)];
     let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
     let labels: Vec<_> = labels.map(|(name, value)| (name.to_owned(), value.clone())).collect();
-    let one = |name, help, value| Figure { name, help, labels: labels.clone(), value };
+    let one = |name, help, value| Metric { name, help, labels: labels.clone(), value };
     let flag = |is: bool| f64::from(u8::from(is));
     let mut figures = vec![
         one("node_up", "Whether a node of the launch file is ready", flag(node.up)),

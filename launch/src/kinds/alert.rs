@@ -64,7 +64,7 @@ fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
     let Some(file) = params.get("rules").and_then(Value::as_str) else { return Vec::new() };
     let has_recording = params.contains_key("dir") || launch.recording.is_some();
     match Rules::load(file) {
-        Ok(rules) if rules.ask_a_recording() && !has_recording => {
+        Ok(rules) if rules.needs_recording() && !has_recording => {
             let what = format!(
                 "the rules of `{}` query a recording, and its site has none",
                 launch.node.name
@@ -90,7 +90,7 @@ pub fn run(
     let params: Params = params::parse(spec)?;
     let rules = Rules::load(&params.rules)?;
     let output = params.output.map(|topic| spec.topic(&topic));
-    let on_bus = output.is_some() || rules.read_the_bus();
+    let on_bus = output.is_some() || rules.needs_bus();
     let participant = on_bus.then(|| spec.join()).transpose()?;
     let stats = Arc::new(AlertStats::default());
     counts.provide({

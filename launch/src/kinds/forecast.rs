@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidewire_detect::{AheadOptions, DetectStats};
+use tidewire_detect::{DetectStats, ForecastNodeOptions};
 use tidewire_graph::TopicHint;
 use tidewire_types::event::Forecast;
 
@@ -16,7 +16,7 @@ pub static KIND: Kind = Kind {
     command: Some("forecast"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<AheadOptions>(params).map(drop),
+    check: |params| params::check::<ForecastNodeOptions>(params).map(drop),
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
     stop_phase: Phase::Detector,
     resources: Profile::ANALYSIS,
@@ -57,7 +57,7 @@ pub fn run(
     counts: &Counts,
     emit: impl FnMut(&Forecast),
 ) -> anyhow::Result<()> {
-    let mut options: AheadOptions = params::parse(spec)?;
+    let mut options: ForecastNodeOptions = params::parse(spec)?;
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
         *topic = spec.topic(topic);
     }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tidewire_cluster::Cluster;
 use tidewire_graph::Class;
-use tidewire_server::Figures;
+use tidewire_server::MetricSource;
 use tidewire_store::store::disk_bytes;
 
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
@@ -18,7 +18,7 @@ use super::params::{self, Declared};
 use super::shared::cluster::{self, ClusterParams};
 use super::shared::database::{self, Config, Database};
 use super::shared::http::{self, Access, Http, Meter, StoreStats};
-use super::shared::retention::{Policy, Retention};
+use super::shared::retention::{Policy, RetentionParams};
 use super::shared::rules;
 use crate::base::{Counts, NodeSpec, Report, Stop, neighbour, output};
 
@@ -61,7 +61,7 @@ params::declare! {
         pub access: Access => group(),
         #[command(flatten)]
         #[serde(flatten)]
-        pub retention: Retention => group(),
+        pub retention: RetentionParams => group(),
         #[command(flatten)]
         #[serde(flatten)]
         pub replication: ClusterParams => group(),
@@ -111,7 +111,9 @@ fn serve(
     let (rules, dir) = (settings.rules.clone(), params.dir.clone());
     let figures = {
         let (counts, rules) = (counts.clone(), rules.clone());
-        Figures::new(move || [neighbour::figures(&counts.neighbours()), rules.figures()].concat())
+        MetricSource::new(move || {
+            [neighbour::figures(&counts.neighbours()), rules.figures()].concat()
+        })
     };
     let server = listener.context("no address is bound")?.open(&store, figures)?;
     // A restart reuses the port.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tidewire_store::files::{Files, OsFiles, make_root};
 use tidewire_store::manifest::MANIFEST;
-use tidewire_store::volumes::Loan;
+use tidewire_store::volumes::RemoteFile;
 use tidewire_store::{Problem, Store, StoreOptions};
 
 use crate::manifest::File;
@@ -77,10 +77,10 @@ impl Repository {
                 self.write(file, dir, &mut progress, report)?;
                 let path = dir.join(&file.name);
                 let open = fs::File::open(&path).map_err(BackupError::io(&path))?;
-                loans.push(Loan { item: item.clone(), path, file: Arc::new(open) });
+                loans.push(RemoteFile { item: item.clone(), path, file: Arc::new(open) });
             }
             let loans = Arc::new(loans);
-            while !store.take_back(volume.id, &loans, store.changed())? {}
+            while !store.restore_volume(volume.id, &loans, store.changed())? {}
             remove(&dir.join("volumes"))?;
         }
         store.close()?;

@@ -124,7 +124,7 @@ pub(crate) struct PollOutcome {
 impl ClusterFeed {
     /// `None` if the store is not replicated.
     pub fn of(store: &Arc<Store>, bus: &Participant) -> Result<Option<Self>, CaptureError> {
-        let Some(peers) = store.others() else { return Ok(None) };
+        let Some(peers) = store.replicator() else { return Ok(None) };
         // Writers would otherwise block on the readers of a dead recorder.
         let own = bus.guid_prefix().iter().map(|byte| format!("{byte:02x}")).collect();
         let bus = bus.clone();

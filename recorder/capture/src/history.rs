@@ -22,7 +22,7 @@ impl RecordedIds {
     pub(crate) fn of(topic: &TopicInfo, store: &Store) -> Result<Self, CaptureError> {
         let durable = topic.writers.iter().any(|w| w.qos.durability > Durability::Volatile);
         // A cluster deduplicates by itself.
-        if !durable || store.others().is_some() {
+        if !durable || store.replicator().is_some() {
             return Ok(Self::default());
         }
         let reader = StoreReader::open(store.dir())?;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidewire_store::volumes::{Item, Loan, Loans, ReadAt, RemoteVolumes};
+use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles, RemoteVolumes};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::ClusterError;
@@ -76,7 +76,7 @@ impl BackupClient {
 }
 
 impl RemoteVolumes for BackupClient {
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         let mut reasons = Vec::new();
         for peer in &self.others {
             let call = Request::ListVolume { volume, applied_index: self.applied_index };
@@ -86,8 +86,8 @@ impl RemoteVolumes for BackupClient {
                         let Item { number, bytes, .. } = item;
                         let path = format!("{}/volume {volume}/{number}", peer.address).into();
                         let (runtime, peer) = (self.runtime.clone(), peer.clone());
-                        let file = RemoteFile { runtime, peer, volume, number, bytes };
-                        Loan { item, path, file: Arc::new(file) }
+                        let file = BackupFile { runtime, peer, volume, number, bytes };
+                        RemoteFile { item, path, file: Arc::new(file) }
                     };
                     return Ok(Arc::new(items.into_iter().map(loan).collect()));
                 }
@@ -102,7 +102,7 @@ impl RemoteVolumes for BackupClient {
 }
 
 /// A file of another recorder.
-struct RemoteFile {
+struct BackupFile {
     runtime: Arc<Runtime>,
     peer: Arc<Peer>,
     volume: u64,
@@ -110,13 +110,13 @@ struct RemoteFile {
     bytes: u64,
 }
 
-impl std::fmt::Debug for RemoteFile {
+impl std::fmt::Debug for BackupFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "RemoteFile {{ {}, file {} }}", self.peer.address, self.number)
+        write!(f, "BackupFile {{ {}, file {} }}", self.peer.address, self.number)
     }
 }
 
-impl ReadAt for RemoteFile {
+impl ReadAt for BackupFile {
     fn size(&self) -> io::Result<u64> {
         Ok(self.bytes)
     }

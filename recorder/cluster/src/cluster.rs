@@ -144,7 +144,7 @@ impl Cluster {
                 return Err(error);
             }
         };
-        store.agree(Some(Arc::new(RaftReplicator(proposer.clone()))));
+        store.set_replicator(Some(Arc::new(RaftReplicator(proposer.clone()))));
         Ok(Self { store: store.clone(), proposer, address, runtime: Some(runtime) })
     }
 
@@ -216,7 +216,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.store.agree(Some(Arc::new(Stopped)));
+        self.store.set_replicator(Some(Arc::new(Stopped)));
         self.store.on_packed(None);
         self.store.expect_packed(false);
         if let Some(runtime) = self.runtime.take() {

@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidewire_store::deletion::Deletion;
-use tidewire_store::replication::{Change, Key, Span, WriteOutcome};
+use tidewire_store::replication::{Change, IdempotencyKey, Span, WriteOutcome};
 
 use crate::chunks::Chunks;
 use crate::volumes::PlacementCommand;
@@ -28,7 +28,7 @@ pub struct CommandHeader {
     /// The proposer's clock.
     pub time: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<Key>,
+    pub key: Option<IdempotencyKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn commands_round_trip_and_unknown_members_are_ignored() {
-        let key = Key { text: "a".into(), body: Some(7) };
+        let key = IdempotencyKey { text: "a".into(), body: Some(7) };
         let head = CommandHeader {
             sender: 1,
             number: 2,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidewire_store::Store;
-use tidewire_store::tables::{Packed, PackedFile, Parcel};
+use tidewire_store::tables::{Packed, PackedFile, ShippedFile};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -45,12 +45,12 @@ pub struct Shipment {
     pub through: u64,
     /// The last entry of which any row is included.
     pub last: u64,
-    pub files: Vec<ShippedFile>,
+    pub files: Vec<ShippedBytes>,
 }
 
 /// One file, in the order of the payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShippedFile {
+pub struct ShippedBytes {
     pub min: i64,
     pub max: i64,
     pub rows: u64,
@@ -98,7 +98,7 @@ impl SeqIndex {
         let through = self.entry_within(*last)?;
         let newest = self.0.back().map(|(entry, _)| entry + 1);
         let label =
-            |&PackedFile { min, max, rows, bytes, .. }: &_| ShippedFile { min, max, rows, bytes };
+            |&PackedFile { min, max, rows, bytes, .. }: &_| ShippedBytes { min, max, rows, bytes };
         let (after, last) = (self.entry_behind(*after)?, self.entry_behind(*last).or(newest)?);
         let files = files.iter().map(label).collect();
         Some(Shipment { maker, number: *number, after, through, last, files })
@@ -176,10 +176,10 @@ impl FileShipping {
             return Ok(Response::Shipped { taken: false });
         };
         let mut parcels = Vec::with_capacity(files.len());
-        for ShippedFile { min, max, rows, bytes } in files {
+        for ShippedBytes { min, max, rows, bytes } in files {
             let bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes <= body.len());
             let file = body.split_to(bytes.ok_or("files were cut on their way")?).into();
-            parcels.push(Parcel { min, max, rows, file });
+            parcels.push(ShippedFile { min, max, rows, file });
         }
         let taken = block_in_place(|| store.take_packed(Some(after), through, parcels));
         let taken = taken.map_err(|error| error.to_string())?;

@@ -16,11 +16,11 @@ use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::{
-    Captured, Change, Host, Key, Member, MembershipError, Mourn, PlacementChange, Replicator,
-    Shares, WriteOutcome,
+    Captured, Change, ConnectionHandler, IdempotencyKey, Member, MembershipError, OnPeerDown,
+    Placement, PlacementChange, Replicator, WriteOutcome,
 };
 use tidewire_store::store::now_ns;
-use tidewire_store::volumes::Loans;
+use tidewire_store::volumes::RemoteFiles;
 use tidewire_store::{Store, StoreError};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -72,9 +72,9 @@ pub struct Proposer {
     pub dir: PathBuf,
     pub handle: Handle,
     /// Takes connections that were upgraded to another protocol.
-    pub on_upgrade: Mutex<Option<Host>>,
+    pub on_upgrade: Mutex<Option<ConnectionHandler>>,
     /// This recorder's id on the bus, and the callback for dead peers.
-    pub bus_id: Mutex<Option<(String, Mourn)>>,
+    pub bus_id: Mutex<Option<(String, OnPeerDown)>>,
     /// The ids of the peers that it has lately declared dead.
     pub dead_peers: Mutex<VecDeque<String>>,
     /// A peer has declared this recorder dead.
@@ -370,7 +370,11 @@ impl RaftReplicator {
 }
 
 impl Replicator for RaftReplicator {
-    fn rows(&self, batch: Vec<u8>, key: Option<Key>) -> Result<WriteOutcome, StoreError> {
+    fn rows(
+        &self,
+        batch: Vec<u8>,
+        key: Option<IdempotencyKey>,
+    ) -> Result<WriteOutcome, StoreError> {
         Ok(self.propose(batch, CommandHeader { key, ..Default::default() })?.outcome)
     }
 
@@ -425,7 +429,7 @@ impl Replicator for RaftReplicator {
         self.0.trouble()
     }
 
-    fn introduce(&self, own: Option<(String, Mourn)>) {
+    fn introduce(&self, own: Option<(String, OnPeerDown)>) {
         let file = self.0.dir.join(BUS_ID_FILE);
         let written = match &own {
             Some((bus_id, on_peer_down)) => {
@@ -464,11 +468,11 @@ impl Replicator for RaftReplicator {
         connected.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
     }
 
-    fn welcome(&self, host: Host) {
+    fn welcome(&self, host: ConnectionHandler) {
         *self.0.on_upgrade.lock() = Some(host);
     }
 
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         self.0.remote_files(volume)
     }
 
@@ -476,7 +480,7 @@ impl Replicator for RaftReplicator {
         self.0.remote.lost.load(Ordering::Acquire)
     }
 
-    fn shares(&self) -> Shares {
+    fn shares(&self) -> Placement {
         self.0.shares()
     }
 
@@ -504,7 +508,7 @@ impl Replicator for RaftReplicator {
 pub struct Stopped;
 
 impl Replicator for Stopped {
-    fn rows(&self, _: Vec<u8>, _: Option<Key>) -> Result<WriteOutcome, StoreError> {
+    fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
         Err(StoreError::Closed)
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_cluster::{Cluster, ClusterOptions};
-use tidewire_store::replication::{Key, WriteOutcome};
+use tidewire_store::replication::{IdempotencyKey, WriteOutcome};
 use tidewire_store::{Kind, Piece, Store, StoreOptions, TableName, Value, Want};
 
 use crate::{Node, until};
@@ -90,7 +90,8 @@ impl Owner {
                     rows.end(series, at);
                     self.rows.insert(at, self.steps);
                 }
-                let key = Key { text: format!("{} {}", self.name, self.steps), body: None };
+                let key =
+                    IdempotencyKey { text: format!("{} {}", self.name, self.steps), body: None };
                 assert_eq!(store.write_once(&mut batch, key).unwrap(), Some(WriteOutcome::Written));
             }
         }
@@ -108,7 +109,13 @@ fn run(seed: u64) -> u64 {
         nodes.push(Node::start(&path(at), &join));
     }
     let votes = |node: &Node| {
-        node.store.others().unwrap().members().iter().filter(|it| it.votes && it.answers).count()
+        node.store
+            .replicator()
+            .unwrap()
+            .members()
+            .iter()
+            .filter(|it| it.votes && it.answers)
+            .count()
     };
     until("all count", || votes(&nodes[0]) == 3);
     let owner = |(name, at): (&'static str, u64)| Owner {

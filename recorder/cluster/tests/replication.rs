@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_cluster::{Cluster, ClusterError, ClusterOptions};
-use tidewire_store::replication::{Key, WriteOutcome};
+use tidewire_store::replication::{IdempotencyKey, WriteOutcome};
 use tidewire_store::{Batch, Kind, Store, StoreOptions, TableName, Value};
 
 use crate::{Node, until};
@@ -58,7 +58,7 @@ fn a_write_to_one_recorder_is_replicated_to_all() {
         store.write(row(store, "new", value)).unwrap();
         assert!(store.catalog().tables.contains(&TableName::new("new")), "its own rows are there");
     }
-    let key = Key { text: "once".into(), body: Some(1) };
+    let key = IdempotencyKey { text: "once".into(), body: Some(1) };
     let once = |store: &Store| store.write_once(&mut row(store, "once", 1), key.clone()).unwrap();
     assert_eq!(once(&first.store), Some(WriteOutcome::Written));
     assert_eq!(once(&second.store), Some(WriteOutcome::Before(Some(1))));
@@ -81,7 +81,7 @@ fn one_that_has_lost_its_disk_is_replaced() {
     let others = ["1", "2"].map(|name| node(&dir.path().join(name), &[&first]));
     let members = |node: &Node| node.cluster.status().nodes;
     let votes = |node: &Node| {
-        node.store.others().unwrap().members().iter().filter(|member| member.votes).count()
+        node.store.replicator().unwrap().members().iter().filter(|member| member.votes).count()
     };
     until("all count", || votes(&first) == 3);
     first.store.write(row(&first.store, "cpu", 1)).unwrap();

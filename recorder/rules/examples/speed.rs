@@ -55,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let store = Store::open(dir.path(), StoreOptions::default())?;
         let engine = rules.map(|text| Rules::parse("rules.yaml", text, dir.path())).transpose()?;
         if let Some(rules) = &engine {
-            store.guard(Arc::new(RuleEngine::new(rules)));
+            store.set_write_hook(Arc::new(RuleEngine::new(rules)));
         }
         let (heads, mut reading, mut writing) = (Heads::default(), Duration::ZERO, Duration::ZERO);
         for text in texts.iter().cycle().take(BATCHES) {

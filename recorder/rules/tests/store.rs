@@ -10,7 +10,7 @@ use tidewire_store::{Store, TableName};
 
 fn open(dir: &Path, rules: &str) -> (Store, Arc<RuleEngine>) {
     let (store, engine) = (Store::open(dir, Default::default()).unwrap(), engine(rules, dir));
-    store.guard(engine.clone());
+    store.set_write_hook(engine.clone());
     (store, engine)
 }
 
@@ -71,7 +71,7 @@ rules:
     said = `${pump} of ${site}: ${memo.rows}`;
 ";
     let (store, heads) = (Store::open(dir.path(), Default::default()).unwrap(), Heads::default());
-    store.guard(engine(rules, files.path()));
+    store.set_write_hook(engine(rules, files.path()));
     let lines = "old,pump=a v=1 1\nold,pump=b v=1 1\nold,pump=b v=1 2\nnew,pump=b v=1 3\n";
     write(&store, &heads, lines);
     let said = |store: &Store| {

@@ -29,7 +29,7 @@ impl Site {
     fn new(rules: &str) -> Self {
         let (dir, engine) = (tempfile::tempdir().unwrap(), engine(rules, ".".as_ref()));
         let store = Store::open(dir.path(), Default::default()).unwrap();
-        store.guard(engine.clone());
+        store.set_write_hook(engine.clone());
         let mut types = TypeRegistry::new();
         types.add_str("pump.idl", TYPE).unwrap();
         let ty = types.get("Pump").unwrap();

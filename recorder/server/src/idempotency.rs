@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use tidewire_influxql::{Options, Value as Cell, parse};
 use tidewire_query::influxql::Influx;
-use tidewire_store::replication::{Key, WriteOutcome};
+use tidewire_store::replication::{IdempotencyKey, WriteOutcome};
 use tidewire_store::tables::Policy;
 use tidewire_store::{Batch, DATABASE, Kind, POLICY, Store, TableName, Value};
 
@@ -192,7 +192,7 @@ impl KeyGuard<'_> {
             )?;
         }
         // In a cluster, the replicator tracks the keys.
-        let key = Key { text: self.key.to_string(), body: checksum };
+        let key = IdempotencyKey { text: self.key.to_string(), body: checksum };
         if let Some(outcome) = store.write_once(&mut batch, key)? {
             let before = if let WriteOutcome::Before(before) = outcome { before } else { checksum };
             self.written = Some(Written { seq: 0, checksum: before });

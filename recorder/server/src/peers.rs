@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_query::{Engine, Home, Peers, QueryError};
+use tidewire_query::{DataLocation, Engine, Peers, QueryError};
 use tidewire_store::Store;
 use tidewire_store::replication::{Member, Replicator};
 
@@ -26,10 +26,11 @@ struct ClusterPeers {
 
 /// Enables distributed queries if the store is replicated.
 pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryError> {
-    let Some(peers) = store.others() else { return Ok(engine) };
+    let Some(peers) = store.replicator() else { return Ok(engine) };
     let places = Mutex::default();
     let neighbours = ClusterPeers { store: Arc::downgrade(store), peers: peers.clone(), places };
-    let (engine, guests) = engine.borrow_from(peers.clone()).among(Arc::new(neighbours))?;
+    let (engine, guests) =
+        engine.with_replicator(peers.clone()).with_peers(Arc::new(neighbours))?;
     peers.welcome(Box::new(move |visit| guests.receive(visit)));
     Ok(engine)
 }
@@ -53,10 +54,10 @@ impl Peers for ClusterPeers {
         self.peers.visit(address)
     }
 
-    fn homes(&self) -> Vec<Home> {
+    fn homes(&self) -> Vec<DataLocation> {
         let volumes = self.peers.shares().volumes.into_iter();
         let full = volumes.filter(|volume| volume.bytes > 0);
-        full.map(|volume| Home { last: volume.last, places: volume.keepers }).collect()
+        full.map(|volume| DataLocation { last: volume.last, places: volume.keepers }).collect()
     }
 
     fn reached(&self) -> u64 {
@@ -65,7 +66,7 @@ impl Peers for ClusterPeers {
 
     fn show(&self, reached: u64) -> bool {
         let Some(store) = self.store.upgrade() else { return false };
-        self.peers.wait_for(reached) && store.show().is_ok()
+        self.peers.wait_for(reached) && store.sync_for_readers().is_ok()
     }
 
     fn catch_up(&self) {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::arrow::datatypes::SchemaRef;
-use tidewire_query::{QueryError, Running, Sight};
+use tidewire_query::{QueryError, ReadScope, Running};
 use tidewire_store::StoreError;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
@@ -62,7 +62,7 @@ pub struct Rows {
 
 impl Shared {
     /// Starts a SQL query once it is admitted.
-    pub async fn start(&self, sql: &str, scope: &Sight) -> Result<Rows, ApiError> {
+    pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Rows, ApiError> {
         let permit = self.queries.acquire().await?;
         let deadline = Instant::now() + self.options.max_query_time;
         self.publish_writes().await?;
@@ -72,9 +72,9 @@ impl Shared {
 
     /// SQL reads the recording's files. A cluster acknowledges rows before they are visible there.
     async fn publish_writes(&self) -> Result<(), ApiError> {
-        if self.store.is_agreed() {
+        if self.store.is_replicated() {
             let store = self.store.clone();
-            let shown = spawn_blocking(move || store.show()).await;
+            let shown = spawn_blocking(move || store.sync_for_readers()).await;
             shown.map_err(|error| ApiError::new(500, error.to_string()))??;
         }
         Ok(())

@@ -161,7 +161,7 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
             continue;
         }
         let tiers = Tiers::of(store.dir());
-        store.thin_out(id, || {
+        store.prune_volume(id, || {
             let mut released = HashSet::new();
             for object in tiers.manifest(id)?.objects.iter().filter(|it| expired.contains(&it.name))
             {

@@ -133,7 +133,7 @@ impl Offloader<'_> {
             self.samples(&present, &mut upload)?;
             let manifest = upload.end(&tiers.dir)?;
             // IMPORTANT: from here on readers use the objects.
-            let is_away = self.store.give_away_as(&present, manifest.content())?;
+            let is_away = self.store.offload_volume_as(&present, manifest.content())?;
             IntentLog::of(&tiers.dir, id).clean_up(&tiers, Some(&manifest).filter(|_| is_away));
             if is_away {
                 return Ok(());

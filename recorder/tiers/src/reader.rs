@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tidewire_store::TableName;
-use tidewire_store::volumes::{Content, Loan, Loans, RemoteVolumes, Removal};
+use tidewire_store::volumes::{Content, RemoteFile, RemoteFiles, RemoteVolumes, Removal};
 
 use crate::fetch::{Fetcher, RemoteObject};
 use crate::heads::Heads;
@@ -22,7 +22,7 @@ use crate::{ObjectStorage, TierError, remove};
 pub struct Tiers {
     pub(crate) dir: PathBuf,
     fetcher: Arc<Fetcher>,
-    known: Mutex<HashMap<u64, (Stamp, Loans)>>,
+    known: Mutex<HashMap<u64, (Stamp, RemoteFiles)>>,
     /// Held while objects of a volume are replaced: a sweep would take the new ones for leftovers.
     pub(crate) replacing: Mutex<()>,
 }
@@ -77,7 +77,7 @@ impl Tiers {
         RemoteObject::new(self.fetcher.clone(), manifest, object, None)
     }
 
-    pub(crate) fn loans(&self, volume: u64) -> Result<Loans, TierError> {
+    pub(crate) fn loans(&self, volume: u64) -> Result<RemoteFiles, TierError> {
         let path = Manifest::path(&self.dir, volume);
         let meta = fs::metadata(&path).map_err(TierError::io("read", &path))?;
         let stale = self.fetcher.stale.load(Ordering::Acquire);
@@ -91,16 +91,16 @@ impl Tiers {
         let loan = |object: &Object| {
             let path = format!("{}/{}", manifest.place, object.name).into();
             let file = RemoteObject::new(self.fetcher.clone(), &manifest, object, heads.clone());
-            Loan { item: object.item.clone(), path, file: Arc::new(file) }
+            RemoteFile { item: object.item.clone(), path, file: Arc::new(file) }
         };
-        let loans: Loans = Arc::new(manifest.objects.iter().map(loan).collect());
+        let loans: RemoteFiles = Arc::new(manifest.objects.iter().map(loan).collect());
         known.insert(volume, (stamp, loans.clone()));
         Ok(loans)
     }
 }
 
 impl RemoteVolumes for Tiers {
-    fn borrow(&self, volume: u64) -> Result<Loans, String> {
+    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         self.loans(volume).map_err(|error| error.to_string())
     }
 

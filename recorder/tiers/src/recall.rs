@@ -24,7 +24,7 @@ pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, 
         loop {
             let changed = store.changed();
             let loans = tiers.loans(id)?;
-            if store.take_back(id, &loans, changed)? {
+            if store.restore_volume(id, &loans, changed)? {
                 moved.objects += loans.len() as u64;
                 moved.bytes += loans.iter().map(|loan| loan.item.bytes).sum::<u64>();
                 break;

@@ -80,7 +80,7 @@ pub fn abandon_lost(
             progress(read);
         }
         if !lost.is_empty() {
-            store.thin_out(id, || remove::forget(&tiers, id, &lost))?;
+            store.prune_volume(id, || remove::forget(&tiers, id, &lost))?;
         }
         all.extend(lost);
     }

@@ -13,7 +13,7 @@ use common::{
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};
-use tidewire_store::tables::{Keep, Rule};
+use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
 use tidewire_tiers::{Manifest, ObjectStorage, expire, install, offload, recall};
 
@@ -257,7 +257,7 @@ fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
         offload(&store, &place, (hour + 500) * HOUR, &|| false, &mut |_| {}).unwrap();
     }
     let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(60) };
-    store.keep(Keep { rules: vec![rule], ..Keep::default() });
+    store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
     expire(&store).unwrap();
     let left = heard(&StoreReader::open(store.dir()).unwrap());
     let left: Vec<_> = left.keys().map(|it| (&*it.0, &*it.1, it.3)).collect();

@@ -1,7 +1,7 @@
 //! Flux queries.
 
-use tidewire_flux::{FluxError, Question, execute};
-use tidewire_influxql::result::{Answer, Series};
+use tidewire_flux::{FluxError, Request, execute};
+use tidewire_influxql::result::{QueryResult, Series};
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, run as ask_influxql};
 
@@ -11,17 +11,17 @@ use crate::memory::bounded;
 /// A Flux query, bare or in its JSON request, returns a result or an error with a position.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    let request = match Question::read(data) {
+    let request = match Request::read(data) {
         Ok(request) => request,
         Err(error) => {
             assert!(!error.to_string().is_empty());
-            Question::new(&*text)
+            Request::new(&*text)
         }
     };
     let pumps = Pumps::new();
     let options =
         Options { now: 60_000_000_000, most_rows: 2000, most_bytes: 1 << 20, ..Options::default() };
-    let mut ask = |statement: &Statement, _: &str| -> Result<Answer, QueryError> {
+    let mut ask = |statement: &Statement, _: &str| -> Result<QueryResult, QueryError> {
         assert!(!statement.is_change(), "a query is read-only");
         match statement {
             Statement::Show(show) if show.what == Listing::Databases => {

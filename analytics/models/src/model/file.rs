@@ -12,6 +12,7 @@
 //! ```
 
 use std::path::Path;
+use tidewire_log::files::{OsFiles, replace_via};
 
 use super::{Header, Model};
 use crate::{ModelError, detector};
@@ -105,8 +106,7 @@ impl Model {
         let failed = |source| ModelError::Io { path: path.to_path_buf(), source };
         let bytes = self.to_bytes()?;
         let beside = path.with_extension("twm.tmp");
-        std::fs::write(&beside, bytes).map_err(failed)?;
-        std::fs::rename(&beside, path).map_err(failed)
+        replace_via(&OsFiles, path, &beside, &bytes).map_err(failed)
     }
 
     /// Reads a model's file.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use serde_json::{Value as Json, json};
-use tidewire_detect::{AheadOptions, DetectStats};
+use tidewire_detect::{DetectStats, ForecastNodeOptions};
 use tidewire_forecast::{Earned, ForecastOptions, Forecaster};
 use tidewire_models::network::Mixer;
 use tidewire_types::event::Forecast;
@@ -75,18 +75,18 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 impl Args {
-    fn options(&self) -> AheadOptions {
+    fn options(&self) -> ForecastNodeOptions {
         let mut topics = [&self.params.topics[..], &self.topic].concat();
         if topics.is_empty() {
             topics.push("*".into());
         }
-        AheadOptions {
+        ForecastNodeOptions {
             topics,
             fields: self.params.fields.clone(),
             steps: self.params.steps as usize,
             every_ms: self.params.every_ms,
             output: self.params.output.clone(),
-            ..AheadOptions::default()
+            ..ForecastNodeOptions::default()
         }
     }
 }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_agent::{Door, Key};
+use tidewire_agent::{Key, Listener};
 
 use crate::base::Remedy;
 use crate::base::output::{self, shell_word};
@@ -44,7 +44,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         .with_context(|| format!("cannot work in {}", args.dir.display()))
         .remedy("name a folder that this user may write to")?;
     let Some((key, file)) = key.zip(args.key.as_ref()) else { return session::run() };
-    let listener = Door::open(&args.listen, &key)
+    let listener = Listener::open(&args.listen, &key)
         .remedy("name an address of this host, and a free port: --listen ADDRESS:PORT")?;
     let address = listener.address();
     tidewire_resources::host::delegate_cgroups();

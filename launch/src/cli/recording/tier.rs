@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
-use tidewire_tiers::{Manifest, Moved, Place, offload, recall};
+use tidewire_tiers::{Manifest, Moved, ObjectStorage, offload, recall};
 
 use crate::base::output::{self, bytes, count, number};
 use crate::base::{Progress, Usage};
@@ -78,7 +78,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let (moved, place) = match (to, older) {
         (Some(to), Some(older)) => {
-            let place = Place::open(to)?;
+            let place = ObjectStorage::open(to)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let until = i64::try_from(now.saturating_sub(older).as_nanos()).unwrap_or(i64::MAX);
             let failed = || format!("cannot move all old data from {}", dir.display());

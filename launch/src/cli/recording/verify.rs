@@ -78,7 +78,7 @@ pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
     line.clear();
     let remedy =
         format!("restore it, or abandon it: `tidewire tier -d {} --give-up`", dir.display());
-    let problem = |wrong: tidewire_tiers::Wrong| Problem {
+    let problem = |wrong: tidewire_tiers::FailedObject| Problem {
         file: wrong.object.into(),
         offset: 0,
         what: wrong.error.to_string(),

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 use tidewire_client::{Client, Precision};
-use tidewire_store::replication::{Member, Share, Shares};
+use tidewire_store::replication::{Member, Placement, VolumePlacement};
 
 use crate::base::output::{self, shell_word};
 use crate::base::{AlreadyReported, Remedy};
@@ -104,7 +104,7 @@ pub struct Server {
 struct Cluster {
     recorders: Vec<Recorder>,
     #[serde(flatten)]
-    shares: Option<Shares>,
+    shares: Option<Placement>,
 }
 
 #[derive(Deserialize, serde::Serialize)]
@@ -204,7 +204,8 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         }
         Command::Remove { address, server } => {
             let shares = server.fetch()?.shares.unwrap_or_default();
-            let lone = |share: &&Share| share.keepers.iter().all(|keeper| keeper == address);
+            let lone =
+                |share: &&VolumePlacement| share.keepers.iter().all(|keeper| keeper == address);
             let lone = shares.volumes.iter().filter(lone).count() as u64;
             server.client()?.delete("/api/v1/cluster", &[("address", address)])?;
             if lone > 0 {
@@ -335,7 +336,7 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
     if json {
         return output::json(&shares);
     }
-    let Shares { copies, after_s, volumes } = shares;
+    let Placement { copies, after_s, volumes } = shares;
     let age = match after_s {
         days if days >= 86_400 && days % 86_400 == 0 => output::number(days / 86_400, "day"),
         other => output::number(other, "second"),
@@ -349,7 +350,7 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
             "hardly anything is older than {age} yet: all recorders keep everything"
         )),
         (..) => {
-            let row = |share: &Share| {
+            let row = |share: &VolumePlacement| {
                 let keepers: Vec<_> = share.keepers.iter().map(|it| output::plain(it)).collect();
                 let time = |time| {
                     if share.first > share.last { String::new() } else { output::time(time) }

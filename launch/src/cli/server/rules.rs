@@ -9,7 +9,7 @@ use anyhow::Context;
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use tidewire_points::{CsvOptions, Format, Heads, Reader, Report, Target};
-use tidewire_rules::{Keeper, Rules, Trial};
+use tidewire_rules::{RuleEngine, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
 
 use crate::base::AlreadyReported;
@@ -67,7 +67,7 @@ pub enum Form {
 
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     let Command::Test(args) = command;
-    let engine = Arc::new(Keeper::new(&Rules::load(&args.rules)?));
+    let engine = Arc::new(RuleEngine::new(&Rules::load(&args.rules)?));
     let mut shown = Vec::new();
     let mut touched = 0;
     let mut on_row = |row: Trial| {
@@ -136,7 +136,7 @@ fn as_options(words: &str) -> String {
 /// Applies the rules to all rows of the input.
 fn read(
     args: &Test,
-    engine: &Arc<Keeper>,
+    engine: &Arc<RuleEngine>,
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
     let mut input: Box<dyn Read> = match &args.file {
@@ -172,7 +172,7 @@ fn read(
 /// Applies the rules to the samples of a recording, topic by topic.
 fn read_recording(
     dir: &Path,
-    engine: &Keeper,
+    engine: &RuleEngine,
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
     let reader = StoreReader::open(dir)?;

@@ -7,7 +7,7 @@ use anyhow::Context;
 use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
-use tidewire_bridge::durable::{self, Beside, Options, Status};
+use tidewire_bridge::durable::{self, Hooks, Options, Status};
 use tidewire_bridge::{BridgeOptions, Mode, Tls};
 use tidewire_idl::TypeRegistry;
 
@@ -285,7 +285,7 @@ pub fn run(
         move || last.lock().clone()
     });
     let on_status = |status: &Status| *last.lock() = report(status);
-    let mut beside = Beside::default();
+    let mut beside = Hooks::default();
     beside.recording = recorder.as_mut().map(|recorder| recorder as _);
     beside.past = recorded.as_mut().map(|recorded| recorded as _);
     beside.told = Some(&on_status);

@@ -7,7 +7,7 @@ use anyhow::Context;
 use tidewire_bridge::durable::{Failure, Past, Recording, Topic};
 use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo};
 use tidewire_qos::Qos;
-use tidewire_store::tables::Keep;
+use tidewire_store::tables::Retention;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
 
 const BATCH_SAMPLES: usize = 256;
@@ -29,7 +29,7 @@ fn identity(info: &SampleInfo) -> Identity {
 }
 
 impl Recorder {
-    pub fn open(dir: &Path, keep: Keep) -> anyhow::Result<Self> {
+    pub fn open(dir: &Path, keep: Retention) -> anyhow::Result<Self> {
         let store = Store::open(dir, StoreOptions::default());
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
         store.configure_rollups(&[], Some(keep))?;

@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn the_note_reports_the_backlog_and_its_cause() {
         let upstream = Upstream { server: "http://plant".into(), ..Upstream::default() };
-        let away = tidewire_client::Away { since: 0, why: "it answers 503".into() };
+        let away = tidewire_client::Outage { since: 0, why: "it answers 503".into() };
         let status =
             Status { sent_lines: 1, waiting_lines: 2000, away: Some(away), ..Status::default() };
         assert_eq!(

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle};
 use tidewire_cluster::Cluster;
 use tidewire_graph::{Class, TopicHint};
-use tidewire_server::{Figure, Figures};
+use tidewire_server::{Metric, MetricSource};
 use tidewire_store::store::disk_bytes;
 
 use self::snapshot::Snapshots;
@@ -23,7 +23,7 @@ use super::params::{self, Declared};
 use super::shared::cluster::{self, ClusterParams};
 use super::shared::database::{self, Config, Database};
 use super::shared::http::{self, Access, Http, HttpServer};
-use super::shared::retention::{Policy, Retention};
+use super::shared::retention::{Policy, RetentionParams};
 use super::shared::rules;
 use crate::base::control::SOCKET_ENV;
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, neighbour};
@@ -95,7 +95,7 @@ params::declare! {
         pub access: Access => group(),
         #[command(flatten)]
         #[serde(flatten)]
-        pub retention: Retention => group(),
+        pub retention: RetentionParams => group(),
         #[command(flatten)]
         #[serde(flatten)]
         pub snapshots: Snapshots => group(),
@@ -178,7 +178,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let known: Arc<OnceLock<StatsHandle>> = Arc::default();
     let figures = {
         let (known, counts, rules) = (known.clone(), counts.clone(), rules.clone());
-        Figures::new(move || {
+        MetricSource::new(move || {
             let mut all = known.get().map(|stats| figures(&stats.get())).unwrap_or_default();
             all.extend(neighbour::figures(&counts.neighbours()));
             all.extend(rules.figures());
@@ -227,7 +227,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         let details = details.clone();
         move || report(&handle.get(), details())
     });
-    let is_new = |cluster: &Cluster| cluster.is_replaced() || cluster.is_mourned();
+    let is_new = |cluster: &Cluster| cluster.is_replaced() || cluster.is_declared_dead();
     let is_new = || cluster.as_ref().is_some_and(is_new) || settings.are_outdated();
     let failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
@@ -271,11 +271,11 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
 }
 
 /// The recorder's metrics for `/metrics`.
-fn figures(stats: &CaptureStats) -> Vec<Figure> {
+fn figures(stats: &CaptureStats) -> Vec<Metric> {
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let latency = stats.topics.iter().flat_map(|t| {
         let of = |quantile: &str, ns: Option<i64>| {
-            ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| Figure {
+            ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| Metric {
                 name: "topic_latency_seconds",
                 help: "Time from writing a sample to its reception",
                 labels: vec![label("topic", &t.topic), label("quantile", quantile)],
@@ -295,7 +295,7 @@ fn figures(stats: &CaptureStats) -> Vec<Figure> {
                 t.lag_ns as f64 / 1e9,
             ),
         ]
-        .map(|(name, help, value)| Figure { name, help, labels: labels.clone(), value })
+        .map(|(name, help, value)| Metric { name, help, labels: labels.clone(), value })
     });
     topics.chain(latency).collect()
 }

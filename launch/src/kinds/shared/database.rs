@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_cluster::Cluster;
-use tidewire_query::rollup::Making;
+use tidewire_query::rollup::BackgroundBuilder;
 use tidewire_store::{Scrub, Store};
-use tidewire_tiers::Moving;
+use tidewire_tiers::Mover;
 
 use super::cluster::ClusterParams;
 use super::http::{self, Access, Http, HttpListener};
@@ -35,7 +35,7 @@ pub struct Config<'a> {
 /// Drop `background` first, then `cluster`, then `store`.
 pub struct Database {
     /// Rollups, tiering and scrubbing, which run until they are dropped.
-    pub background: (Option<Making>, Option<Moving>, Scrub),
+    pub background: (Option<BackgroundBuilder>, Option<Mover>, Scrub),
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
     pub settings: Settings,

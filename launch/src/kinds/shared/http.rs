@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidewire_server::tokens::Tokens;
-use tidewire_server::{Figures, Listener, Server, ServerOptions, TlsFiles};
+use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
 
 use super::memory_limit::part;
@@ -119,7 +119,7 @@ impl HttpListener {
     }
 
     /// Starts to serve a store.
-    pub fn open(self, store: &Arc<Store>, figures: Figures) -> anyhow::Result<HttpServer> {
+    pub fn open(self, store: &Arc<Store>, figures: MetricSource) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
         let server =

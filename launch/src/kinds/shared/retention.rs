@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidewire_graph::{parse_duration, parse_size};
-use tidewire_store::tables::{Free, Keep, Rule};
+use tidewire_store::tables::{Free, Retention, Rule};
 
 use super::rollup::Rollups;
 use super::tier::Tier;
@@ -17,7 +17,7 @@ params::declare! {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     #[command(next_help_heading = "Retention")]
-    pub struct Retention {
+    pub struct RetentionParams {
         /// Delete data older than this: 30d, or cpu*=7d for some topics and tables; the first match applies [default: keep all] (repeatable)
         #[arg(long, value_name = "[TABLES=]AGE")]
         pub keep: Vec<String> => optional(List(&Text)),
@@ -47,7 +47,7 @@ pub struct Policy {
     pub tier: Option<Tier>,
 }
 
-impl Retention {
+impl RetentionParams {
     /// An error holds the name of the option and the message.
     pub fn parse(&self) -> Result<Policy, (&'static str, String)> {
         let Self { keep, max_size, min_free, rollup, tier } = self.clone();
@@ -99,8 +99,8 @@ impl Size {
 pub struct FreeSpace(Free);
 
 /// The store's retention policy.
-pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Keep {
-    Keep {
+pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Retention {
+    Retention {
         rules: ages.0,
         max_bytes: max_size.map(|Size(bytes)| bytes),
         min_free: min_free.map(|FreeSpace(free)| free),
@@ -211,7 +211,7 @@ mod tests {
         for (table, age) in [("cpu0", days(7)), ("a=b", days(14)), ("weather", days(30))] {
             assert_eq!(keep.age(table), age, "{table}");
         }
-        assert_eq!(self::keep(MaxAges::default(), None, None), Keep::default());
+        assert_eq!(self::keep(MaxAges::default(), None, None), Retention::default());
     }
 
     #[test]

@@ -7,15 +7,15 @@ use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::parse_duration;
-use tidewire_query::rollup::{Making, Wanted};
+use tidewire_query::rollup::{BackgroundBuilder, Spec};
 use tidewire_store::Store;
-use tidewire_store::tables::Keep;
+use tidewire_store::tables::Retention;
 
 use super::retention;
 
 /// Rollups of some topics and tables: `vibration*=1m:5y`, or the same as a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rollups(Vec<Wanted>);
+pub struct Rollups(Vec<Spec>);
 
 /// The map form in a launch file.
 #[derive(Deserialize)]
@@ -42,16 +42,20 @@ impl Rollups {
         let all = Option::<Vec<(String, Duration, Option<Duration>)>>::deserialize(value)?
             .into_iter()
             .flatten();
-        Ok(Self(all.map(|(tables, every, keep)| Wanted { tables, every, keep }).collect()))
+        Ok(Self(all.map(|(tables, every, keep)| Spec { tables, every, keep }).collect()))
     }
 
     /// Builds the rollups until the result is dropped, and sets the store's retention. No row expires before the rollups have it.
-    pub fn start(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
+    pub fn start(
+        &self,
+        store: &Arc<Store>,
+        keep: Retention,
+    ) -> anyhow::Result<Option<BackgroundBuilder>> {
         if self.0.is_empty() {
             store.configure_rollups(&[], Some(keep)).context("cannot stop the rollups")?;
             return Ok(None);
         }
-        let making = Making::start_keeping(store.clone(), self.0.clone(), keep);
+        let making = BackgroundBuilder::start_keeping(store.clone(), self.0.clone(), keep);
         making.map(Some).context("cannot build rollups")
     }
 }
@@ -70,7 +74,7 @@ impl TryFrom<Vec<Value>> for Rollups {
             }
         };
         let all = all.into_iter().map(one).collect::<Result<Vec<_>, _>>()?;
-        let differs = |one: &&Wanted| {
+        let differs = |one: &&Spec| {
             all.iter().any(|other| one.every == other.every && one.keep != other.keep)
         };
         if let Some(one) = all.iter().find(differs) {
@@ -91,7 +95,7 @@ impl TryFrom<Vec<Value>> for Rollups {
 }
 
 /// `cpu*=1m:5y`, or `1m` for all tables and for ever.
-fn read(text: &str) -> Result<Wanted, String> {
+fn read(text: &str) -> Result<Spec, String> {
     // Names may have any character, durations have no `=`.
     let (tables, rest) = text.rsplit_once('=').unwrap_or(("*", text));
     let (every, keep) = match rest.split_once(':') {
@@ -101,7 +105,7 @@ fn read(text: &str) -> Result<Wanted, String> {
     wanted(tables.trim().to_owned(), every, keep)
 }
 
-fn wanted(tables: String, every: &str, keep: Option<&str>) -> Result<Wanted, String> {
+fn wanted(tables: String, every: &str, keep: Option<&str>) -> Result<Spec, String> {
     let example = "write cpu*=1m:5y for windows of a minute that are kept for 5 years";
     if tables.is_empty() {
         return Err(format!("a rollup names no table: {example}"));
@@ -115,7 +119,7 @@ fn wanted(tables: String, every: &str, keep: Option<&str>) -> Result<Wanted, Str
     if keep.is_some_and(|keep| keep < every) {
         return Err(format!("a rollup is kept for less than one of its windows: {example}"));
     }
-    Ok(Wanted { tables, every, keep })
+    Ok(Spec { tables, every, keep })
 }
 
 #[cfg(test)]

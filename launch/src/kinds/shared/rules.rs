@@ -7,15 +7,15 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use tidewire_graph::Problem;
-use tidewire_rules::{Count, Keeper, Rules, RulesError};
-use tidewire_server::Figure;
+use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
+use tidewire_server::Metric;
 use tidewire_store::Store;
 
 use crate::kinds::kind::{Launch, ParamMap};
 
 /// The active rules, if there are any.
 #[derive(Clone, Default)]
-pub struct RowRules(Option<Arc<Keeper>>);
+pub struct RowRules(Option<Arc<RuleEngine>>);
 
 /// A file of rules with the files that it names, for the other members of a cluster; null without one.
 pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
@@ -35,18 +35,18 @@ impl RowRules {
         };
         let rules =
             Rules::unbundle(&files.iter().map(file).collect::<anyhow::Result<_>>()?, folder)?;
-        Ok(Self(Some(Arc::new(Keeper::new(&rules)))))
+        Ok(Self(Some(Arc::new(RuleEngine::new(&rules)))))
     }
 
     pub fn load(file: Option<&PathBuf>) -> anyhow::Result<Self> {
         let rules = file.map(Path::new).map(Rules::load).transpose()?;
-        Ok(Self(rules.map(|rules| Arc::new(Keeper::new(&rules)))))
+        Ok(Self(rules.map(|rules| Arc::new(RuleEngine::new(&rules)))))
     }
 
     /// Applies the rules to all later writes of a store.
     pub fn guard(&self, store: &Store) {
         if let Some(engine) = &self.0 {
-            store.guard(engine.clone());
+            store.set_write_hook(engine.clone());
         }
     }
 
@@ -55,11 +55,11 @@ impl RowRules {
     }
 
     /// Their counts as metrics for `/metrics`.
-    pub fn figures(&self) -> Vec<Figure> {
+    pub fn figures(&self) -> Vec<Metric> {
         let figure = |count: Count| {
             let of = |name, help, value: u64| {
                 let labels = vec![("rule".to_owned(), count.rule.clone())];
-                Figure { name, help, labels, value: value as f64 }
+                Metric { name, help, labels, value: value as f64 }
             };
             [
                 of("rule_changed_total", "Rows that a rule has changed", count.changed),

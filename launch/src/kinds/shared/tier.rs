@@ -7,13 +7,13 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 use tidewire_store::Store;
-use tidewire_tiers::{Manifest, Moving, Wanted};
+use tidewire_tiers::{Manifest, Mover, TieringPolicy};
 
 use super::retention;
 
 /// A location and an age: `s3://plant/line1=30d`, or the same as a map.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tier(Wanted);
+pub struct Tier(TieringPolicy);
 
 /// The map form in a launch file.
 #[derive(Deserialize)]
@@ -40,12 +40,12 @@ pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<
 }
 
 /// Moves old data until the result is dropped.
-pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Moving>> {
+pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Mover>> {
     // Retention still applies to data that was moved earlier.
     if tier.is_none() && Manifest::all(store.dir())?.is_empty() {
         return Ok(None);
     }
-    let moving = Moving::start(store.clone(), tier.map(|Tier(wanted)| wanted));
+    let moving = Mover::start(store.clone(), tier.map(|Tier(wanted)| wanted));
     moving.map(Some).context("cannot move old rows")
 }
 
@@ -78,7 +78,7 @@ fn wanted(to: &str, after: &str) -> Result<Tier, String> {
     if to.is_empty() {
         return Err(format!("the tier does not name where old rows are to go: {EXAMPLE}"));
     }
-    Ok(Tier(Wanted { to: to.to_owned(), after: retention::age(after)? }))
+    Ok(Tier(TieringPolicy { to: to.to_owned(), after: retention::age(after)? }))
 }
 
 #[cfg(test)]

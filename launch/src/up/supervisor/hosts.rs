@@ -8,7 +8,7 @@ use anyhow::bail;
 use crossbeam_channel::Sender;
 use tidewire_graph::LOCAL;
 use tidewire_resources::host::Abilities;
-use tidewire_resources::place::{self, Room};
+use tidewire_resources::place::{self, Capacity};
 use tidewire_resources::{NodeReading, Reading};
 
 use super::{Event, Node, State, Supervisor};
@@ -179,7 +179,7 @@ impl Supervisor {
         }
         let capacity = |at: &usize| {
             let host = &self.hosts[*at];
-            let mut capacity = host.reading.as_ref().map(Room::of).unwrap_or_default();
+            let mut capacity = host.reading.as_ref().map(Capacity::of).unwrap_or_default();
             for other in self.nodes.iter().filter(|it| it.alive && it.host == Some(*at)) {
                 capacity.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
             }

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_store::replication::Key;
+use tidewire_store::replication::IdempotencyKey;
 use tidewire_store::store::now_ns;
 use tidewire_store::{Batch, Kind, POLICY, Store, StoreError, TableName, Value, Want};
 
@@ -64,7 +64,7 @@ impl IdempotencyKeys {
             return Ok(());
         }
         keys.iter().for_each(|(key, known)| put(&mut batch, key, known));
-        store.take_own(batch)?;
+        store.apply_local(batch)?;
         store.sync().map(drop)
     }
 
@@ -77,7 +77,7 @@ impl IdempotencyKeys {
     }
 
     /// Checks the key of an entry, at a time of its proposer's clock.
-    pub fn check(&self, key: &Key, entry: u64, time: i64) -> Verdict {
+    pub fn check(&self, key: &IdempotencyKey, entry: u64, time: i64) -> Verdict {
         match self.known.get(&key.text) {
             Some(known) if known.entry >= entry => Verdict::Replayed(known.body),
             Some(known) if time.saturating_sub(known.time) < TTL_NS => {
@@ -91,14 +91,14 @@ impl IdempotencyKeys {
     pub fn write(
         &mut self,
         store: &Store,
-        key: &Key,
+        key: &IdempotencyKey,
         entry: u64,
         time: i64,
     ) -> Result<(), StoreError> {
         let time = time.max(self.last + 1);
         let (mut batch, known) = (store.batch(), KeyRecord { entry, body: key.body, time });
         put(&mut batch, &key.text, &known);
-        store.take_batch(batch)?;
+        store.apply_batch(batch)?;
         self.add(key.text.clone(), known);
         Ok(())
     }
@@ -166,7 +166,7 @@ mod tests {
     fn keys_are_known_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
-        let key = |text: &str| Key { text: text.into(), body: Some(7) };
+        let key = |text: &str| IdempotencyKey { text: text.into(), body: Some(7) };
         let mut keys = IdempotencyKeys::read(&store).unwrap();
         assert_eq!(keys.check(&key("a"), 5, 100), Verdict::New);
         keys.write(&store, &key("a"), 5, 100).unwrap();

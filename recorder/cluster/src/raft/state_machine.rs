@@ -141,7 +141,7 @@ impl StateMachine {
             for ((_, sample), is_new) in some.iter().zip(is_new) {
                 let is_there = self.replay.as_ref().is_some_and(|it| it.has(topic, &sample.info));
                 if is_new && !is_there {
-                    persist(|| self.store.take_sample(topic, sample))?;
+                    persist(|| self.store.apply_sample(topic, sample))?;
                 }
                 known += u64::from(!is_new);
             }
@@ -177,13 +177,13 @@ impl StateMachine {
                 return Ok((WriteOutcome::Before(body), 0));
             }
             seen.insert(key.text.clone());
-            persist(|| self.store.take_rows(&rows))?;
+            persist(|| self.store.apply_rows(&rows))?;
             if verdict == Verdict::New {
                 persist(|| self.keys.write(&self.store, key, entry, head.time))?;
             }
         } else if is_new {
             if !rows.is_empty() {
-                persist(|| self.store.take_rows(&rows))?;
+                persist(|| self.store.apply_rows(&rows))?;
             }
             for span in &head.from {
                 known += u64::from(!self.writers.write().take_span(span, entry));
@@ -192,14 +192,14 @@ impl StateMachine {
                 let effect = self.volumes.placement.write().apply(placement, entry);
                 match effect {
                     Effect::Begin(until) => persist(|| self.store.begin_volume(entry, until))?,
-                    Effect::GiveUp(volume) => persist(|| self.store.give_up(volume))?,
+                    Effect::GiveUp(volume) => persist(|| self.store.discard_volume(volume))?,
                     Effect::Nothing => {}
                 }
             }
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);
                 self.state.rollups_changed = entry;
-                persist(|| self.store.take_deletion(&deletion))?;
+                persist(|| self.store.apply_deletion(&deletion))?;
                 if let Some(replay) = &mut self.replay {
                     replay.refresh(&self.store)?;
                 }
@@ -210,7 +210,7 @@ impl StateMachine {
                     self.volumes.changed.store(entry, Ordering::Release);
                     self.state.rollups_changed = entry;
                 }
-                persist(|| self.store.take_change(change.clone()))?;
+                persist(|| self.store.apply_change(change.clone()))?;
             }
         }
         Ok((WriteOutcome::Written, known))

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::SampleInfo;
-use tidewire_store::replication::{Heard, Span};
+use tidewire_store::replication::{SeenSamples, Span};
 
 /// The writers that have been silent longest are evicted first.
 const MAX_WRITERS: usize = 16_384;
@@ -17,7 +17,7 @@ pub struct SeenWriters(HashMap<[u8; 16], Writer>);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Writer {
     guid: [u8; 16],
-    heard: Heard,
+    heard: SeenSamples,
     /// The last entry with a sample of it.
     entry: u64,
 }
@@ -35,14 +35,14 @@ impl From<SeenWriters> for Vec<Writer> {
 }
 
 impl SeenWriters {
-    fn of(&mut self, guid: [u8; 16], entry: u64) -> &mut Heard {
+    fn of(&mut self, guid: [u8; 16], entry: u64) -> &mut SeenSamples {
         if self.0.len() >= MAX_WRITERS && !self.0.contains_key(&guid) {
             let mut ages: Vec<(u64, [u8; 16])> =
                 self.0.values().map(|it| (it.entry, it.guid)).collect();
             ages.sort_unstable();
             ages.iter().take(MAX_WRITERS / 4).for_each(|(_, old)| drop(self.0.remove(old)));
         }
-        let new = || Writer { guid, heard: Heard::default(), entry };
+        let new = || Writer { guid, heard: SeenSamples::default(), entry };
         let writer = self.0.entry(guid).or_insert_with(new);
         writer.entry = entry;
         &mut writer.heard

@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tidewire_store::replication::{MembershipError, PlacementChange, Share, Shares};
+use tidewire_store::replication::{MembershipError, Placement, PlacementChange, VolumePlacement};
 use tidewire_store::volumes::{Content, VolumeState};
 
 use super::{PlacedVolume, PlacementCommand};
 use crate::proposer::Proposer;
 
 impl Proposer {
-    pub fn shares(&self) -> Shares {
+    pub fn shares(&self) -> Placement {
         let placement = self.volumes.placement.read().clone();
         let addresses: HashMap<u64, String> = self.addresses();
         let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
@@ -21,10 +21,10 @@ impl Proposer {
                 own.get(id).copied().unwrap_or_default();
             let keepers =
                 placed.replicas.iter().filter_map(|it| addresses.get(it)).cloned().collect();
-            Share { volume: *id, first, last, rows, samples, bytes, keepers }
+            VolumePlacement { volume: *id, first, last, rows, samples, bytes, keepers }
         };
         let volumes = placement.volumes.iter().filter(|(_, it)| !it.lost).map(share).collect();
-        Shares { copies: placement.copies, after_s: placement.after_s, volumes }
+        Placement { copies: placement.copies, after_s: placement.after_s, volumes }
     }
 
     fn addresses(&self) -> HashMap<u64, String> {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_store::volumes::{Item, Loan, Loans, ReadAt};
+use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles};
 
 use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
@@ -50,7 +50,7 @@ type Slot = Arc<Mutex<Option<Listing>>>;
 
 #[derive(Clone, Debug)]
 struct Listing {
-    loans: Loans,
+    loans: RemoteFiles,
     /// The last entry that changed existing rows when it was listed.
     changed: u64,
     /// What [`RemoteCache::lost`] was then.
@@ -59,7 +59,7 @@ struct Listing {
 
 impl Proposer {
     /// The files of a volume. The list is cached until its rows change.
-    pub fn remote_files(self: &Arc<Self>, volume: u64) -> Result<Loans, String> {
+    pub fn remote_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, String> {
         let remote = &self.remote;
         let known = remote.known.lock().entry(volume).or_default().clone();
         let mut known = known.lock();
@@ -90,10 +90,10 @@ impl Proposer {
                         let path = format!("{address}/volume {volume}/{number}").into();
                         let (proposer, address) = (Arc::downgrade(self), address.clone());
                         let id = NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed);
-                        let file = RemoteFile { proposer, address, volume, number, bytes, id };
-                        Loan { item, path, file: Arc::new(file) }
+                        let file = PeerFile { proposer, address, volume, number, bytes, id };
+                        RemoteFile { item, path, file: Arc::new(file) }
                     };
-                    let loans: Loans = Arc::new(items.into_iter().map(loan).collect());
+                    let loans: RemoteFiles = Arc::new(items.into_iter().map(loan).collect());
                     *known = Some(Listing { loans: loans.clone(), changed, lost });
                     return Ok(loans);
                 }
@@ -149,7 +149,7 @@ impl Proposer {
 
 /// A file that another recorder has.
 #[derive(Debug)]
-struct RemoteFile {
+struct PeerFile {
     proposer: Weak<Proposer>,
     address: String,
     volume: u64,
@@ -159,7 +159,7 @@ struct RemoteFile {
     id: u64,
 }
 
-impl RemoteFile {
+impl PeerFile {
     fn page(&self, at: u64) -> io::Result<Bytes> {
         let proposer = self.proposer.upgrade().ok_or(io::ErrorKind::NotConnected)?;
         let (key, pages) = ((self.id, at), &proposer.remote.pages);
@@ -196,7 +196,7 @@ impl RemoteFile {
     }
 }
 
-impl ReadAt for RemoteFile {
+impl ReadAt for PeerFile {
     fn size(&self) -> io::Result<u64> {
         Ok(self.bytes)
     }

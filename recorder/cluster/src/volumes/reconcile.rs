@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidewire_store::volumes::{Content, Item, Loan, Loans, VolumeState};
+use tidewire_store::volumes::{Content, Item, RemoteFile, RemoteFiles, VolumeState};
 use tidewire_store::{Store, StoreError, StoreOptions};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -71,7 +71,7 @@ fn reconcile(proposer: &Arc<Proposer>, store: &Store) -> Result<(), String> {
             let _lock = proposer.volumes.offload_lock.lock();
             match proposer.volumes.placement.read().keeps(id, proposer.node_id) {
                 true => Ok(false),
-                false => store.give_away(id),
+                false => store.offload_volume(id),
             }
         };
         errors.extend(offload().err().map(|error: StoreError| error.to_string()));
@@ -94,19 +94,19 @@ fn fetch(
     }
     let (changed, text) = (store.changed(), |error: StoreError| error.to_string());
     let unavailable = match proposer.remote_files(id) {
-        Ok(loans) => return store.take_back(id, &loans, changed).map(drop).map_err(text),
+        Ok(loans) => return store.restore_volume(id, &loans, changed).map(drop).map_err(text),
         Err(why) if before.exists() => why,
         Err(why) => return Err(why),
     };
     let old = Store::open(before, StoreOptions::default()).map_err(text)?;
-    let listed = old.lend(id).map_err(text)?.ok_or(unavailable)?;
-    let loan = |(item, file): (Item, fs::File)| Loan {
+    let listed = old.serve_volume(id).map_err(text)?.ok_or(unavailable)?;
+    let loan = |(item, file): (Item, fs::File)| RemoteFile {
         path: before.join(item.number.to_string()),
         item,
         file: Arc::new(file),
     };
-    let loans: Loans = Arc::new(listed.into_iter().map(loan).collect());
-    store.take_back(id, &loans, changed).map(drop).map_err(text)
+    let loans: RemoteFiles = Arc::new(listed.into_iter().map(loan).collect());
+    store.restore_volume(id, &loans, changed).map(drop).map_err(text)
 }
 
 /// Those of `spare` that all their replicas have, and a replica that does not respond.

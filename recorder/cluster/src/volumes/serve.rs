@@ -23,7 +23,7 @@ pub struct ServedFiles(Mutex<HashMap<u64, (Arc<File>, Instant)>>);
 impl ServedFiles {
     /// The files of a volume; `None` if it is not here.
     pub fn list(&self, store: &Store, volume: u64) -> Result<Option<Vec<Item>>, String> {
-        let listed = store.lend(volume).map_err(|error| error.to_string())?;
+        let listed = store.serve_volume(volume).map_err(|error| error.to_string())?;
         // A damaged volume is not served: the other replicas have it intact.
         let is_listed = |file: &std::path::Path| {
             let stem = file.file_stem().unwrap_or_default().to_string_lossy();

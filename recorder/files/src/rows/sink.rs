@@ -242,7 +242,7 @@ impl<'a> Sink<'a> {
     /// Writes a batch with rows of any tables.
     pub fn write(&mut self, batch: Batch) -> Result<(), RowsError> {
         // Rules may put rows into other tables.
-        let (mut batch, mut there) = (self.store.let_in(batch)?, Vec::new());
+        let (mut batch, mut there) = (self.store.run_write_hook(batch)?, Vec::new());
         for rows in batch.tables() {
             let times = || rows.places().map(|(_, time)| time);
             let [Some(first), Some(last)] = [times().min(), times().max()] else { continue };

@@ -23,7 +23,7 @@ pub(super) fn apply(
 ) -> Result<(), QueryError> {
     let store = &*open.store;
     // A change is checked against all that was acknowledged before it.
-    store.others().inspect(|others| others.catch_up());
+    store.replicator().inspect(|others| others.catch_up());
     match statement {
         Statement::AlterPolicy { database, policy } => alter_policy(store, database, policy),
         Statement::CreateDatabase { name, policy } => create(store, name, policy.as_ref()),

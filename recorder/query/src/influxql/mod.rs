@@ -41,7 +41,7 @@ mod ros_names;
 
 use std::sync::Arc;
 
-use tidewire_influxql::result::Answer;
+use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, Source};
 use tidewire_store::{DATABASE, Store};
@@ -83,7 +83,7 @@ impl Influx {
         statement: &Statement,
         database: Option<&str>,
         options: &Options,
-    ) -> Result<Answer, QueryError> {
+    ) -> Result<QueryResult, QueryError> {
         self.run_for(statement, database, options, &ReadScope::all(), &|| false)
     }
 
@@ -98,7 +98,7 @@ impl Influx {
         options: &Options,
         scope: &ReadScope,
         stop: &Stop<'_>,
-    ) -> Result<Answer, QueryError> {
+    ) -> Result<QueryResult, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
         let statement =
             &*resolve_ros_names(statement, &|name| self.open.ros_topic(database, name, scope));
@@ -108,7 +108,7 @@ impl Influx {
             }
             _ if statement.is_change() => {
                 change::apply(&self.open, statement, (database, scope.policy()), options)?;
-                Ok(Answer::default())
+                Ok(QueryResult::default())
             }
             _ => loop {
                 let lost = self.open.pool.lost_files();
@@ -157,7 +157,7 @@ impl Influx {
         options: &Options,
         scope: &ReadScope,
         stop: &Stop<'_>,
-    ) -> Result<Answer, QueryError> {
+    ) -> Result<QueryResult, QueryError> {
         let source = self.database(database, Some(statement), options, scope)?;
         let mut result =
             tidewire_influxql::run(statement, &Cancellable { source: &source, stop }, options)?;

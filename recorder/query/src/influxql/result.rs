@@ -8,18 +8,18 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::datatypes::{Field, Schema};
 use tidewire_influxql::Value;
-use tidewire_influxql::result::{Answer, Series};
+use tidewire_influxql::result::{QueryResult, Series};
 
 use crate::error::QueryError;
 use crate::output::Table;
 
 /// The result of `SHOW DATABASES`.
-pub(super) fn database_list(catalog: &tidewire_store::tables::Catalog) -> Answer {
+pub(super) fn database_list(catalog: &tidewire_store::tables::Catalog) -> QueryResult {
     Series::list("databases", "name", catalog.databases.keys().cloned()).into()
 }
 
 /// All series in one table, with their tags first. With several measurements, a column for these precedes the tags.
-pub(super) fn table(answer: &Answer, notes: Vec<String>) -> Result<Table, QueryError> {
+pub(super) fn table(answer: &QueryResult, notes: Vec<String>) -> Result<Table, QueryError> {
     let series = &answer.series;
     let zone = answer.zone.as_ref().and_then(|zone| zone.iana_name()).unwrap_or("UTC");
     let mut columns: Vec<(String, ArrayRef)> = Vec::new();

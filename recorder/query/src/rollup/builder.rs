@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_influxql::SourceError;
 use tidewire_store::rollups::{Built, Ranges};
-use tidewire_store::tables::{self, Keep, Policy};
+use tidewire_store::tables::{self, Policy, Retention};
 use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
 
 use super::diff::{DiffResult, Flush, RollupDiff};
@@ -332,7 +332,7 @@ impl Builder {
         };
         let mut expired = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
         // Another recorder may have evicted rows for lack of space.
-        if self.open.store.is_agreed() && tables.is_away(&job.times) {
+        if self.open.store.is_replicated() && tables.is_away(&job.times) {
             expired = Ranges::all();
         }
         let (target, every, times) = (&rollup.table(source), rollup.every, job.times.clone());
@@ -390,7 +390,11 @@ impl BackgroundBuilder {
     ///
     /// # Errors
     /// A write failed, or no thread can be started.
-    pub fn start_keeping(store: Arc<Store>, specs: Vec<Spec>, keep: Keep) -> std::io::Result<Self> {
+    pub fn start_keeping(
+        store: Arc<Store>,
+        specs: Vec<Spec>,
+        keep: Retention,
+    ) -> std::io::Result<Self> {
         store.configure_rollups(&patterns(&specs), Some(keep)).map_err(std::io::Error::other)?;
         Self::start(store, specs)
     }

@@ -168,7 +168,7 @@ mod tests {
     fn too_many_rows_become_the_newest_of_each_series_in_turns() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
-        let feed = store.follow();
+        let feed = store.subscribe();
         let mut batch = store.batch();
         let rows = batch.rows(&TableName::new("cpu"));
         let column = rows.column("n", Value::Integer(0).kind());

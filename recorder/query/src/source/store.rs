@@ -22,7 +22,7 @@ pub(crate) struct OpenStore {
 impl OpenStore {
     pub fn new(store: Arc<Store>) -> Self {
         let pool = Arc::new(ReaderPool::new(store.dir().to_owned()));
-        if let Some(replicator) = store.others() {
+        if let Some(replicator) = store.replicator() {
             pool.set_replicator(replicator);
         }
         Self { store, pool }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use support::cases::check;
 use support::lines::Line;
 use support::{Database, now};
-use tidewire_influxql::result::Answer;
+use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::{self as influxql, Options, QueryError, Statement};
 use tidewire_query::influxql::Influx;
 use tidewire_store::{Store, StoreOptions, TableName, Value};
@@ -41,7 +41,7 @@ impl Database for Stored {
         }
     }
 
-    fn run(&mut self, statement: &Statement, options: &Options) -> Result<Answer, QueryError> {
+    fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError> {
         self.influx.run(statement, Some(&self.database), options)
     }
 }

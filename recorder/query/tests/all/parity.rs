@@ -322,7 +322,7 @@ fn listing_and_live_rows() {
         let listed = fixture.engine.sql_blocking("SHOW TABLES").unwrap();
         let listed = ["topic", "samples", "first", "last"].map(|it| listed.value(0, it));
         assert_eq!(listed[1], Some(Json::from(900)));
-        let feed = fixture.store.follow();
+        let feed = fixture.store.subscribe();
         fixture.write(&SERIES[..1], 300..301);
         let events = feed.next(Duration::from_secs(60)).unwrap();
         let live = Live::default().tables(&events, &fixture.store.catalog(), &|_| true, 10);

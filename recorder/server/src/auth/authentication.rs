@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use hyper::HeaderMap;
 use parking_lot::Mutex;
-use tidewire_query::Sight;
+use tidewire_query::ReadScope;
 use tidewire_store::{Batch, Store};
 use tokio::sync::watch;
 
@@ -46,8 +46,8 @@ impl Caller {
     }
 
     /// The read scope of its queries.
-    pub fn read_scope(&self) -> Sight {
-        if self.reads_all() { Sight::all() } else { Sight::only(self.scope.read.clone()) }
+    pub fn read_scope(&self) -> ReadScope {
+        if self.reads_all() { ReadScope::all() } else { ReadScope::only(self.scope.read.clone()) }
     }
 
     pub fn may_read(&self, table: &str) -> bool {

@@ -12,7 +12,7 @@ use super::session::{Change, End, Session, open};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
-    let feed = store.follow();
+    let feed = store.subscribe();
     session.send(protocol::server_info(None))?;
     let mut known = 0;
     loop {

@@ -80,7 +80,7 @@ pub fn run(
 
 /// Opens a snapshot of the recording.
 pub(super) fn open(store: &Store) -> Result<StoreReader, StoreError> {
-    StoreReader::open_among(store.dir(), store.others())
+    StoreReader::open_among(store.dir(), store.replicator())
 }
 
 impl Session {

@@ -22,7 +22,7 @@ use futures::stream;
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use serde::Deserialize;
-use tidewire_query::Sight;
+use tidewire_query::ReadScope;
 use tidewire_query::arrow::array::{AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
@@ -49,7 +49,7 @@ pub struct Sql {
 
 impl Sql {
     /// The caller's read scope within the database that the request names.
-    fn read_scope<T>(&self, request: &Request<T>) -> Result<Sight, Status> {
+    fn read_scope<T>(&self, request: &Request<T>) -> Result<ReadScope, Status> {
         let names = ["database", "bucket-name", "iox-namespace-name"];
         let mut named =
             names.iter().filter_map(|name| request.metadata().get(*name)?.to_str().ok());
@@ -87,18 +87,18 @@ fn encoded(
 }
 
 impl Sql {
-    async fn start(&self, sql: &str, scope: &Sight) -> Result<Rows, Status> {
+    async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Rows, Status> {
         Ok(self.shared.start(sql, scope).await?)
     }
 
-    async fn execute(&self, sql: &str, scope: &Sight) -> DataResult {
+    async fn execute(&self, sql: &str, scope: &ReadScope) -> DataResult {
         let rows = self.start(sql, scope).await?;
         let schema = rows.schema().clone();
         Self::send(rows, schema)
     }
 
     /// For InfluxDB 3 clients, which distinguish tags from fields by column metadata.
-    async fn execute_with_kinds(&self, sql: &str, scope: &Sight) -> DataResult {
+    async fn execute_with_kinds(&self, sql: &str, scope: &ReadScope) -> DataResult {
         let rows = self.start(sql, scope).await?;
         let schema = with_kinds(rows.schema(), rows.tags());
         Self::send(rows, schema)
@@ -116,7 +116,7 @@ impl Sql {
     }
 
     /// Runs a query and returns one string for each row.
-    async fn query_strings(&self, sql: &str, scope: &Sight) -> Result<Vec<String>, Status> {
+    async fn query_strings(&self, sql: &str, scope: &ReadScope) -> Result<Vec<String>, Status> {
         let mut rows = self.start(sql, scope).await?;
         let mut all = Vec::new();
         while let Some(batch) = rows.next().await? {
@@ -126,13 +126,13 @@ impl Sql {
         Ok(all)
     }
 
-    async fn influxql(&self, text: String, scope: Sight) -> DataResult {
+    async fn influxql(&self, text: String, scope: ReadScope) -> DataResult {
         let here = self.shared.clone();
         let permit = self.shared.queries.acquire().await?;
         let cancel = CancelOnDrop::new(self.shared.options.max_query_time);
         let wanted = cancel.cancellation();
         let ask = move || {
-            here.store.show()?;
+            here.store.sync_for_readers()?;
             let table = here.engine.influxql_until(&text, &scope, &|| wanted.is_cancelled())?;
             match table.damaged() {
                 [] => Ok(table),

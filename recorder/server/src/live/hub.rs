@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_query::{Live, Sight};
+use tidewire_query::{Live, ReadScope};
 use tidewire_store::{Feed, Store};
 use tokio::sync::mpsc::{Receiver, Sender, channel, error::TrySendError};
 
@@ -65,9 +65,9 @@ pub enum Message {
 /// Subscribers with equal subscriptions, which share messages.
 #[derive(Debug)]
 struct Group {
-    tables: Sight,
+    tables: ReadScope,
     /// What their tokens may read.
-    scope: Sight,
+    scope: ReadScope,
     form: MessageFormat,
     subscribers: Vec<Subscriber>,
 }
@@ -93,11 +93,11 @@ impl Hub {
     pub fn subscribe(
         &self,
         patterns: Vec<String>,
-        scope: Sight,
+        scope: ReadScope,
         form: MessageFormat,
     ) -> Receiver<Message> {
         let (messages, received) = channel(QUEUE_MESSAGES);
-        let tables = Sight::only(patterns);
+        let tables = ReadScope::only(patterns);
         let mut groups = self.groups.lock();
         let is_first = groups.is_empty();
         let subscriber = Subscriber { messages, missed: 0 };
@@ -109,7 +109,7 @@ impl Hub {
             None => groups.push(Group { tables, scope, form, subscribers: vec![subscriber] }),
         }
         if is_first && let Some(store) = self.store.upgrade() {
-            let (feed, all) = (store.follow(), self.groups.clone());
+            let (feed, all) = (store.subscribe(), self.groups.clone());
             let (store, limit) = (self.store.clone(), self.limit);
             drop(groups);
             let run = move || broadcast(&store, &feed, &all, limit);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidewire_query::Sight;
+use tidewire_query::ReadScope;
 use tidewire_query::arrow::array::RecordBatch;
 use tokio::time::{Instant, sleep_until};
 
@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 16 << 20;
 pub struct LiveQuery {
     shared: Arc<Shared>,
     sql: String,
-    scope: Sight,
+    scope: ReadScope,
     every: Duration,
     next: Instant,
     /// The journal position at the last run.
@@ -29,7 +29,7 @@ pub struct LiveQuery {
 }
 
 impl LiveQuery {
-    pub fn new(shared: Arc<Shared>, sql: String, scope: Sight, every: Duration) -> Self {
+    pub fn new(shared: Arc<Shared>, sql: String, scope: ReadScope, every: Duration) -> Self {
         let every = every.max(MIN_INTERVAL);
         Self { shared, sql, scope, every, next: Instant::now(), through: None, last: None }
     }

@@ -24,7 +24,7 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Method};
 use tidewire_points::Heads;
 use tidewire_query::influxql::Influx;
-use tidewire_query::{Engine, Sight};
+use tidewire_query::{Engine, ReadScope};
 use tidewire_store::{DATABASE, Store};
 use tokio::sync::Semaphore;
 use tower::ServiceExt;
@@ -68,7 +68,11 @@ pub struct Shared {
 
 impl Shared {
     /// The caller's read scope within a database.
-    pub fn read_scope(&self, caller: &Caller, database: Option<&str>) -> Result<Sight, ApiError> {
+    pub fn read_scope(
+        &self,
+        caller: &Caller,
+        database: Option<&str>,
+    ) -> Result<ReadScope, ApiError> {
         let Some(name) = database else { return Ok(caller.read_scope()) };
         if name != DATABASE && !caller.read_scope().sees_database(&self.store.catalog(), name) {
             return Err(ApiError::new(404, format!("database not found: {name:?}")));
@@ -203,7 +207,8 @@ impl App {
         }
         let host = headers.get(HOST).and_then(|host| host.to_str().ok());
         let host = host.or(request.uri().authority().map(|authority| authority.as_str()));
-        let is_synced = || self.shared.store.others().is_none_or(|peers| peers.trouble().is_none());
+        let is_synced =
+            || self.shared.store.replicator().is_none_or(|peers| peers.trouble().is_none());
         let caller = self.authenticator.admit(peer.ip(), host, headers, &parameters, is_synced)?;
         Ok((caller, parameters))
     }

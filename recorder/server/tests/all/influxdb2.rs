@@ -137,13 +137,12 @@ fn a_text_alone() {
 
 #[test]
 fn a_result_of_flux_or_of_a_subquery_over_expired_rows_has_a_note() {
-    use tidewire_query::rollup::{Maker, Wanted};
+    use tidewire_query::rollup::{Builder, Spec};
     let db = TestServer::open();
     assert_eq!(db.write("m v=1 1\nm v=3 2").status, 204);
-    let wanted =
-        Wanted { tables: "m".into(), every: std::time::Duration::from_secs(60), keep: None };
-    let mut maker = Maker::new(db.store.clone(), vec![wanted]);
-    assert_eq!([maker.turn().unwrap(), maker.turn().unwrap()], [1, 0]);
+    let wanted = Spec { tables: "m".into(), every: std::time::Duration::from_secs(60), keep: None };
+    let mut maker = Builder::new(db.store.clone(), vec![wanted]);
+    assert_eq!([maker.run_once().unwrap(), maker.run_once().unwrap()], [1, 0]);
     let ask = |function: &str| {
         let flux = &*format!(
             r#"from(bucket: "tidewire") |> range(start: 0) |> filter(fn: (r) => r._measurement == "m") |> {function}()"#

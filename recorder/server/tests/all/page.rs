@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::rollup::{Builder, Spec};
 use tidewire_server::{Server, ServerOptions};
 use tidewire_store::StoreOptions;
 
@@ -49,8 +49,8 @@ fn people_use_the_page() {
     db.ask(r#"CREATE DATABASE "Werk Süd""#);
     let other = format!("Füllstand\\ Tank level=5 {}\n", time(1));
     assert_eq!(db.post("/write?db=Werk%20S%C3%BCd", other).status, 204);
-    let hours = Wanted { tables: "*".into(), every: Duration::from_secs(3600), keep: None };
-    assert!(Maker::new(db.store.clone(), vec![hours]).turn().unwrap() > 0);
+    let hours = Spec { tables: "*".into(), every: Duration::from_secs(3600), keep: None };
+    assert!(Builder::new(db.store.clone(), vec![hours]).run_once().unwrap() > 0);
 
     let mut browser = python("websockets")
         .env("PYTHONPATH", here.join("../../deploy"))

@@ -29,7 +29,7 @@ fn rows_of_all_formats_are_looked_at() {
     let db = TestServer::open();
     let rules = "rules: [{table: tank, field: level, range: {max: 9}}]";
     let rules = Rules::parse("rules.yaml", rules, ".".as_ref()).unwrap();
-    db.store.guard(Arc::new(RuleEngine::new(&rules)));
+    db.store.set_write_hook(Arc::new(RuleEngine::new(&rules)));
     let json = |level| {
         format!(
             r#"{{"measurement": "tank", "tags": {{"way": "json"}}, "timestamp": {level}, "fields": {{"level": {level}}}}}"#

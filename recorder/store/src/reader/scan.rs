@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tidewire_idl::{Guid, InstanceState, Sample};
-use tidewire_table::stream::Bad;
+use tidewire_table::stream::DecodeError;
 
 use super::snapshot::{Snapshot, TailSample};
 use crate::base::StoreError;
@@ -214,7 +214,10 @@ impl Chunk {
     }
 
     /// Reads and decodes the block. Callers handle the journal's tail themselves.
-    fn read<R>(&self, decode: impl FnOnce(&[u8]) -> Result<R, Bad>) -> Result<R, StoreError> {
+    fn read<R>(
+        &self,
+        decode: impl FnOnce(&[u8]) -> Result<R, DecodeError>,
+    ) -> Result<R, StoreError> {
         match &self.source {
             Source::Block { snapshot, shard, key } => read_block(snapshot, shard, key, decode),
             Source::File { file, block, .. } => file.read(*block, |_, data| decode(data)),

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tidewire_table::part::{Mended, ReadAt};
+use tidewire_table::part::{ReadAt, Repaired};
 
 use super::block::decode::{self, Decoded};
 use super::block::encode::Sealed;
@@ -188,8 +188,8 @@ impl SampleFile {
 }
 
 /// A view of a sample file with flipped bits corrected: at most one in each block and one in the directory.
-pub fn salvage(file: Arc<dyn ReadAt>) -> io::Result<Mended> {
-    let mut mended = Mended { file, flips: Vec::new() };
+pub fn salvage(file: Arc<dyn ReadAt>) -> io::Result<Repaired> {
+    let mut mended = Repaired { file, flips: Vec::new() };
     if mended.ends(MAGIC, VERSION, TRAILER, 16)?.is_none() {
         return Ok(mended);
     }

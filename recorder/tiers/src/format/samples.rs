@@ -19,7 +19,7 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use tidewire_idl::cdr::{Column, ColumnSink, ColumnType, Columns};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
-use tidewire_store::volumes::{Heard, Present, Topic};
+use tidewire_store::volumes::{Present, SeriesSummary, Topic};
 use tidewire_store::{StoreError, TopicMeta};
 
 use super::payload::{Cell, PayloadEncoder};
@@ -39,7 +39,7 @@ pub struct Encoded {
     /// The first and the last source time.
     pub times: (i64, i64),
     /// A summary for each collection point.
-    pub series: Vec<Heard>,
+    pub series: Vec<SeriesSummary>,
     pub sum: Fingerprint,
 }
 
@@ -161,7 +161,7 @@ pub struct Encoder {
 struct OpenObject {
     writer: ParquetWriter,
     times: (i64, i64),
-    series: Vec<Heard>,
+    series: Vec<SeriesSummary>,
     sum: Fingerprint,
 }
 
@@ -219,7 +219,7 @@ impl OpenObject {
         let known = self.series.iter().rposition(|own| *own.point == *info.point);
         let at = known.unwrap_or_else(|| {
             let (point, first, last) = (info.point.to_string(), i64::MAX, i64::MIN);
-            self.series.push(Heard { point, first, last, ..Heard::default() });
+            self.series.push(SeriesSummary { point, first, last, ..SeriesSummary::default() });
             self.series.len() - 1
         });
         let own = &mut self.series[at];

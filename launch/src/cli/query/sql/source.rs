@@ -91,7 +91,7 @@ impl Source {
     /// Runs a statement. Dropping the future cancels SQL over a recording.
     pub async fn ask(&self, text: &str, influxql: bool) -> anyhow::Result<Table> {
         if let (Self::Folder(engine), false) = (self, influxql) {
-            return Ok(engine.ask(text).await?);
+            return Ok(engine.query(text).await?);
         }
         let (sender, received) = oneshot::channel();
         let (source, text) = (self.clone(), text.to_owned());

@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use serde_json::json;
 use tidewire_files::Draft;
 use tidewire_query::arrow::datatypes::{Field, Schema, SchemaRef};
-use tidewire_query::{Engine, Sight, TableHandle};
+use tidewire_query::{Engine, ReadScope, TableHandle};
 use tidewire_store::Order;
 
 use super::Args;
@@ -115,7 +115,7 @@ fn write(
     let what = || format!("cannot write {}", file.display());
     let draft = Draft::new(file).with_context(what)?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-    let mut answer = runtime.block_on(engine.start(&sql, &Sight::all()))?;
+    let mut answer = runtime.block_on(engine.start(&sql, &ReadScope::all()))?;
     answer.notes().iter().for_each(|note| output::note(note));
     let schema = marked(answer.schema(), &tags);
     let measurement = source.map_or_else(|| "answer".to_owned(), TableHandle::measurement);

@@ -55,7 +55,9 @@ impl World {
             nodes.push(Node::start(dir, &clock, (size > 1).then_some((any, member))));
         }
         let voters = |node: &Node| {
-            node.store.others().map_or(1, |it| it.members().iter().filter(|it| it.votes).count())
+            node.store
+                .replicator()
+                .map_or(1, |it| it.members().iter().filter(|it| it.votes).count())
         };
         until("all nodes vote", || nodes.iter().all(|node| voters(node) == size));
         let (model, keep, policy, fine, sequence) = Default::default();
@@ -70,7 +72,7 @@ impl World {
 
     /// Returns once all nodes have applied what was acknowledged.
     fn settle(&self) {
-        let all: Vec<_> = self.nodes.iter().filter_map(|node| node.store.others()).collect();
+        let all: Vec<_> = self.nodes.iter().filter_map(|node| node.store.replicator()).collect();
         let last = all.iter().map(|it| it.reached()).max().unwrap_or(0);
         until("all nodes have caught up", || all.iter().all(|it| it.reached() >= last));
     }
@@ -79,7 +81,7 @@ impl World {
     fn roll(&mut self, first: usize) -> Result<(), String> {
         for at in (0..2 * self.nodes.len()).map(|at| (first + at) % self.dirs.len()) {
             self.settle();
-            self.nodes[at].maker.turn().map_err(text)?;
+            self.nodes[at].maker.run_once().map_err(text)?;
         }
         Ok(())
     }
@@ -90,7 +92,8 @@ impl World {
         node.stop(is_kill);
         self.nodes.insert(at, Node::start(&self.dirs[at], &self.clock, cluster));
         self.nodes[at].configure(self.keep, self.fine);
-        let has_leader = |node: &Node| node.store.others().is_none_or(|it| it.trouble().is_none());
+        let has_leader =
+            |node: &Node| node.store.replicator().is_none_or(|it| it.trouble().is_none());
         until("all nodes have a leader", || self.nodes.iter().all(has_leader));
     }
 
@@ -123,7 +126,7 @@ impl World {
         let sample =
             Sample { info, payload: vec![0; fields[0].unwrap_or_default() as usize].into() };
         let topic = node.store.register_topic(&TopicMeta::raw(TABLES[TOPIC], "T")).map_err(text)?;
-        let Some(others) = node.store.others() else {
+        let Some(others) = node.store.replicator() else {
             return node
                 .store
                 .append(topic, &sample)

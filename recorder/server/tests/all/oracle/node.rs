@@ -8,14 +8,14 @@ use std::sync::atomic::AtomicI64;
 use std::time::{Duration, Instant};
 
 use tidewire_cluster::{Cluster, ClusterOptions};
-use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::rollup::{Builder, Spec};
 use tidewire_server::{Server, ServerOptions};
-use tidewire_store::tables::{Keep, Rule};
+use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Store, StoreOptions};
 
 pub struct Node {
     server: Server,
-    pub maker: Maker,
+    pub maker: Builder,
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
 }
@@ -46,11 +46,11 @@ impl Node {
         });
         let options = ServerOptions { http: "127.0.0.1:0".parse().unwrap(), ..Default::default() };
         let server = Server::start(store.clone(), options).unwrap();
-        Self { server, maker: Maker::new(store.clone(), Vec::new()), cluster, store }
+        Self { server, maker: Builder::new(store.clone(), Vec::new()), cluster, store }
     }
 
     pub fn configure(&mut self, days: Option<i64>, fine: Option<u64>) {
-        let rollup = |(seconds, days): (u64, u64)| Wanted {
+        let rollup = |(seconds, days): (u64, u64)| Spec {
             tables: "?*".into(),
             every: Duration::from_secs(seconds),
             keep: (days > 0).then(|| Duration::from_secs(days * 86_400)),
@@ -66,10 +66,10 @@ impl Node {
         self.store
             .configure_rollups(
                 &patterns,
-                Some(Keep { rules: rules.into_iter().collect(), ..Keep::default() }),
+                Some(Retention { rules: rules.into_iter().collect(), ..Retention::default() }),
             )
             .unwrap();
-        self.maker = Maker::new(self.store.clone(), wanted);
+        self.maker = Builder::new(self.store.clone(), wanted);
     }
 
     pub fn stop(self, is_kill: bool) {

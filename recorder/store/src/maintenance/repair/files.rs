@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidewire_table::Registry;
-use tidewire_table::part::{Cache, Cost, Mended, Part, PartWriter, ReadAt, repair as salvage_rows};
+use tidewire_table::part::{
+    Cache, Cost, Part, PartWriter, ReadAt, Repaired, repair as salvage_rows,
+};
 
 use super::index::{Listed, whole};
 use super::journal::FLIPPED;
@@ -60,7 +62,7 @@ impl Repair<'_> {
             Kind::Samples => salvage_samples(file.clone()),
         };
         // After an I/O error there is nothing to correct.
-        let mended = Arc::new(mended.unwrap_or(Mended { file, flips: Vec::new() }));
+        let mended = Arc::new(mended.unwrap_or(Repaired { file, flips: Vec::new() }));
         let file: Arc<dyn ReadAt> = mended.clone();
         let lost = self.survey(&path, entry, &file, None)?;
         if lost.is_empty() {
@@ -85,7 +87,7 @@ impl Repair<'_> {
     }
 
     /// Replaces a file by a copy with its flipped bits corrected.
-    pub fn write_corrected(&mut self, path: &Path, mended: &Mended) -> Result<(), StoreError> {
+    pub fn write_corrected(&mut self, path: &Path, mended: &Repaired) -> Result<(), StoreError> {
         let flips = mended.flips.iter().map(|(at, _)| Damage::new(path, *at, FLIPPED)).collect();
         if !self.quarantine(path, flips)? {
             return Ok(());

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidewire_table::part::{Mended, repair as salvage_rows};
+use tidewire_table::part::{Repaired, repair as salvage_rows};
 use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Repair};
@@ -138,7 +138,7 @@ impl Repair<'_> {
                 "twp" => salvage_rows(Arc::new(file)),
                 _ => salvage_samples(Arc::new(file)),
             };
-            let mended: Mended = mended.map_err(StoreError::io(&path, "read"))?;
+            let mended: Repaired = mended.map_err(StoreError::io(&path, "read"))?;
             if !mended.flips.is_empty() {
                 self.write_corrected(&path, &mended)?;
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
-use tidewire_table::stream::{Bad, Streams};
+use tidewire_table::stream::{DecodeError, Streams};
 
 use super::encode::{SPLIT, WHOLE};
 use super::header::{BlockHeader, Encoding};
@@ -25,7 +25,7 @@ pub struct Decoded {
 }
 
 /// The columns of a block's data, after checking its checksum.
-pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, Bad> {
+pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
     if data.len() != header.data_len as usize {
         return Err("the block has another length than its index entry says");
     }
@@ -39,7 +39,7 @@ pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'
     Ok(Streams::new(data, n, header.payload_bytes))
 }
 
-pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
+pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
     open(header, data)?.numbers(header.count as usize)
 }
 
@@ -49,7 +49,7 @@ pub fn times_len(header: &BlockHeader) -> usize {
 }
 
 /// Decodes the reception times from that beginning. The checksum is of the whole block, so only a whole one is checked.
-pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
+pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
     let n = (header.count as usize).min(MAX_BLOCK_SAMPLES);
     let mut streams = match data.len() < header.data_len as usize {
         true => Streams::new(data, n, header.payload_bytes),
@@ -60,7 +60,7 @@ pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
 }
 
 /// Decodes only the writers and their sequence numbers.
-pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, Bad> {
+pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, DecodeError> {
     let (mut streams, n) = (open(header, data)?, header.count as usize);
     let _source: Vec<i64> = streams.numbers(n)?;
     let _delay: Vec<i64> = streams.numbers(n)?;
@@ -69,7 +69,11 @@ pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, Ba
     Ok((0..n).map(|i| Guid(array_at(&writer, i * 16))).zip(sequence).collect())
 }
 
-pub fn rows(header: &BlockHeader, data: &[u8], plan: Option<&Plan>) -> Result<Decoded, Bad> {
+pub fn rows(
+    header: &BlockHeader,
+    data: &[u8],
+    plan: Option<&Plan>,
+) -> Result<Decoded, DecodeError> {
     rows_of(header, open(header, data)?, plan)
 }
 
@@ -77,7 +81,7 @@ pub(super) fn rows_of(
     header: &BlockHeader,
     mut streams: Streams<'_>,
     plan: Option<&Plan>,
-) -> Result<Decoded, Bad> {
+) -> Result<Decoded, DecodeError> {
     let n = header.count as usize;
     let source: Vec<i64> = streams.numbers(n)?;
     let mut reception: Vec<i64> = streams.numbers(n)?;
@@ -105,7 +109,7 @@ pub(super) fn rows_of(
     Ok(Decoded { source, reception, sequence, writer, key, state, ends, payload })
 }
 
-fn ids(streams: &mut Streams<'_>, n: usize) -> Result<Vec<u8>, Bad> {
+fn ids(streams: &mut Streams<'_>, n: usize) -> Result<Vec<u8>, DecodeError> {
     let (ends, bytes) = streams.texts(n)?;
     match ends.iter().zip(1..).all(|(&end, i)| end == i * 16) {
         true => Ok(bytes),
@@ -117,7 +121,7 @@ fn payloads(
     header: &BlockHeader,
     streams: &mut Streams<'_>,
     plan: &Plan,
-) -> Result<(Vec<u32>, Vec<u8>), Bad> {
+) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
     let kinds = streams.octets(header.count as usize)?;
     let split = kinds.iter().filter(|&&k| k == SPLIT).count();
     let (head_ends, heads) = streams.texts(split)?;
@@ -202,7 +206,7 @@ mod tests {
         (sealed.header, sealed.data)
     }
 
-    fn read(header: &BlockHeader, data: &[u8]) -> Result<Decoded, Bad> {
+    fn read(header: &BlockHeader, data: &[u8]) -> Result<Decoded, DecodeError> {
         let header = BlockHeader {
             data_len: data.len() as u32,
             data_crc: crc32fast::hash(data),

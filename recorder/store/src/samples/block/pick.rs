@@ -1,6 +1,6 @@
 //! Projection: decodes some leaf fields of a block and skips the other columns.
 
-use tidewire_table::stream::{Bad, Streams};
+use tidewire_table::stream::{DecodeError, Streams};
 
 use super::decode::open;
 use super::encode::SPLIT;
@@ -88,7 +88,7 @@ pub fn leaves(
     data: &[u8],
     plan: Option<&Plan>,
     names: &[&str],
-) -> Result<Option<Leaves>, Bad> {
+) -> Result<Option<Leaves>, DecodeError> {
     open(header, data)?;
     let block = Block { header, streams: split_streams(data)? };
     let times: Vec<i64> = block.stream(SOURCE)?.numbers(header.count as usize)?;
@@ -122,7 +122,7 @@ struct Block<'a> {
     streams: Vec<&'a [u8]>,
 }
 
-fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, Bad> {
+fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, DecodeError> {
     let mut streams = Vec::new();
     while !data.is_empty() {
         let head = data.get(..5).ok_or("a column is missing")?;
@@ -135,7 +135,7 @@ fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, Bad> {
 }
 
 impl<'a> Block<'a> {
-    fn raw(&self, at: usize) -> Result<&'a [u8], Bad> {
+    fn raw(&self, at: usize) -> Result<&'a [u8], DecodeError> {
         self.streams.get(at).copied().ok_or("a column is missing")
     }
 
@@ -143,18 +143,18 @@ impl<'a> Block<'a> {
         Streams::new(bytes, self.header.count as usize, self.header.payload_bytes)
     }
 
-    fn stream(&self, at: usize) -> Result<Streams<'a>, Bad> {
+    fn stream(&self, at: usize) -> Result<Streams<'a>, DecodeError> {
         Ok(self.over(self.raw(at)?))
     }
 
     /// How many rows of a stream to decode in order to see all values: one if it is constant.
-    fn rows(&self, at: usize) -> Result<usize, Bad> {
+    fn rows(&self, at: usize) -> Result<usize, DecodeError> {
         let rows = self.header.count as usize;
         Ok(if self.raw(at)?[0] == CONST { rows.min(1) } else { rows })
     }
 
     /// Whether every payload was taken apart, and decodes as its type.
-    fn decodes(&self, plan: &Plan) -> Result<bool, Bad> {
+    fn decodes(&self, plan: &Plan) -> Result<bool, DecodeError> {
         let Some(checks) = plan.checks() else { return Ok(false) };
         if self.streams.len() != FIRST + plan.width() {
             return Ok(false);
@@ -178,7 +178,7 @@ impl<'a> Block<'a> {
         Ok(true)
     }
 
-    fn passes(&self, plan: &Plan, column: usize, check: Check) -> Result<bool, Bad> {
+    fn passes(&self, plan: &Plan, column: usize, check: Check) -> Result<bool, DecodeError> {
         let at = FIRST + column;
         let mut values = plan.empty(column);
         if !matches!(values, Column::Text(..)) {
@@ -204,7 +204,7 @@ impl<'a> Block<'a> {
     }
 
     /// The different texts of a column, or all: where they end, and their bytes.
-    fn texts(&self, at: usize) -> Result<(Vec<u32>, Vec<u8>), Bad> {
+    fn texts(&self, at: usize) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
         let stream = self.raw(at)?;
         if stream[0] != DICTIONARY {
             return self.over(stream).texts(self.rows(at)?);
@@ -218,7 +218,7 @@ impl<'a> Block<'a> {
     }
 
     /// `None` if the type has no such leaf, or a text is no UTF-8.
-    fn leaf(&self, plan: &Plan, name: &str) -> Result<Option<Leaf>, Bad> {
+    fn leaf(&self, plan: &Plan, name: &str) -> Result<Option<Leaf>, DecodeError> {
         let Some(leaf) = plan.leaf(name) else { return Ok(None) };
         let (at, rows) = (FIRST + leaf.column, self.header.count as usize);
         if leaf.is == LeafKind::Text {
@@ -278,12 +278,12 @@ fn texts(ends: &[u32], bytes: &[u8], numbers: Vec<u32>) -> Option<Texts> {
 }
 
 /// The entries of a stream that is a dictionary, and the stream of the indices.
-fn dictionary(stream: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), Bad> {
+fn dictionary(stream: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), DecodeError> {
     let mut rest = &stream[5..];
     let mut take = |len: usize| {
         let (head, tail) = rest.split_at_checked(len).ok_or("a dictionary is cut short")?;
         rest = tail;
-        Ok::<_, Bad>(head)
+        Ok::<_, DecodeError>(head)
     };
     let mut entries = Vec::new();
     for _ in 0..u32_at(take(4)?, 0) {

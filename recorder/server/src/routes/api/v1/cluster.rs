@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use serde_json::json;
-use tidewire_store::replication::{Member, MembershipError, PlacementChange, Replicator, Shares};
+use tidewire_store::replication::{
+    Member, MembershipError, Placement, PlacementChange, Replicator,
+};
 
 use crate::auth::{Authorized, ClusterAdmin, Read};
 use crate::request::Parameters;
@@ -21,7 +23,7 @@ use crate::routes::Shared;
     )
 )]
 pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response, ApiError> {
-    let Some(peers) = shared.store.others() else {
+    let Some(peers) = shared.store.replicator() else {
         return Ok(response::value(&json!({ "recorders": [] })));
     };
     let (members, shares) =
@@ -32,7 +34,7 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
         member
     };
     let members: Vec<_> = members.into_iter().map(recorder).collect();
-    let Shares { copies, after_s, volumes } = shares;
+    let Placement { copies, after_s, volumes } = shares;
     let all =
         json!({ "recorders": members, "copies": copies, "after_s": after_s, "volumes": volumes });
     Ok(response::value(&all))
@@ -109,7 +111,7 @@ pub async fn delete(
 }
 
 fn cluster(shared: &Shared) -> Result<Arc<dyn Replicator>, ApiError> {
-    shared.store.others().ok_or_else(|| ApiError::new(409, "this server is in no cluster"))
+    shared.store.replicator().ok_or_else(|| ApiError::new(409, "this server is in no cluster"))
 }
 
 fn settle(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {

@@ -1,6 +1,6 @@
 //! Reassembles payloads from columns.
 
-use tidewire_table::stream::{Bad, Num, Streams};
+use tidewire_table::stream::{DecodeError, Num, Streams};
 
 use super::split::end_padding;
 use super::values::{Column, each_number};
@@ -12,7 +12,7 @@ pub(super) fn read(
     times: usize,
     columns: &mut [Column],
     streams: &mut Streams<'_>,
-) -> Result<(), Bad> {
+) -> Result<(), DecodeError> {
     for op in ops {
         match op {
             Op::Number { column } | Op::Text { column } | Op::Octets { column, .. } => {
@@ -51,7 +51,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Appends the next payload; `head` is its encapsulation header.
-    pub fn join(&mut self, head: [u8; 4], out: &mut Vec<u8>) -> Result<(), Bad> {
+    pub fn join(&mut self, head: [u8; 4], out: &mut Vec<u8>) -> Result<(), DecodeError> {
         out.extend_from_slice(&head);
         let start = out.len();
         let max_align = if head[1] >= 6 { 4 } else { 8 };

@@ -13,7 +13,7 @@ mod values;
 use std::ops::Range;
 
 use tidewire_idl::{Definition, Extensibility, Primitive, TypeDescriptor, TypeRef};
-use tidewire_table::stream::{Bad, Streams};
+use tidewire_table::stream::{DecodeError, Streams};
 
 use super::header::Stats;
 use crate::journal::record::array_at;
@@ -275,7 +275,7 @@ impl Plan {
         self.stats.iter().map(|named| columns.columns[named.column].stats()).collect()
     }
 
-    pub fn read(&self, streams: &mut Streams<'_>, rows: usize) -> Result<Reader<'_>, Bad> {
+    pub fn read(&self, streams: &mut Streams<'_>, rows: usize) -> Result<Reader<'_>, DecodeError> {
         // A column inside sequences is as long as their lengths add up to.
         let mut columns: Vec<Column> = self.kinds.iter().map(|&kind| Column::new(kind)).collect();
         read(&self.ops, rows, &mut columns, streams)?;

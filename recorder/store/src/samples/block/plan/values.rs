@@ -1,6 +1,6 @@
 //! The values of a block's columns while it is taken apart or put together.
 
-use tidewire_table::stream::{Bad, Streams, put_numbers, put_octets, put_texts};
+use tidewire_table::stream::{DecodeError, Streams, put_numbers, put_octets, put_texts};
 
 use super::Kind;
 use crate::samples::block::header::Stats;
@@ -81,7 +81,7 @@ impl Column {
         &mut self,
         streams: &mut Streams<'_>,
         n: usize,
-    ) -> Result<(), Bad> {
+    ) -> Result<(), DecodeError> {
         each_number!(self, values => *values = streams.numbers(n)?,
             text(ends, bytes) => (*ends, *bytes) = streams.texts(n)?,
             octets(values) => *values = streams.octets(n)?);
