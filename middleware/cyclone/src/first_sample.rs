@@ -20,8 +20,9 @@ pub(crate) fn user_locators(discovery: &str) -> Vec<SocketAddrV4> {
         let address: SocketAddrV4 =
             locator.strip_prefix("udp/")?.split('@').next()?.parse().ok()?;
         let offset = address.port().checked_sub(rtps::PORT_BASE)? % rtps::DOMAIN_GAIN;
-        let is_well_known =
-            offset >= rtps::UNICAST_OFFSET && offset % 2 == 0 && !address.ip().is_multicast();
+        let is_well_known = offset >= rtps::UNICAST_OFFSET
+            && offset.is_multiple_of(2)
+            && !address.ip().is_multicast();
         let port = address.port().checked_add(1).filter(|_| is_well_known)?;
         Some(SocketAddrV4::new(*address.ip(), port))
     };
