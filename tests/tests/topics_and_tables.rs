@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{
-    Child, CommandOutput, EPOCH, Recording, TIMEOUT, Web, say, text, tidewire, until,
+    Child, CommandOutput, EPOCH, Recording, TIMEOUT, Web, files, say, text, tidewire, until,
 };
 use tidewire_types::sensor::Reading;
 
@@ -98,17 +98,43 @@ fn all_query_languages_give_the_same_results() {
     assert!(results.iter().all(|result| result.contains("107")), "{results:?}");
 }
 
-#[test]
-fn prometheus_reads_the_same_series() {
-    // A `ReadRequest` for `{point="p1"}` until 2^42 ms, as one literal of snappy.
+/// Prometheus' remote read of `{point="p1"}` until 2^42 ms. The request is one literal of snappy.
+fn remote_read(web: &Web) -> (u16, String) {
     let query =
         [&[0x10, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1, 0x1a, 11][..], b"\x12\x05point\x1a\x02p1"]
             .concat();
     let length = query.len() as u8;
     let request = [&[length + 2, (length + 1) << 2, 0x0a, length][..], &query].concat();
-    let (status, response) =
-        Both::new().same(|dir| serve(dir, &[]).call("POST /api/v1/prom/read", &[], &request));
+    web.call("POST /api/v1/prom/read", &[], &request)
+}
+
+#[test]
+fn prometheus_reads_the_same_series_or_an_error() {
+    let both = Both::new();
+    let (status, response) = both.same(|dir| remote_read(&serve(dir, &[])));
     assert!(status == 200 && response.contains("readings") && response.len() > 1440, "{response}");
+    for dir in &both.dirs {
+        // The largest file has the samples, or the rows.
+        let size = |file: &PathBuf| file.metadata().unwrap().len();
+        let data =
+            files(dir).into_iter().filter(|file| file.extension().is_some_and(|it| it != "mdb"));
+        crate::damage::flip(&data.max_by_key(size).unwrap());
+        let (status, response) = remote_read(&serve(dir, &[]));
+        assert!(status == 500 && response.contains("damage"), "{status} {response}");
+    }
+}
+
+#[test]
+fn prometheus_reads_its_own_metric_where_a_topic_has_the_same_name() {
+    let both = Both::new();
+    let web = serve(&both.dirs[0], &[]);
+    assert_eq!(
+        web.call("POST /write", &[], "readings,point=p1,job=scraped value=1 1000000").0,
+        204
+    );
+    let (status, response) = remote_read(&web);
+    assert!(status == 200 && response.contains("scraped"), "{response}");
+    assert!(!response.contains("tidewire") && !response.contains("flow"), "{response}");
 }
 
 #[test]

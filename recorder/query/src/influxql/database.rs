@@ -12,7 +12,7 @@ use crate::rollup::WithRollups;
 use crate::source::{Catalog, Extent, TableSource, measurements_of};
 
 /// The part of a query's memory that a table may use for prefetching: a quarter.
-const PREFETCH_SHARE: usize = 4;
+pub(super) const PREFETCH_SHARE: usize = 4;
 
 pub(super) struct Database {
     pub catalog: Arc<Catalog>,

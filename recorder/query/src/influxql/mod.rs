@@ -39,23 +39,25 @@ mod query;
 mod result;
 mod ros_names;
 
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Listing, Statement};
-use tidewire_influxql::{Options, QueryError, Source};
+use tidewire_influxql::{Options, QueryError, SourceError, Table};
 use tidewire_store::{DATABASE, Store};
 
 use cancel::Cancellable;
 pub use cancel::{Stop, Stopped};
 pub(crate) use change::deletion_in;
 pub use change::{DeletedRows, deleted_rows, deletion_from};
-use database::Database;
+use database::{Database, PREFETCH_SHARE};
 pub(crate) use query::query;
 use result::database_list;
 use ros_names::resolve_ros_names;
 
-use crate::source::{FieldTypeChanged, OpenStore, ReadScope};
+use crate::source::{Catalog, FieldTypeChanged, OpenStore, ReadScope};
 
 /// The prefix of a warning about damaged data that was skipped.
 pub const DAMAGE: &str = "the result lacks what is damaged: ";
@@ -122,32 +124,44 @@ impl Influx {
         }
     }
 
-    /// The topics and row tables of a database as series, for protocols that have no query language.
+    /// Passes the wanted row tables and topics of a database to `read` as series, without rollups, until it breaks. This is for
+    /// protocols that have neither a query language nor warnings. A row table hides a topic of the same name.
     ///
     /// # Errors
-    /// There is no such database, or the recording cannot be read.
-    pub fn source(
+    /// Some of what `read` scanned is damaged or unavailable.
+    pub fn read_series<B>(
         &self,
         database: &str,
-        options: &Options,
         scope: &ReadScope,
-    ) -> Result<Box<dyn Source>, QueryError> {
-        Ok(Box::new(self.database(database, None, options, scope)?))
-    }
-
-    fn database(
-        &self,
-        name: &str,
-        statement: Option<&Statement>,
-        options: &Options,
-        scope: &ReadScope,
-    ) -> Result<Database, QueryError> {
-        let catalog = self.open.catalog(name, statement, scope);
-        Database::new(
-            catalog.map_err(|error| QueryError::Read(error.into()))?,
-            name,
-            options.most_bytes,
-        )
+        is_wanted: impl Fn(&str) -> bool,
+        mut read: impl FnMut(&str, &dyn Table) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, SourceError> {
+        let rows = Catalog::of_row_tables(scope.tables(self.open.store.tables()));
+        let Some(policy) = rows.databases().databases.get(database).map(|it| &*it.default) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let mut tables = rows.measurements(database, policy);
+        tables.retain(|name| is_wanted(name));
+        let topics = self.open.store.topics_from(0).into_iter().map(|topic| topic.name.clone());
+        let topics: BTreeSet<String> =
+            topics.filter(|name| is_wanted(name) && tables.binary_search(name).is_err()).collect();
+        let snapshot = (!topics.is_empty()).then(|| self.open.catalog(database, None, scope));
+        let snapshot = snapshot.transpose()?;
+        let topics = snapshot.iter().flat_map(|all| topics.iter().map(move |name| (all, name)));
+        let memory = Options::default().most_bytes / PREFETCH_SHARE;
+        for (catalog, name) in tables.iter().map(|name| (&rows, name)).chain(topics) {
+            let Some(table) = catalog.measurement(database, policy, name) else { continue };
+            let Some(series) = table.series(memory)? else { continue };
+            let flow = read(name, &*series);
+            catalog.diagnostics.check()?;
+            if let Some(damage) = catalog.diagnostics.damaged().into_iter().next() {
+                return Err(damage.into());
+            }
+            if flow.is_break() {
+                return Ok(flow);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     fn attempt(
@@ -158,7 +172,9 @@ impl Influx {
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
-        let source = self.database(database, Some(statement), options, scope)?;
+        let catalog = self.open.catalog(database, Some(statement), scope);
+        let catalog = catalog.map_err(|error| QueryError::Read(error.into()))?;
+        let source = Database::new(catalog, database, options.most_bytes)?;
         let mut result =
             tidewire_influxql::run(statement, &Cancellable { source: &source, stop }, options)?;
         let diagnostics = &source.catalog.diagnostics;

@@ -1,5 +1,6 @@
 //! The same data as a topic and as a row table: every feature must give the same result for both.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -241,9 +242,12 @@ fn table_handles() {
         store.delete_where(&deletion).unwrap();
         store.sync().unwrap();
         assert_eq!(engine.count("pump").unwrap(), 300);
-        let source =
-            Influx::new(store.into()).source("tidewire", &Default::default(), &ReadScope::all());
-        assert_eq!(source.unwrap().table(None, "pump").unwrap().unwrap().fields().len(), 4);
+        let fields = |_: &str, table: &dyn tidewire_influxql::Table| {
+            ControlFlow::Break(table.fields().len())
+        };
+        let read =
+            Influx::new(store.into()).read_series("tidewire", &ReadScope::all(), |_| true, fields);
+        assert_eq!(read.unwrap(), ControlFlow::Break(4));
         table.drop_from(&open(dir.path())).unwrap();
         assert!(engine.tables().unwrap().iter().all(|it| engine.count(it.name()).unwrap() == 0));
     }

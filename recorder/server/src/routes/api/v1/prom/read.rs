@@ -6,10 +6,12 @@ use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
 use regex::{Regex, RegexBuilder};
 use std::collections::HashSet;
 use std::ops::{ControlFlow, RangeInclusive};
-use tidewire_influxql::{Cells, Options, QueryError, Scan, Source, Table};
+use tidewire_influxql::{Cells, Scan, Table};
 use tidewire_points::prometheus::{
     Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
 };
+use tidewire_query::ReadScope;
+use tidewire_query::influxql::Influx;
 use tidewire_store::DATABASE;
 
 use super::compressed;
@@ -67,11 +69,8 @@ pub async fn post(
             response: ReadResponse::default(),
             left: here.options.max_answer_rows,
         };
-        match here.influx.source(database, &Options::default(), &caller.read_scope()) {
-            Ok(source) => queries.iter().try_for_each(|query| result.add(&*source, query))?,
-            // Prometheus reads before its first write has created the database.
-            Err(QueryError::NoDatabase(_)) => queries.iter().for_each(|_| result.response.end()),
-            Err(error) => return Err(failed(error)),
+        for query in &queries {
+            result.add(&here.influx, database, &caller.read_scope(), query)?;
         }
         let bytes = result.response.into_bytes();
         snap::raw::Encoder::new()
@@ -127,7 +126,13 @@ impl<'q> LabelMatcher<'q> {
 }
 
 impl RemoteRead<'_> {
-    fn add(&mut self, source: &dyn Source, query: &Query) -> Result<(), ApiError> {
+    fn add(
+        &mut self,
+        influx: &Influx,
+        database: &str,
+        scope: &ReadScope,
+        query: &Query,
+    ) -> Result<(), ApiError> {
         if query.matchers.len() > MAX_MATCHERS {
             return Err(ApiError::new(400, format!("a query may have {MAX_MATCHERS} matchers")));
         }
@@ -139,17 +144,15 @@ impl RemoteRead<'_> {
             tests.into_iter().partition(|test| test.label == NAME_LABEL);
         let first = query.start.saturating_mul(MILLISECOND);
         let last = query.end.saturating_add(1).saturating_mul(MILLISECOND) - 1;
-        for measurement in source.measurements(None).map_err(failed)? {
-            let metric = if self.has_classic_names {
-                classic(&measurement, ":")
-            } else {
-                measurement.clone()
-            };
-            if names.iter().all(|test| test.matches(&metric))
-                && let Some(table) = source.table(None, &measurement).map_err(failed)?
-            {
-                self.read(&metric, &*table, &labels, first..=last)?;
-            }
+        let is_classic = self.has_classic_names;
+        let metric = |name: &str| if is_classic { classic(name, ":") } else { name.to_owned() };
+        let is_wanted = |name: &str| names.iter().all(|test| test.matches(&metric(name)));
+        let read = influx.read_series(database, scope, is_wanted, |name, table| {
+            let read = self.read(&metric(name), table, &labels, first..=last);
+            read.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        });
+        if let ControlFlow::Break(error) = read.map_err(failed)? {
+            return Err(error);
         }
         self.response.end();
         Ok(())
