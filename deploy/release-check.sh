@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
-#   deploy/release-check.sh [STEP...]    of: program installed packages wheel without_cyclone released soaks [default: all]
+#   deploy/release-check.sh [STEP...]    of: program installed packages wheel without_cyclone released released_tests soaks [default: all]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD
@@ -95,6 +95,28 @@ released() {
       env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev $RELEASED --root "$cache/released-$RELEASED" tidewire
   fi
   CI=true deploy/test.sh releases::
+  CI=true TIDEWIRE_CLUSTER_FROM=$TIDEWIRE_RELEASED TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
+}
+
+# The libraries' integration tests and the examples of the last release compile unchanged against today's crates. The tests pass,
+# but for those in tests/api/outdated-tests.txt.
+released_tests() {
+  git clone --quiet "$url" "$work/tree"
+  (
+    cd "$work/tree"
+    for manifest in $(git ls-tree -r --name-only $RELEASED | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
+      tests=$(dirname "$manifest")/tests
+      git rev-parse --quiet --verify "$RELEASED:$tests" >/dev/null || continue
+      rm -rf "$tests"
+      git checkout --quiet $RELEASED -- "$tests"
+      sed -i -e '/^autotests/d' -e '/^\[\[test\]\]/,/^path/d' "$manifest"
+    done
+    git checkout --quiet $RELEASED -- examples
+    # Another wrapper keeps these artifacts apart from those of the checkout.
+    echo "# $RELEASED" >>deploy/test-rustc.sh
+    outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$here/tests/api/outdated-tests.txt" | tr -d '\n')
+    deploy/test.sh -E "kind(test) - (package(=tidewire) | package(=tidewire-tests) | package(=tidewire-soak) $outdated)"
+  )
 }
 
 soaks() {
@@ -103,7 +125,7 @@ soaks() {
   deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program installed packages wheel without_cyclone released soaks
+(($#)) || set -- program installed packages wheel without_cyclone released released_tests soaks
 for step; do
   stage "$step" "$step"
 done
