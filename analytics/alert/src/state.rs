@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tidewire_log::files::{OsFiles, sync_parent};
 
 use crate::alert::Alert;
 use crate::alert_state::Entry;
@@ -60,7 +61,8 @@ impl StateFile {
             OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&name)?;
         file.write_all(&serde_json::to_vec(saved)?)?;
         file.sync_data()?;
-        fs::rename(&name, &self.path)
+        fs::rename(&name, &self.path)?;
+        sync_parent(&OsFiles, &self.path)
     }
 }
 

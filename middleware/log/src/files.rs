@@ -122,6 +122,11 @@ pub fn replace_via(files: &dyn Files, path: &Path, temp: &Path, bytes: &[u8]) ->
     file.sync()?;
     drop(file);
     files.rename(temp, path)?;
+    sync_parent(files, path)
+}
+
+/// Makes the name of a file durable.
+pub fn sync_parent(files: &dyn Files, path: &Path) -> io::Result<()> {
     files.sync_dir(or_current(path.parent().unwrap_or(Path::new(""))))
 }
 

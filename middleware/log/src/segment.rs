@@ -68,14 +68,17 @@ pub fn append(file: &File, len: u64, bytes: &[u8]) -> io::Result<()> {
     file.write_all_at(bytes, len).inspect_err(|_| drop(file.set_len(len)))
 }
 
-/// [`append`] with the caller's own write and sync, for a file in append mode. A failed rollback is returned in place of the write's
-/// error, since a retry would land behind the partial frames.
+/// [`append`] with the caller's own write and sync, for a file in append mode. A retry after a failed rollback would land behind the
+/// partial frames, so that error has the kind `Other`, even on a full disk.
 pub fn append_with(
     file: &File,
     len: u64,
     write: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
-    write().or_else(|error| file.set_len(len).and(Err(error)))
+    write().map_err(|error| match file.set_len(len) {
+        Ok(()) => error,
+        Err(rollback) => io::Error::other(format!("{error}, and the rollback failed: {rollback}")),
+    })
 }
 
 /// Cuts a segment to `len` bytes, and syncs what is left.

@@ -88,6 +88,8 @@ fn segments_are_listed_in_order_and_failed_appends_leave_nothing() {
     assert_eq!(append_with(&file, 4, half).unwrap_err().kind(), io::ErrorKind::StorageFull);
     let path = dir.path().join("00000000000000000010.log");
     assert_eq!(fs::read(&path).unwrap(), b"head");
+    let read_only = File::open(&path).unwrap();
+    assert_eq!(append_with(&read_only, 4, half).unwrap_err().kind(), io::ErrorKind::Other);
 
     fs::write(path.with_extension("tmp"), "left by a crash").unwrap();
     replace(&OsFiles, &path, b"new").unwrap();

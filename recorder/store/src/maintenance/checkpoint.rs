@@ -134,7 +134,8 @@ impl Checkpoint {
             let away = volumes.away().map(|(volume, _)| *volume).collect();
             return Ok(Self { data, files, away });
         }
-        Err(StoreError::Busy { dir: dir.to_owned() })
+        let source = io::Error::other("its files changed during every attempt; try again");
+        Err(StoreError::io(dir, "take a checkpoint")(source))
     }
 }
 
