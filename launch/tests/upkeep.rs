@@ -77,7 +77,7 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_accident() {
     wrong(&["cpu", "--where", "host = 'a'; DROP DATABASE x"], 2, "--where");
     wrong(&["cpu", "--before", "yesterday"], 2, "RFC 3339");
     wrong(&["tide", "--where", "host = 'a'"], 2, "there are: point");
-    wrong(&["gpu", "--all"], 1, "cpu, tide");
+    wrong(&["gpu", "--all"], 1, r#"it has "cpu", "tide""#);
     assert_eq!(counts(), (Some(100), Some(50)));
 
     let some = ["cpu", "--where", "host = 'a'", "--before", "1970-01-01T00:00:10Z"];

@@ -68,6 +68,7 @@ fn the_crate_table_lists_the_workspace_in_the_order_of_its_layers() {
     let page = std::fs::read_to_string(root().join("docs/architecture.md")).unwrap();
     let table: Vec<(String, String)> = page
         .lines()
+        .take_while(|line| !line.starts_with("## Folders"))
         .filter_map(|line| {
             let mut cells =
                 line.strip_prefix("| `")?.split('|').map(|c| c.trim().trim_matches('`'));

@@ -311,7 +311,7 @@ mod tests {
         check(read(PLAIN, 0, track([4, 5, 7, 8, 9])), &["1 samples are missing", "never came"]);
         check(read(PLAIN, 2, track(4..=9)), &["0 samples are missing"]);
         check(read(PLAIN, 0, track([8, 9, 9])), &["came twice"]);
-        check(Read { corrupt: 1, ..read(PLAIN, 0, track(4..=9)) }, &["not whole"]);
+        check(Read { corrupt: 1, ..read(PLAIN, 0, track(4..=9)) }, &["were corrupt"]);
         check(Read { topic: PLAIN, ..Read::default() }, &["no sample ever"]);
     }
 
