@@ -53,7 +53,23 @@ pub enum Primitive {
     WChar,
 }
 
+impl TypeRef {
+    /// The type that a member has or holds, if it has a name.
+    pub(crate) fn named(&self) -> Option<&str> {
+        match self {
+            Self::Named(name) => Some(name),
+            Self::Sequence { element, .. } | Self::Array { element, .. } => element.named(),
+            _ => None,
+        }
+    }
+}
+
 impl Primitive {
+    /// Whether it is an integer or a float. Reader and writer have methods for slices of these.
+    pub(crate) fn is_number(self) -> bool {
+        !matches!(self, Self::Bool | Self::Char | Self::WChar)
+    }
+
     /// What IDL calls it (OMG IDL 4.2, 7.4.1.4.4.2 and 7.4.13.4).
     pub const fn idl(self) -> &'static str {
         match self {

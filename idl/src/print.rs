@@ -89,7 +89,10 @@ impl TypeDescriptor {
             }
             Definition::Enum { .. } | Definition::Bitmask { .. } => Vec::new(),
         };
-        members.into_iter().filter_map(named).for_each(|name| self.visit(name, known, order));
+        members
+            .into_iter()
+            .filter_map(TypeRef::named)
+            .for_each(|name| self.visit(name, known, order));
         order.push(name);
     }
 
@@ -229,15 +232,6 @@ impl TypeDescriptor {
             }
             _ => value.to_string(),
         }
-    }
-}
-
-/// The type that a member has or holds, if it has a name.
-fn named(ty: &TypeRef) -> Option<&str> {
-    match ty {
-        TypeRef::Named(name) => Some(name),
-        TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => named(element),
-        _ => None,
     }
 }
 

@@ -13,6 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tidewire_text::hex;
 
 /// RTPS GUID (RTPS 2.5, 8.2.4.1): 12 bytes participant prefix, 4 bytes entity id.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
@@ -27,7 +28,7 @@ impl Guid {
 
     /// A prefix as 24 hexadecimal digits.
     pub fn prefix_text(prefix: &[u8; 12]) -> String {
-        prefix.map(|byte| format!("{byte:02x}")).concat()
+        hex(prefix)
     }
 
     /// The last byte of the entity id distinguishes keyed from unkeyed endpoints (RTPS 2.5, table

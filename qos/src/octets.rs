@@ -6,10 +6,7 @@ pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
         .split(|c: char| c.is_whitespace() || c == ',')
         .map(|part| part.strip_prefix("0x").unwrap_or(part))
         .collect();
-    if !digits.len().is_multiple_of(2) || !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    (0..digits.len()).step_by(2).map(|i| u8::from_str_radix(&digits[i..i + 2], 16).ok()).collect()
+    tidewire_text::unhex(&digits)
 }
 
 /// Octets as vendors list them: `34, 0x2c` with commas, where only `0x` makes one hexadecimal; `5.3.1.F1` with points,

@@ -250,7 +250,7 @@ mod octets {
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub fn serialize<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&data.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        serializer.serialize_str(&tidewire_text::hex(data))
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {

@@ -10,6 +10,8 @@ use serde_json::Value;
 use tidewire_bus::{Participant, Writer, now_ns};
 use tidewire_qos::Qos;
 use tidewire_query::{ContinuousQuery, Engine, QueryError};
+use tidewire_text::duration::saturating_nanos;
+use tidewire_text::quote_identifier;
 use tidewire_types::line::{self, Cell, Scalar, write_tags};
 
 use crate::StandingError;
@@ -184,7 +186,7 @@ impl Runner {
         engine: Engine,
         standing: ContinuousQuery,
     ) -> Result<Self, StandingError> {
-        let late = i64::try_from(options.late.as_nanos()).unwrap_or(i64::MAX);
+        let late = saturating_nanos(options.late);
         let late = if standing.pause.is_some() { late.max(HOUR) } else { late };
         let mut own = Self {
             engine,
@@ -201,7 +203,8 @@ impl Runner {
         };
         if let (None, Some(output), false) = (own.from, &options.output, options.begins) {
             // Resume a little before the last stored row: data may have come late.
-            let last = own.query_time(&format!("SELECT max(time) FROM {}", quoted(output)));
+            let last =
+                own.query_time(&format!("SELECT max(time) FROM {}", quote_identifier(output)));
             let before = own.late.saturating_add(own.standing.size);
             own.from = last.unwrap_or_default().map(|last| last.saturating_sub(before));
         }
@@ -226,7 +229,7 @@ impl Runner {
 
     fn query_windows(&mut self) -> Result<Vec<Row>, StandingError> {
         self.pause = POLL_INTERVAL;
-        let table = quoted(&self.standing.table);
+        let table = quote_identifier(&self.standing.table);
         // A sample whose clock is far ahead must not end all windows before it.
         let soon = literal(now_ns().saturating_add(self.late.min(HOUR)));
         let after = self.newest.map_or(i64::MIN, |(newest, _)| newest);
@@ -299,11 +302,6 @@ impl Runner {
     }
 }
 
-/// Quotes a SQL identifier.
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// Formats a SQL timestamp literal.
 fn literal(ns: i64) -> String {
     format!("to_timestamp_nanos({ns})")
@@ -348,5 +346,5 @@ fn publish(writer: &Writer<line::Row>, row: &Row) -> Result<(), String> {
 
 /// The time that lies `since` in the past, in ns since the Unix epoch.
 pub fn ago(since: Duration) -> i64 {
-    now_ns().saturating_sub(i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
+    now_ns().saturating_sub(saturating_nanos(since))
 }

@@ -53,7 +53,7 @@ pub use column::{Cell, Column, Kind, Whole};
 pub use deprecated::*;
 pub use each::Line;
 pub use error::CsvError;
-pub use options::Options;
+pub use options::{Options, normal};
 pub use reading::{Lines, Reading, RowError, Times, text};
 pub use rows::{Row, Rows};
 pub use sheet::Sheet;

@@ -63,6 +63,6 @@ impl Options {
 }
 
 /// A name without case and punctuation: what columns are compared by.
-pub(crate) fn normal(name: &str) -> String {
+pub fn normal(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }

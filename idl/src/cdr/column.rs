@@ -205,7 +205,7 @@ fn lay_out(
         }
         Kind::Array { element, dims, count } if *count <= MAX_SPREAD_ELEMENTS => {
             match plan.node(*element).kind {
-                Kind::Primitive(primitive) if is_number(primitive) => {
+                Kind::Primitive(primitive) if primitive.is_number() => {
                     let mut first = None;
                     for i in 0..*count {
                         let name = format!("{name}{}", index(i, dims));
@@ -247,10 +247,6 @@ fn index(flat: usize, dims: &[u32]) -> String {
         rest /= dim;
     }
     text
-}
-
-fn is_number(p: Primitive) -> bool {
-    !matches!(p, Primitive::Bool | Primitive::Char | Primitive::WChar)
 }
 
 fn type_of(p: Primitive) -> ColumnType {

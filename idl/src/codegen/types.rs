@@ -39,11 +39,6 @@ pub(crate) fn method(p: Primitive) -> &'static str {
     }
 }
 
-/// Whether reader and writer have methods for slices of it.
-fn in_slices(p: Primitive) -> bool {
-    !matches!(p, Primitive::Bool | Primitive::Char | Primitive::WChar)
-}
-
 fn bound_text(bound: Option<u32>) -> String {
     bound.map_or_else(|| "usize::MAX".to_owned(), |b| b.to_string())
 }
@@ -146,7 +141,7 @@ impl<'a> Scope<'a> {
                 format!("{IDL}::CdrType::{method}(&{place}, w);")
             }
             TypeRef::Sequence { element, .. } => match &**element {
-                TypeRef::Primitive(p) if in_slices(*p) => {
+                TypeRef::Primitive(p) if p.is_number() => {
                     format!("w.seq_{}(&{place});", method(*p))
                 }
                 TypeRef::Primitive(_) => format!(
@@ -162,7 +157,7 @@ impl<'a> Scope<'a> {
             TypeRef::Array { element, dims } => {
                 let flat = format!("{place}{}", ".as_flattened()".repeat(dims.len() - 1));
                 match &**element {
-                    TypeRef::Primitive(p) if in_slices(*p) => {
+                    TypeRef::Primitive(p) if p.is_number() => {
                         format!("w.array_{}(&{flat}[..]);", method(*p))
                     }
                     TypeRef::Primitive(_) => {
@@ -189,7 +184,7 @@ impl<'a> Scope<'a> {
                 format!("<{} as {IDL}::CdrType>::{method}(r)", self.path(name))
             }
             TypeRef::Sequence { element, bound } => match &**element {
-                TypeRef::Primitive(p) if in_slices(*p) => {
+                TypeRef::Primitive(p) if p.is_number() => {
                     format!("r.seq_{}({})", method(*p), bound_text(*bound))
                 }
                 other => format!(
@@ -202,7 +197,7 @@ impl<'a> Scope<'a> {
                 ),
             },
             TypeRef::Array { element, dims } => match &**element {
-                TypeRef::Primitive(p) if in_slices(*p) => {
+                TypeRef::Primitive(p) if p.is_number() => {
                     let zero = self.zero(ty);
                     let flat = ".as_flattened_mut()".repeat(dims.len() - 1);
                     format!(

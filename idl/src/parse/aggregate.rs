@@ -50,23 +50,9 @@ impl Parser<'_> {
         self.expect("{")?;
         let auto_id = annotations.auto_id.unwrap_or_default();
         let mut members: Vec<Member> = Vec::new();
-        while !self.is("}") {
-            if self.at_end() {
-                let help = Some("add `};` where the struct ends".to_owned());
-                return self.fail(span, format!("struct `{name}` is not closed"), help);
-            }
-            if self.problems.full() {
-                return Err(Reported);
-            }
-            let before = self.at;
-            if self.members(&full, auto_id, &mut next_id, &mut ids, &mut members).is_err() {
-                self.recover();
-            }
-            if self.at == before {
-                self.step();
-            }
-        }
-        self.step();
+        self.body("struct", &name, span, |parser| {
+            parser.members(&full, auto_id, &mut next_id, &mut ids, &mut members)
+        })?;
         let extensibility = extensibility.unwrap_or(Extensibility::Final);
         if annotations.nested {
             self.out.nested.insert(full.clone());
@@ -187,6 +173,34 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses the items of a struct or a union and its closing brace. After an error it continues with the next item.
+    fn body(
+        &mut self,
+        kind: &str,
+        name: &str,
+        span: Span,
+        mut item: impl FnMut(&mut Self) -> ParseResult<()>,
+    ) -> ParseResult<()> {
+        while !self.is("}") {
+            if self.at_end() {
+                let help = Some(format!("add `}};` where the {kind} ends"));
+                return self.fail(span, format!("{kind} `{name}` is not closed"), help);
+            }
+            if self.problems.full() {
+                return Err(Reported);
+            }
+            let before = self.at;
+            if item(self).is_err() {
+                self.recover();
+            }
+            if self.at == before {
+                self.step();
+            }
+        }
+        self.step();
+        Ok(())
+    }
+
     pub fn union(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the union's name")?;
@@ -217,23 +231,9 @@ impl Parser<'_> {
         // types are compared with those of Cyclone DDS, which counts from 0.
         let first = u32::from(extensibility == Extensibility::Mutable);
         let mut cases: Vec<Case> = Vec::new();
-        while !self.is("}") {
-            if self.at_end() {
-                let help = Some("add `};` where the union ends".to_owned());
-                return self.fail(span, format!("union `{name}` is not closed"), help);
-            }
-            if self.problems.full() {
-                return Err(Reported);
-            }
-            let before = self.at;
-            if self.case(&full, &discriminator, first, &mut cases).is_err() {
-                self.recover();
-            }
-            if self.at == before {
-                self.step();
-            }
-        }
-        self.step();
+        self.body("union", &name, span, |parser| {
+            parser.case(&full, &discriminator, first, &mut cases)
+        })?;
         if cases.is_empty() {
             return self.fail(span, format!("union `{name}` has no case"), None);
         }

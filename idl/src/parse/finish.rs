@@ -99,20 +99,14 @@ enum Refused {
 
 /// Names of the types a definition uses directly.
 pub(crate) fn parts(definition: &Definition) -> Vec<&str> {
-    fn named(ty: &TypeRef) -> Option<&str> {
-        match ty {
-            TypeRef::Named(name) => Some(name),
-            TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => named(element),
-            _ => None,
-        }
-    }
     match definition {
         Definition::Struct { base, members, .. } => {
-            base.as_deref().into_iter().chain(members.iter().filter_map(|m| named(&m.ty))).collect()
+            base.as_deref().into_iter().chain(members.iter().filter_map(|m| m.ty.named())).collect()
         }
-        Definition::Union { discriminator, cases, .. } => named(discriminator)
+        Definition::Union { discriminator, cases, .. } => discriminator
+            .named()
             .into_iter()
-            .chain(cases.iter().filter_map(|c| named(&c.member.ty)))
+            .chain(cases.iter().filter_map(|c| c.member.ty.named()))
             .collect(),
         Definition::Enum { .. } | Definition::Bitmask { .. } => Vec::new(),
     }

@@ -5,6 +5,7 @@
 //! numbers JSON has no form for are `"NaN"`, `"Infinity"` and `"-Infinity"`.
 
 use serde_json::{Map, Number, Value as Json};
+use tidewire_text::{hex, unhex};
 
 use super::Value;
 use crate::cdr::plan::{Kind, MemberPlan, NodeId, Plan};
@@ -72,23 +73,6 @@ fn float(v: f64) -> Json {
         None if v > 0.0 => Json::from("Infinity"),
         None => Json::from("-Infinity"),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 15)]));
-    }
-    text
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, odd) = text.as_bytes().as_chunks::<2>();
-    let digit = |d: u8| char::from(d).to_digit(16).map(|v| v as u8);
-    let bytes = pairs.iter().map(|[a, b]| Some(digit(*a)? << 4 | digit(*b)?)).collect();
-    if odd.is_empty() { bytes } else { None }
 }
 
 /// Names joined by ` | `; the plain number if bits have no name.

@@ -1,6 +1,6 @@
 //! Durations in options, launch files and QoS profiles, and the delays between retries.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
@@ -38,6 +38,32 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         }
     };
     (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos))
+}
+
+/// Adds up the terms of a duration in a query language, such as `1h30m`: `add` gets each count and its unit.
+pub fn sum_terms<T: Default>(text: &str, add: impl Fn(T, i64, &str) -> Option<T>) -> Option<T> {
+    let mut rest = text;
+    let mut sum = T::default();
+    while !rest.is_empty() {
+        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
+        let count: i64 = rest[..digits].parse().ok()?;
+        rest = &rest[digits..];
+        let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
+        sum = add(sum, count, &rest[..end])?;
+        rest = &rest[end..];
+    }
+    (!text.is_empty()).then_some(sum)
+}
+
+/// A duration in the unit of timestamps. It saturates at 292 years.
+#[inline]
+pub fn saturating_nanos(duration: Duration) -> i64 {
+    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// The system clock in ns since the Unix epoch; 0 before it.
+pub fn system_time_ns() -> i64 {
+    saturating_nanos(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Exponential backoff: the delay doubles with each retry, up to a maximum.

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 use tidewire_idl::{Definition, Member, Primitive, TypeDescriptor, TypeRef, Value};
+use tidewire_text::hex;
 
 // The ids of `type_description_interfaces/msg/FieldType`.
 const NESTED: u8 = 1;
@@ -69,10 +70,7 @@ pub fn type_hash(ty: &TypeDescriptor) -> Option<String> {
         (all.remove(&ros_name(&ty.name)?)?, all.into_values().collect::<Vec<_>>().join(", "));
     let text =
         format!(r#"{{"type_description": {own}, "referenced_type_descriptions": [{others}]}}"#);
-    Some(format!(
-        "RIHS01_{}",
-        Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-    ))
+    Some(format!("RIHS01_{}", hex(&Sha256::digest(text))))
 }
 
 fn field(member: &Member) -> Option<String> {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::cpu_quota::CpuQuota;
 use crate::tsdb::{Database, Lines, Listener, Load, Programs, Server, interrupted};
-use crate::{BenchError, Figure};
+use crate::{BenchError, Figure, disk};
 
 /// Concurrent requests, over all recorders.
 const CLIENTS: usize = 12;
@@ -51,8 +51,7 @@ pub fn run(
     scratch: &Path,
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Figure>, BenchError> {
-    let scratch = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch);
-    let scratch = scratch.map_err(fail)?;
+    let scratch = disk::temp_dir(scratch).map_err(fail)?;
     let all = available_parallelism().map_or(1, usize::from) as f64;
     let mut groups = BTreeMap::new();
     for size in 1..=3 {

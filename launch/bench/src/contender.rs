@@ -11,6 +11,16 @@ pub enum Role {
     Pong,
 }
 
+impl Role {
+    /// The topics that it writes and reads.
+    pub fn topics(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Ping => ("ping", "pong"),
+            Self::Pong => ("pong", "ping"),
+        }
+    }
+}
+
 /// One process's end of a pair of topics.
 pub trait Endpoint {
     /// Fills a sample with `fill` in every byte and sends it.

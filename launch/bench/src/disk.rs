@@ -36,3 +36,8 @@ pub fn files(dir: &Path) -> Vec<File> {
 pub fn size(dir: &Path) -> u64 {
     files(dir).iter().map(|file| file.allocated).sum()
 }
+
+/// Creates a benchmark's temporary folder below `scratch`.
+pub fn temp_dir(scratch: &Path) -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch)
+}

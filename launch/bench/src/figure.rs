@@ -1,8 +1,7 @@
 use serde::Serialize;
-use serde::ser::SerializeStruct;
 
-/// One measured quantity, ours beside a peer's.
-#[derive(Clone, Debug)]
+/// One measured quantity, ours beside a peer's. The fields' names are keys of the JSON output.
+#[derive(Clone, Debug, Serialize)]
 pub struct Figure {
     /// What was measured, with the size.
     pub name: String,
@@ -42,21 +41,6 @@ impl Figure {
     }
 }
 
-/// The contract's keys: name, unit, ours, peer, theirs, ratio, ratio_range.
-impl Serialize for Figure {
-    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut object = to.serialize_struct("Figure", 7)?;
-        object.serialize_field("name", &self.name)?;
-        object.serialize_field("unit", self.unit)?;
-        object.serialize_field("ours", &self.ours)?;
-        object.serialize_field("peer", self.peer)?;
-        object.serialize_field("theirs", &self.theirs)?;
-        object.serialize_field("ratio", &self.ratio)?;
-        object.serialize_field("ratio_range", &self.ratio_range)?;
-        object.end()
-    }
-}
-
 /// The middle value; the mean of the two middle ones for an even count. NaN for none.
 pub fn median(values: &[f64]) -> f64 {
     quantile(values, 0.5)
@@ -72,6 +56,11 @@ fn quantile(values: &[f64], part: f64) -> f64 {
     let above = values[place.ceil() as usize];
     // Neither may be finite.
     if below == above { below } else { below + (above - below) * place.fract() }
+}
+
+/// The rounds and sides (0: ours, 1: the peer's) of interleaved runs. The sides take turns to go first.
+pub(crate) fn interleaved(runs: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..runs).flat_map(|round| [(round, round % 2), (round, 1 - round % 2)])
 }
 
 #[cfg(test)]

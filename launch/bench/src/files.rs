@@ -15,7 +15,8 @@ use tidewire_files::import;
 use tidewire_idl::{Codec, Encoding, Value};
 use tidewire_store::{Store, StoreOptions};
 
-use crate::{BenchError, Figure};
+use crate::figure::interleaved;
+use crate::{BenchError, Figure, disk};
 
 const BENCH: &str = "files";
 const FILE_PAYLOAD_BYTES: u64 = 1 << 30;
@@ -34,23 +35,19 @@ pub fn run(
     progress: &mut dyn FnMut(&str),
 ) -> Result<Vec<Figure>, BenchError> {
     let fail = BenchError::of(BENCH);
-    let dir = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch);
-    let dir = dir.map_err(|e| fail(&e))?;
+    let dir = disk::temp_dir(scratch).map_err(|e| fail(&e))?;
     let file = dir.path().join("drive.mcap");
     progress("writing a file of 1 GiB");
     let messages = write(&file)?;
     let mut rates = [Vec::new(), Vec::new()];
-    for round in 0..runs {
-        // Alternate which side goes first.
-        for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
-            let start = Instant::now();
-            let read = if side == 0 { ours(&file, dir.path())? } else { theirs(&file)? };
-            if read != messages {
-                return Err(fail(&format!("{read} messages instead of {messages}")));
-            }
-            rates[side].push(FILE_PAYLOAD_BYTES as f64 / 1e6 / start.elapsed().as_secs_f64());
+    for (round, side) in interleaved(runs) {
+        progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
+        let start = Instant::now();
+        let read = if side == 0 { ours(&file, dir.path())? } else { theirs(&file)? };
+        if read != messages {
+            return Err(fail(&format!("{read} messages instead of {messages}")));
         }
+        rates[side].push(FILE_PAYLOAD_BYTES as f64 / 1e6 / start.elapsed().as_secs_f64());
     }
     let [ours, theirs] = &rates;
     Ok(vec![Figure::of_runs(

@@ -21,6 +21,7 @@ use tidewire_idl::{Encoding, Value};
 use tidewire_qos::Qos;
 use tidewire_store::StoreReader;
 
+use crate::figure::interleaved;
 use crate::{BenchError, Figure, disk};
 
 const BENCH: &str = "robot";
@@ -134,23 +135,21 @@ fn measure(
 ) -> Fallible<Vec<Figure>> {
     let (topics, schedule) = load()?;
     let mut results: [Vec<[f64; 4]>; 2] = Default::default();
-    for round in 0..runs {
-        for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
-            let dir = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch)?;
-            let mut command = Command::new(tidewire);
-            command.stdout(Stdio::null()).stderr(Stdio::null());
-            let (messages, [cpu, memory]) = if side == 0 {
-                record(command, &dir.path().join("run"), &topics, &schedule)?
-            } else {
-                let file = dir.path().join("run.mcap");
-                (
-                    schedule.len() as u64,
-                    usage(command.args(["bench", BENCH, "--far-end"]).arg(file).spawn()?)?,
-                )
-            };
-            results[side].push([messages as f64, cpu, disk::size(dir.path()) as f64 / 1e6, memory]);
-        }
+    for (round, side) in interleaved(runs) {
+        progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
+        let dir = disk::temp_dir(scratch)?;
+        let mut command = Command::new(tidewire);
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        let (messages, [cpu, memory]) = if side == 0 {
+            record(command, &dir.path().join("run"), &topics, &schedule)?
+        } else {
+            let file = dir.path().join("run.mcap");
+            (
+                schedule.len() as u64,
+                usage(command.args(["bench", BENCH, "--far-end"]).arg(file).spawn()?)?,
+            )
+        };
+        results[side].push([messages as f64, cpu, disk::size(dir.path()) as f64 / 1e6, memory]);
     }
     let names = [
         ("messages recorded", "1"),

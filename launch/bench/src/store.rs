@@ -24,6 +24,7 @@ use tidewire_idl::{Encoding, Guid, InstanceState, KeyHash, Sample, SampleInfo, T
 use tidewire_store::{Store, StoreOptions, TopicMeta};
 use tidewire_types::sensor::Vibration;
 
+use crate::figure::interleaved;
 use crate::{BenchError, Figure, disk};
 
 const BENCH: &str = "store";
@@ -93,19 +94,13 @@ pub fn run(
     let load = Load::new(count, 42);
     let mut rates = [Vec::new(), Vec::new()];
     let mut sizes = [Vec::new(), Vec::new()];
-    for round in 0..runs {
-        // Alternate which side goes first.
-        for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
-            let dir = tempfile::Builder::new()
-                .prefix("tidewire-bench-")
-                .tempdir_in(scratch)
-                .map_err(|e| BenchError::of(BENCH)(&e))?;
-            let start = Instant::now();
-            let bytes = if side == 0 { ours(&load, dir.path())? } else { mcap(&load, dir.path())? };
-            rates[side].push(count as f64 / start.elapsed().as_secs_f64());
-            sizes[side].push(bytes as f64 / count as f64);
-        }
+    for (round, side) in interleaved(runs) {
+        progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
+        let dir = disk::temp_dir(scratch).map_err(|e| BenchError::of(BENCH)(&e))?;
+        let start = Instant::now();
+        let bytes = if side == 0 { ours(&load, dir.path())? } else { mcap(&load, dir.path())? };
+        rates[side].push(count as f64 / start.elapsed().as_secs_f64());
+        sizes[side].push(bytes as f64 / count as f64);
     }
     let figure = |name, unit, [ours, theirs]: &[Vec<f64>; 2]| {
         Figure::of_runs(name, unit, ours, "mcap", theirs)

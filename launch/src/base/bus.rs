@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tidewire_bus::{Builder, Participant, Transports};
-use tidewire_idl::{Encoding, Endian, Representation, TypeRegistry};
-use tidewire_qos::{DataRepresentation, Profile, Qos};
+use tidewire_idl::{Encoding, TypeRegistry};
+use tidewire_qos::{Profile, Qos};
 
 use super::error::Remedy;
 use super::output;
@@ -148,9 +148,5 @@ pub fn profile(spec: Option<&str>) -> anyhow::Result<Option<Profile>> {
 
 /// The encoding that a writer's DATA_REPRESENTATION policy announces.
 pub fn encoding(qos: &Qos) -> Encoding {
-    let representation = match qos.representations().first() {
-        Some(DataRepresentation::Xcdr2) => Representation::Xcdr2,
-        _ => Representation::Xcdr1,
-    };
-    Encoding { representation, endian: Endian::Little }
+    tidewire_transport::dds::encoding_for(qos)
 }

@@ -134,6 +134,7 @@ pub fn policies(qos: &Qos) -> String {
     text
 }
 
+pub use tidewire_text::quote_identifier as quoted;
 pub use tidewire_text::size::format_size as bytes;
 
 /// A count with thousands separated by commas.
@@ -197,11 +198,6 @@ pub fn painted_table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String
         (_, line) => format!("{line}\n"),
     };
     text.lines().enumerate().map(style).collect()
-}
-
-/// Quotes an SQL identifier.
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Quotes a word for a shell, if it needs quotes.

@@ -1,8 +1,9 @@
 //! Runs a node in the foreground, as a subcommand.
 
+use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::base::{Counts, NodeSpec, Report, Stop, time};
+use crate::base::{Counts, NodeSpec, Progress, Report, Stop, time};
 use crate::kinds;
 
 /// The option `--for`.
@@ -50,4 +51,29 @@ pub fn run_with(
         }
         node.join().map_err(|_| anyhow::anyhow!("the node panicked"))?
     })
+}
+
+/// As [`run_with`], for a node that sends events to `print`. A progress line below them shows the time and `status`.
+pub fn run_printing<T: Send>(
+    node: impl FnOnce(Sender<T>) -> anyhow::Result<()> + Send,
+    stop: &Stop,
+    counts: &Counts,
+    limit: Duration,
+    json: bool,
+    print: impl Fn(T),
+    status: impl Fn(&Report) -> String,
+) -> anyhow::Result<()> {
+    let mut progress = Progress::new(json);
+    let (sender, events) = channel();
+    let watch = |elapsed: Duration, report: &Report| {
+        for event in events.try_iter() {
+            progress.clear();
+            print(event);
+        }
+        progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), status(report)));
+    };
+    let outcome = run_with(|| node(sender), stop, counts, limit, watch);
+    progress.clear();
+    events.try_iter().for_each(print);
+    outcome
 }

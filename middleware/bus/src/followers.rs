@@ -37,6 +37,7 @@ use parking_lot::Mutex;
 use tidewire_idl::Guid;
 use tidewire_qos::Qos;
 use tidewire_qos::names::matches;
+use tidewire_text::{hex, unhex};
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -138,19 +139,12 @@ pub(crate) fn is_marker(topic: &str) -> bool {
 }
 
 fn marker(sign: u8, pattern: &str) -> String {
-    let bytes = std::iter::once(sign).chain(pattern.bytes());
-    bytes.fold(MARKER_PREFIX.to_owned(), |name, byte| format!("{name}{byte:02x}"))
+    format!("{MARKER_PREFIX}{sign:02x}{}", hex(pattern.as_bytes()))
 }
 
 /// The sign and the pattern of a marker topic.
 fn read(topic: &str) -> Option<(u8, String)> {
-    let digits = topic.strip_prefix(MARKER_PREFIX)?.as_bytes();
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let bytes: Option<Vec<u8>> = digits
-        .chunks(2)
-        .map(|pair| Some((digit(*pair.first()?)? * 16 + digit(*pair.get(1)?)?) as u8))
-        .collect();
-    let mut bytes = bytes?;
+    let mut bytes = unhex(topic.strip_prefix(MARKER_PREFIX)?)?;
     let sign = *bytes.first().filter(|sign| [INCLUDE, RELAY, EXCLUDE].contains(sign))?;
     bytes.remove(0);
     Some((sign, String::from_utf8(bytes).ok()?))

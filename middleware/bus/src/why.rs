@@ -17,6 +17,7 @@
 
 use std::fmt;
 
+use tidewire_qos::names::ros_topic;
 use tidewire_qos::policy::Durability;
 use tidewire_qos::{Mismatch, matching};
 
@@ -165,7 +166,7 @@ pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> 
 pub fn lookalikes<'topics>(name: &str, topics: &'topics [TopicInfo]) -> Vec<&'topics TopicInfo> {
     let bare = |name: &str| {
         let name = name.trim_start_matches('/');
-        name.strip_prefix("rt/").unwrap_or(name).to_lowercase()
+        ros_topic(name).map_or(name, |ros_name| &ros_name[1..]).to_lowercase()
     };
     topics.iter().filter(|t| t.name != name && bare(&t.name) == bare(name)).collect()
 }

@@ -83,8 +83,8 @@ impl Problem {
 
     /// With the line it is in.
     pub fn diagnostic(self, file: &str, text: &str) -> Box<Diagnostic> {
-        let start = floor(text, self.span.start);
-        let end = floor(text, self.span.end).max(start);
+        let start = text.floor_char_boundary(self.span.start);
+        let end = text.floor_char_boundary(self.span.end).max(start);
         let before = &text[..start];
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let line_end = text[start..].find('\n').map_or(text.len(), |at| start + at);
@@ -98,9 +98,4 @@ impl Problem {
             help: self.help,
         })
     }
-}
-
-/// The nearest character boundary at or before `at`.
-fn floor(text: &str, at: usize) -> usize {
-    (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
 }

@@ -30,6 +30,7 @@ mod options;
 mod publish;
 mod rate;
 mod run;
+mod sockopt;
 pub mod split;
 mod stats;
 pub mod testing;

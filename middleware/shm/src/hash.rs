@@ -13,20 +13,9 @@ pub(crate) fn fnv128(parts: &[&[u8]]) -> u128 {
     hash
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
-
-/// Reads back what [`hex`] wrote for a 12-byte prefix.
+/// Reads back what [`tidewire_text::hex`] wrote for a 12-byte prefix.
 pub(crate) fn unhex12(text: &str) -> Option<[u8; 12]> {
-    if text.len() != 24 || !text.is_ascii() {
-        return None;
-    }
-    let mut out = [0; 12];
-    for (i, byte) in out.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * i..2 * i + 2], 16).ok()?;
-    }
-    Some(out)
+    tidewire_text::unhex(text)?.try_into().ok()
 }
 
 #[cfg(test)]
@@ -36,7 +25,7 @@ mod tests {
     #[test]
     fn hex_round_trips_and_refuses_other_names() {
         let prefix = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0xab, 0xff];
-        assert_eq!(unhex12(&hex(&prefix)), Some(prefix));
+        assert_eq!(unhex12(&tidewire_text::hex(&prefix)), Some(prefix));
         assert_eq!(unhex12("control"), None);
         assert_eq!(unhex12("zz0102030405060708090aff"), None);
     }

@@ -14,6 +14,7 @@ use tidewire_bus::Participant;
 use tidewire_idl::{Guid, InstanceState, Sample};
 use tidewire_store::replication::{Captured, Change, Replicator, Samples, Span};
 use tidewire_store::{Batch, Store, StoreError, TopicId, TopicMeta};
+use tidewire_text::{hex, unhex};
 
 use crate::error::CaptureError;
 use crate::rows::{self, RowError};
@@ -126,7 +127,7 @@ impl ClusterFeed {
     pub fn of(store: &Arc<Store>, bus: &Participant) -> Result<Option<Self>, CaptureError> {
         let Some(peers) = store.replicator() else { return Ok(None) };
         // Writers would otherwise block on the readers of a dead recorder.
-        let own = bus.guid_prefix().iter().map(|byte| format!("{byte:02x}")).collect();
+        let own = hex(&bus.guid_prefix());
         let bus = bus.clone();
         peers.introduce(Some((own, Box::new(move |dead| declare_dead(&bus, dead)))));
         let (propose, loads) = sync_channel::<Proposal>(1);
@@ -488,9 +489,9 @@ impl Drop for ClusterFeed {
 
 /// Announces to the domain that a killed recorder is gone. `dead` is its GUID prefix in hexadecimal.
 fn declare_dead(bus: &Participant, dead: &str) {
-    let byte = |at: usize| u8::from_str_radix(dead.get(2 * at..2 * at + 2)?, 16).ok();
-    let mut prefix = [0; 12];
-    if prefix.iter_mut().enumerate().all(|(at, to)| byte(at).map(|byte| *to = byte).is_some()) {
+    if let Some(prefix) =
+        dead.get(..24).and_then(unhex).and_then(|bytes| <[u8; 12]>::try_from(bytes).ok())
+    {
         tracing::info!("another recorder has died: its writers need not wait for it");
         bus.declare_dead(&prefix);
     }

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use bytes::Bytes;
 use tidewire_bus::{Guid, InstanceState, KeyHash, Sample, now_ns};
 use tidewire_store::TopicId;
+use tidewire_text::duration::saturating_nanos;
 
 use crate::options::SnapshotOptions;
 use crate::stats::SnapshotStats;
@@ -75,10 +76,7 @@ impl SnapshotBuffer {
 
     /// Evicts samples beyond the limits of age and size.
     pub fn trim(&mut self, now: i64) {
-        let age = self
-            .options
-            .duration
-            .map_or(i64::MAX, |age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
+        let age = self.options.duration.map_or(i64::MAX, saturating_nanos);
         let most = usize::try_from(self.options.max_bytes).unwrap_or(usize::MAX);
         let is_old = |buffered: &mut BufferedSample| {
             now.saturating_sub(buffered.sample.info.reception_time) > age

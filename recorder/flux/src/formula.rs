@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Op, Pattern};
 
+use crate::error::{Failure, Offset};
 use crate::table::{Kind, Table};
 
 /// For strings that an expression computes.
@@ -34,6 +35,14 @@ pub(crate) enum Formula {
 
 /// An error message and its remedy.
 pub(crate) type EvalError = (String, Option<&'static str>);
+
+/// Places an [`EvalError`] in the query.
+pub(crate) fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
+    move |(message, help)| {
+        let failure = Failure::new(at, message);
+        if let Some(help) = help { failure.help(help) } else { failure }
+    }
+}
 
 impl Formula {
     pub fn boolean(value: bool) -> Self {
@@ -259,15 +268,7 @@ fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, EvalError> {
         if !both && Kind::of(a) != Kind::of(b) {
             return Err(unlike(None));
         }
-        let order = order(a, b);
-        return Ok(Value::Boolean(match op {
-            Op::Equal => order == Some(Ordering::Equal),
-            Op::NotEqual => order != Some(Ordering::Equal),
-            Op::Less => order == Some(Ordering::Less),
-            Op::LessEqual => order.is_some_and(Ordering::is_le),
-            Op::Greater => order == Some(Ordering::Greater),
-            _ => order.is_some_and(Ordering::is_ge),
-        }));
+        return Ok(Value::Boolean(op.holds(order(a, b))));
     }
     let by_zero = || ("an integer is divided by 0".to_owned(), Some("write float(v: …)"));
     Ok(match (a, b) {

@@ -3,6 +3,7 @@
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, Timestamp};
+use tidewire_text::duration::sum_terms;
 
 const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 24 * 3600 * SECOND;
@@ -20,17 +21,7 @@ impl Duration {
 
     /// Parses `1h30m`. `None` if it is invalid or overflows.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut rest = text;
-        let mut sum = Self::default();
-        while !rest.is_empty() {
-            let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-            let count: i64 = rest[..digits].parse().ok()?;
-            rest = &rest[digits..];
-            let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-            sum = sum.plus(count, &rest[..end])?;
-            rest = &rest[end..];
-        }
-        (!text.is_empty()).then_some(sum)
+        sum_terms(text, |sum: Self, count, unit| sum.plus(count, unit))
     }
 
     /// Adds a count of a unit.

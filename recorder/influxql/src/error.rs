@@ -92,11 +92,7 @@ impl SyntaxError {
 
     /// Converts the span to a line and column.
     pub fn locate(self, text: &str) -> ParseError {
-        let at = (0..=self.span.start.min(text.len()))
-            .rev()
-            .find(|at| text.is_char_boundary(*at))
-            .unwrap_or(0);
-        let before = &text[..at];
+        let before = &text[..text.floor_char_boundary(self.span.start)];
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         ParseError {
             line: before.matches('\n').count() + 1,

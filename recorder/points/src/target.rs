@@ -1,8 +1,7 @@
 //! The destination and the defaults of a write.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use tidewire_table::{DATABASE, POLICY, TableName};
+use tidewire_text::duration::system_time_ns;
 
 use crate::json::time::of_number;
 use crate::number::Literal;
@@ -23,14 +22,7 @@ pub struct Target<'a> {
 impl Default for Target<'_> {
     /// The default database, nanoseconds, and the system clock.
     fn default() -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self {
-            database: DATABASE,
-            policy: POLICY,
-            unit: 1,
-            now: i64::try_from(now.as_nanos()).unwrap_or(i64::MAX),
-            since: i64::MIN,
-        }
+        Self { database: DATABASE, policy: POLICY, unit: 1, now: system_time_ns(), since: i64::MIN }
     }
 }
 

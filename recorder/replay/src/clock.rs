@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, RawTopic, RawWriter, now_ns};
 use tidewire_qos::policy::{History, Reliability};
 use tidewire_qos::{Duration as Span, Qos};
+use tidewire_text::duration::saturating_nanos;
 use tidewire_types::ros::{CLOCK_TYPE, type_hash};
 
 use crate::error::ReplayError;
@@ -55,7 +56,7 @@ impl Clock {
 
     /// Whether a tick must precede a sample of `time`, in lockstep.
     pub(crate) fn wants(&self, time: i64) -> bool {
-        let every = i64::try_from(self.every.as_nanos()).unwrap_or(i64::MAX);
+        let every = saturating_nanos(self.every);
         self.last.is_none_or(|last| time < last || time.saturating_sub(last) >= every)
     }
 

@@ -7,7 +7,7 @@ use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_idl::{Guid, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_qos::fnmatch::has_wildcard;
-use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros, matches};
+use tidewire_qos::names::{ROS_GRAPH, dds_topic, is_called, is_ros, matches};
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_store::Offers as RecordedOffers;
 use tidewire_types::line::Row;
@@ -361,10 +361,10 @@ fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
 
 /// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.
 fn names_service(regex: &Regex, topic: &str) -> bool {
-    let (prefix, rest) = topic.split_at("rq/".len());
+    let (prefix, ros_name) = (&topic[.."rq/".len()], &topic["rq".len()..]);
     regex.as_str().contains(prefix)
         && regex.is_match(topic)
-        && !regex.is_match(&format!("rt/{rest}"))
+        && !dds_topic(ros_name).is_some_and(|topic| regex.is_match(&topic))
 }
 
 fn find(recorded: &[RecordedSource], option: &'static str, name: &str) -> Result<(), ReplayError> {

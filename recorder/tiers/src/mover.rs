@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tidewire_store::rollups::Expiring;
 use tidewire_store::volumes::Volume;
 use tidewire_store::{Store, StoreReader, TableName};
+use tidewire_text::duration::{saturating_nanos, system_time_ns};
 
 use crate::manifest::{Manifest, Object};
 use crate::offload::{offload, sweep};
@@ -93,12 +94,11 @@ fn run_once(
 ) -> Result<(), TierError> {
     expire(store)?;
     let Some(place) = place else { return sweep(store) };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let until = nanoseconds(now).saturating_sub(nanoseconds(after));
+    let until = system_time_ns().saturating_sub(saturating_nanos(after));
     // Whole days give few large objects. A shorter `after` gives smaller ones.
     let step = [DAY, DAY / 24]
         .into_iter()
-        .find(|step| nanoseconds(after) >= 2 * step)
+        .find(|step| saturating_nanos(after) >= 2 * step)
         .unwrap_or(1_000_000_000);
     let moved =
         offload(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
@@ -107,10 +107,6 @@ fn run_once(
         tracing::info!("{rows} rows and {samples} samples are in {to} now");
     }
     Ok(())
-}
-
-fn nanoseconds(time: Duration) -> i64 {
-    i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }
 
 /// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.

@@ -16,6 +16,12 @@ struct End<const N: usize> {
     _node: Node<ipc::Service>,
 }
 
+/// A node that leaves signals to the process.
+pub fn node() -> Result<Node<ipc::Service>, BenchError> {
+    let builder = NodeBuilder::new().signal_handling_mode(SignalHandlingMode::Disabled);
+    builder.create().map_err(|e| BenchError::of("bus")(&e))
+}
+
 impl<const N: usize> Contender for Raw<N> {
     fn endpoint(&self, role: Role) -> Result<Box<dyn Endpoint + '_>, BenchError> {
         self.end(role)
@@ -26,10 +32,7 @@ impl<const N: usize> Raw<N> {
     /// Creates an endpoint that does not borrow from it.
     pub fn end(&self, role: Role) -> Result<Box<dyn Endpoint>, BenchError> {
         let fail = BenchError::of("bus");
-        let node = NodeBuilder::new()
-            .signal_handling_mode(SignalHandlingMode::Disabled)
-            .create::<ipc::Service>()
-            .map_err(|e| fail(&e))?;
+        let node = node()?;
         let service = |way: &str| {
             let name = format!("tidewire-bench/{}/{N}/{way}", self.0);
             node.service_builder(&name.as_str().try_into().map_err(|e| fail(&e))?)
@@ -39,10 +42,7 @@ impl<const N: usize> Raw<N> {
                 .open_or_create()
                 .map_err(|e| fail(&e))
         };
-        let (out, back) = match role {
-            Role::Ping => ("ping", "pong"),
-            Role::Pong => ("pong", "ping"),
-        };
+        let (out, back) = role.topics();
         let publisher = service(out)?
             .publisher_builder()
             .backpressure_strategy(BackpressureStrategy::RetryUntilDelivered)

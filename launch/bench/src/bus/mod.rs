@@ -40,6 +40,7 @@ pub use far::far_end;
 use tidewire_bus::testing::Domain;
 
 use crate::contender::Measure::{self, Latency, Throughput, Wake};
+use crate::figure::interleaved;
 use crate::{BenchError, Figure};
 use far::{Job, Kind};
 
@@ -110,18 +111,16 @@ pub fn run(
     let mut figures = Vec::new();
     for (name, unit, kinds, measure) in rows.into_iter().filter(|row| row.0.contains(only)) {
         let mut values = [Vec::new(), Vec::new()];
-        for round in 0..runs {
-            for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-                let who = ["tidewire", kinds[1].name()][side];
-                progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
-                count = count.wrapping_add(1);
-                let domain = Domain::borrow().map_err(|e| BenchError::of("bus")(&e))?;
-                let job = Job { kind: kinds[side], measure, domain: domain.id(), run: count };
-                values[side].push(match job.kind {
-                    Kind::RustDdsAll => far::best_paced(job, far)?,
-                    _ => far::measure(job, far)?,
-                });
-            }
+        for (round, side) in interleaved(runs) {
+            let who = ["tidewire", kinds[1].name()][side];
+            progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
+            count = count.wrapping_add(1);
+            let domain = Domain::borrow().map_err(|e| BenchError::of("bus")(&e))?;
+            let job = Job { kind: kinds[side], measure, domain: domain.id(), run: count };
+            values[side].push(match job.kind {
+                Kind::RustDdsAll => far::best_paced(job, far)?,
+                _ => far::measure(job, far)?,
+            });
         }
         let [ours, theirs] = values;
         figures.push(Figure::of_runs(name, unit, &ours, kinds[1].name(), &theirs));

@@ -132,10 +132,7 @@ impl<T: Bytes> Contender for Typed<T> {
             .dds(self.backend)
             .build()
             .map_err(|e| fail(&e))?;
-        let (out, back) = match role {
-            Role::Ping => ("ping", "pong"),
-            Role::Pong => ("pong", "ping"),
-        };
+        let (out, back) = role.topics();
         let history = if self.all { History::KeepAll } else { History::KeepLast(256) };
         // As long as the other contenders block.
         let reliability = Reliability::Reliable { max_blocking_time: Duration::from_millis(1000) };

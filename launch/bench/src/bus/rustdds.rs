@@ -204,10 +204,7 @@ impl Contender for Raw {
                 .create_topic(name.to_owned(), "bench::Block".into(), &qos, kind)
                 .map_err(|e| fail(&e))
         };
-        let (out, back) = match role {
-            Role::Ping => ("ping", "pong"),
-            Role::Pong => ("pong", "ping"),
-        };
+        let (out, back) = role.topics();
         let publisher = participant.create_publisher(&qos).map_err(|e| fail(&e))?;
         let subscriber = participant.create_subscriber(&qos).map_err(|e| fail(&e))?;
         let (out, back) = (topic(out)?, topic(back)?);

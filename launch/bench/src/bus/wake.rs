@@ -11,7 +11,7 @@ use iceoryx2::port::notifier::Notifier;
 use iceoryx2::prelude::*;
 
 use super::WAIT_TIMEOUT;
-use super::iceoryx::Raw;
+use super::iceoryx::{Raw, node};
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
 
@@ -127,10 +127,7 @@ impl Contender for Events {
     fn endpoint(&self, role: Role) -> Result<Box<dyn Endpoint + '_>, BenchError> {
         let fail = BenchError::of("bus");
         let samples = Raw::<64>(self.run).end(role)?;
-        let node = NodeBuilder::new()
-            .signal_handling_mode(SignalHandlingMode::Disabled)
-            .create::<ipc::Service>()
-            .map_err(|e| fail(&e))?;
+        let node = node()?;
         let service = |way: &str| {
             let name = format!("tidewire-bench/{}/event/{way}", self.run);
             node.service_builder(&name.as_str().try_into().map_err(|e| fail(&e))?)
@@ -138,10 +135,7 @@ impl Contender for Events {
                 .open_or_create()
                 .map_err(|e| fail(&e))
         };
-        let (out, back) = match role {
-            Role::Ping => ("ping", "pong"),
-            Role::Pong => ("pong", "ping"),
-        };
+        let (out, back) = role.topics();
         let notifier = service(out)?.notifier_builder().create().map_err(|e| fail(&e))?;
         let listener = service(back)?.listener_builder().create().map_err(|e| fail(&e))?;
         Ok(Box::new(Woken { samples, notifier, listener, _node: node }))

@@ -18,6 +18,7 @@ use std::process::Command;
 
 use tidewire_bus::Backend;
 
+use crate::figure::interleaved;
 use crate::{BenchError, Figure};
 use ddsperf::{Ddsperf, Mode};
 use job::{Job, Measure};
@@ -67,20 +68,18 @@ pub fn run(
     for (name, unit, measure, mode, bytes) in rows().into_iter().filter(|row| row.0.contains(only))
     {
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-        for round in 0..runs {
-            for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-                let who = ["tidewire", "ddsperf"][side];
-                let taken = tidewire_bus::testing::Domain::borrow().map_err(fail)?;
-                let domain = taken.id();
-                progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
-                match (&peer, side) {
-                    (_, 0) => ours.push(Job { measure, mode, bytes, domain }.measure(far)?),
-                    (Some(peer), _) if measure == Measure::Latency => {
-                        theirs.push(peer.latency(domain, bytes, mode)?);
-                    }
-                    (Some(peer), _) => theirs.push(peer.throughput(domain, bytes, mode)?),
-                    (None, _) => {}
+        for (round, side) in interleaved(runs) {
+            let who = ["tidewire", "ddsperf"][side];
+            let taken = tidewire_bus::testing::Domain::borrow().map_err(fail)?;
+            let domain = taken.id();
+            progress(&format!("{name}, run {} of {runs}: {who}", round + 1));
+            match (&peer, side) {
+                (_, 0) => ours.push(Job { measure, mode, bytes, domain }.measure(far)?),
+                (Some(peer), _) if measure == Measure::Latency => {
+                    theirs.push(peer.latency(domain, bytes, mode)?);
                 }
+                (Some(peer), _) => theirs.push(peer.throughput(domain, bytes, mode)?),
+                (None, _) => {}
             }
         }
         figures.push(Figure::of_runs(name, unit, &ours, "ddsperf", &theirs));

@@ -22,7 +22,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::tsdb::{Database, Lines, Listener, Load, Programs, Server, interrupted};
-use crate::{BenchError, Figure};
+use crate::{BenchError, Figure, disk};
 pub use formats::{FORMATS, Format};
 use subscribers::Subscribers;
 
@@ -63,8 +63,7 @@ pub fn run(
     scratch: &Path,
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Figure>, BenchError> {
-    let scratch = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch);
-    let scratch = scratch.map_err(fail)?;
+    let scratch = disk::temp_dir(scratch).map_err(fail)?;
     let mut bench = Bench { runs, only, programs, scratch: scratch.path(), listener };
     let mut ours = bench.start(Database::Tidewire)?;
     let mut figures = bench.formats(&mut ours)?;

@@ -10,7 +10,7 @@ use tidewire_qos::Qos;
 
 use super::link::Link;
 use super::{BENCH, TIMEOUT, Way, free_port};
-use crate::BenchError;
+use crate::{BenchError, disk};
 
 pub struct Bridged {
     sites: Vec<Site>,
@@ -41,7 +41,7 @@ impl Bridged {
         let (from, to) = link.map_or((port, port), |link| (link.from, link.to));
         let mut sites = Vec::new();
         for (name, side, port) in [("far", "--listen", to), ("near", "--connect", from)] {
-            let dir = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch);
+            let dir = disk::temp_dir(scratch);
             let (dir, domain) = (dir.map_err(|error| fail(&error))?, free_domain());
             let bus = Participant::builder().domain(domain).name("bench").loopback_only().build();
             let bus = bus.map_err(|error| fail(&error))?;

@@ -34,7 +34,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::BenchError;
+use crate::{BenchError, disk};
 
 pub use client::Client;
 pub use comparison::Comparison;
@@ -87,8 +87,7 @@ pub fn run(
     scratch: &Path,
     listener: &mut Listener<'_>,
 ) -> Result<Vec<Comparison>, BenchError> {
-    let scratch = tempfile::Builder::new().prefix("tidewire-bench-").tempdir_in(scratch);
-    let scratch = scratch.map_err(fail)?;
+    let scratch = disk::temp_dir(scratch).map_err(fail)?;
     let (mut servers, mut written) = (Vec::new(), Vec::new());
     for database in Database::ALL {
         if let Some(why) = database.missing() {

@@ -15,10 +15,7 @@ use tidewire_idl::{Definition, Member, TypeDescriptor, TypeRef, TypeRegistry};
 
 use crate::error::SimError;
 
-/// A name without case and punctuation: what columns and members are compared by.
-pub fn normal(name: &str) -> String {
-    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-}
+pub use tidewire_csv::normal;
 
 /// An IDL member name for a column header.
 pub fn member_name(header: &str) -> String {

@@ -1,12 +1,12 @@
 //! `tidewire alert`: alert rules, evaluated until stopped or once.
 
-use std::sync::mpsc::channel;
+use std::sync::mpsc::Sender;
 
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, Rules, once};
 
 use crate::base::output::{self, number};
-use crate::base::{AlreadyReported, Bus, Counts, NodeSpec, Progress, Stop, Usage};
+use crate::base::{AlreadyReported, Bus, Counts, NodeSpec, Report, Stop, Usage};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::alert;
 use crate::kinds::params::Declared;
@@ -43,31 +43,21 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     let spec = NodeSpec::of(&args.bus, "alert", alert::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let mut progress = Progress::new(json);
-    let (sender, alerts) = channel::<Alert>();
-    let say = |alert: &Alert| match json {
-        true => output::say(&value(alert).to_string()),
-        false => output::say(&alert::line(alert)),
+    let say = |alert: Alert| match json {
+        true => output::say(&value(&alert).to_string()),
+        false => output::say(&alert::line(&alert)),
     };
-    let node = || {
+    let node = |sender: Sender<Alert>| {
         // The receiver outlives the node.
         alert::run(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
     };
-    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
-        for alert in alerts.try_iter() {
-            progress.clear();
-            say(&alert);
-        }
-        progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
-    });
-    progress.clear();
-    alerts.try_iter().for_each(|alert| say(&alert));
-    outcome
+    let status = |report: &Report| report.note.clone();
+    foreground::run_printing(node, &stop, &counts, args.limit.for_, json, say, status)
 }
 
 fn evaluate_once(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
     let found = once(rules, args.params.dir.as_deref());
-    let (asked, mut alerts) = (found.len(), Vec::new());
+    let (evaluated, mut alerts) = (found.len(), Vec::new());
     let mut failed = 0;
     for found in found {
         match found.alerts {
@@ -84,7 +74,7 @@ fn evaluate_once(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
     if json {
         output::json(&alerts.iter().map(value).collect::<Vec<_>>())?;
     } else if alerts.is_empty() && failed == 0 {
-        output::say(&format!("{}: nothing would fire", number(asked as u64, "rule")));
+        output::say(&format!("{}: nothing would fire", number(evaluated as u64, "rule")));
     } else if !alerts.is_empty() {
         let labels = |alert: &Alert| {
             let labels = alert.labels.iter().filter(|(name, _)| *name != "alertname");

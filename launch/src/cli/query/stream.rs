@@ -1,12 +1,13 @@
 //! `tidewire stream`: a continuous SQL query.
 
 use std::path::PathBuf;
+use std::sync::mpsc::Sender;
 
 use serde_json::{Value, json};
 use tidewire_standing::Row;
 
 use crate::base::output::{self, paint};
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop};
+use crate::base::{Bus, Counts, NodeSpec, Report, Stop};
 use crate::cli::analytics::series;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::params::Declared;
@@ -49,8 +50,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         stream::Params { dir: Some(dir.clone()), begins: scratch.is_some(), ..args.params.clone() };
     let spec = NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?);
     let counts = Counts::default();
-    let mut progress = Progress::new(json);
-    let (sender, received) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         let recorder = scratch.as_ref().map(|_| {
             // Old samples are of no use here.
@@ -64,25 +63,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 outcome
             })
         });
-        let work = || {
-            let sender = sender;
+        let work = |sender: Sender<Row>| {
             stream::run(&spec, &stop, &counts, |row| {
                 let _ = sender.send(row.clone());
             })
         };
-        let show = |progress: &mut Progress| {
-            for row in received.try_iter() {
-                progress.clear();
-                say(&row, json);
-            }
-        };
+        let (print, status) = (|row: Row| say(&row, json), |report: &Report| report.note.clone());
         let outcome =
-            foreground::run_with(work, &stop, &counts, args.limit.for_, |elapsed, report| {
-                show(&mut progress);
-                progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
-            });
-        progress.clear();
-        show(&mut progress);
+            foreground::run_printing(work, &stop, &counts, args.limit.for_, json, print, status);
         stop.set();
         let recorded = recorder.map(|recorder| recorder.join());
         outcome?;

@@ -1,13 +1,13 @@
 //! `tidewire tier`: moves old data to a folder or object store, and back.
 
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use serde::Serialize;
 use serde_json::json;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
+use tidewire_text::duration::{saturating_nanos, system_time_ns};
 use tidewire_tiers::{Manifest, Moved, ObjectStorage, offload, recall};
 
 use crate::base::output::{self, bytes, count, number};
@@ -79,8 +79,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let (moved, place) = match (to, older) {
         (Some(to), Some(older)) => {
             let place = ObjectStorage::open(to)?;
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let until = i64::try_from(now.saturating_sub(older).as_nanos()).unwrap_or(i64::MAX);
+            let until = (system_time_ns() - saturating_nanos(older)).max(0);
             let failed = || format!("cannot move all old data from {}", dir.display());
             let store = open(dir).with_context(failed)?;
             let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);

@@ -17,6 +17,7 @@ use parking_lot::RwLock;
 use tidewire_idl::Guid;
 use tidewire_qos::policy::{Durability, History, Policy};
 use tidewire_qos::{Duration, Qos, Reliability};
+use tidewire_text::{hex, unhex};
 use tidewire_transport::dds::DdsEvent;
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -39,20 +40,12 @@ pub(crate) fn is_service_topic(topic: &str) -> bool {
 }
 
 fn history_topic(reader: &Guid) -> RawTopic {
-    let guid: String = reader.0.iter().map(|byte| format!("{byte:02x}")).collect();
+    let guid = hex(&reader.0);
     RawTopic::new(format!("{HISTORY}{guid}"), "tidewire::History", false)
 }
 
 fn requester_of(topic: &str) -> Option<Guid> {
-    let digits = topic.strip_prefix(HISTORY)?.as_bytes();
-    if digits.len() != 32 || !digits.iter().all(u8::is_ascii_hexdigit) {
-        return None;
-    }
-    let mut guid = [0; 16];
-    for (byte, pair) in guid.iter_mut().zip(digits.chunks_exact(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(Guid(guid))
+    unhex(topic.strip_prefix(HISTORY)?)?.try_into().ok().map(Guid)
 }
 
 /// The QoS of responses: lossless, whichever side is created first.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
@@ -327,17 +327,48 @@ impl Core {
         if self.listening.set(()).is_err() {
             return Ok(());
         }
+        let notice = |core: &Self| core.readers().iter().for_each(|reader| reader.notice());
+        Ok(self.spawn_on_wake("tidewire-listen", notice)?)
+    }
+
+    /// Runs `task` on a new thread after each wake-up, while the participant lives.
+    fn spawn_on_wake(
+        self: &Arc<Self>,
+        name: &str,
+        task: impl Fn(&Self) + Send + 'static,
+    ) -> std::io::Result<()> {
         let (weak, thread_refs) = (Arc::downgrade(self), self.thread_refs.clone());
         let mut seen = self.wake.epoch();
         let mut step = move |core: &Self| {
             core.wait_since(seen, LISTEN_PERIOD);
             // Read the epoch first, so that later arrivals end the next wait.
             seen = core.wake.epoch();
-            core.readers().iter().for_each(|reader| reader.notice());
+            task(core);
         };
         let run = move || while thread_refs.with(&weak, |core| step(core)) {};
-        std::thread::Builder::new().name("tidewire-listen".into()).spawn(run)?;
-        Ok(())
+        std::thread::Builder::new().name(name.into()).spawn(run).map(drop)
+    }
+
+    /// Waits until `is_done`. Returns `false` after `timeout`.
+    pub fn wait_until(&self, timeout: Duration, is_done: impl Fn() -> bool) -> bool {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let epoch = self.wake.epoch();
+            if is_done() {
+                return true;
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return false;
+            }
+            // Shared memory does not wake writers when a reader joins.
+            self.wait_since(epoch, left.min(Duration::from_millis(5)));
+        }
+    }
+
+    /// The error for a timeout while waiting for `what` on a topic.
+    pub fn unmatched(&self, what: &'static str, topic: &str, waited: Duration) -> BusError {
+        BusError::NobodyThere { what, topic: topic.to_owned(), waited, domain: self.domain }
     }
 
     /// A snapshot of this participant's readers. The caller may then take the list's lock, and no
@@ -361,16 +392,8 @@ impl Core {
         if self.notify.set(notify.clone()).is_err() {
             return self.notify();
         }
-        let (weak, thread_refs, discovery_count) =
-            (Arc::downgrade(self), self.thread_refs.clone(), notify.clone());
-        let mut seen = self.wake.epoch();
-        let mut step = move |core: &Self| {
-            core.wait_since(seen, LISTEN_PERIOD);
-            seen = core.wake.epoch();
-            discovery_count.notify_waiters();
-        };
-        let run = move || while thread_refs.with(&weak, |core| step(core)) {};
-        std::thread::Builder::new().name("tidewire-async".into()).spawn(run)?;
+        let waiters = notify.clone();
+        self.spawn_on_wake("tidewire-async", move |_| waiters.notify_waiters())?;
         Ok(notify)
     }
 }

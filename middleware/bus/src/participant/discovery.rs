@@ -203,12 +203,7 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
 /// The type of `topic` as other participants announce it. Writers are tried first.
 pub(crate) fn type_of(core: &Core, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
     let deadline = Instant::now() + timeout;
-    let not_found = BusError::NobodyThere {
-        what: "other writer or reader",
-        topic: topic.to_owned(),
-        waited: timeout,
-        domain: core.domain,
-    };
+    let not_found = core.unmatched("other writer or reader", topic, timeout);
     let Some(dds) = &core.dds else { return Err(not_found) };
     let others: Vec<Guid> = dds.with_discovered(|known| {
         let all = known.writers.values().chain(known.readers.values());

@@ -224,12 +224,7 @@ impl Participant {
             }
             let left = deadline.saturating_duration_since(std::time::Instant::now());
             if left.is_zero() {
-                return Err(BusError::NobodyThere {
-                    what: "writer or reader",
-                    topic: topic.to_owned(),
-                    waited: timeout,
-                    domain: self.domain(),
-                });
+                return Err(self.core.unmatched("writer or reader", topic, timeout));
             }
             self.wait_since(epoch, left);
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use tidewire_shm::ShmDomain;
+use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
 use crate::backend::DdsParticipant;
@@ -97,7 +98,7 @@ impl Points {
 
 /// Vendors put their random bits into different places; the middle four bytes have some in all.
 fn unnamed(prefix: &Prefix) -> Arc<str> {
-    prefix[4..8].iter().map(|byte| format!("{byte:02x}")).collect::<String>().into()
+    hex(&prefix[4..8]).into()
 }
 
 #[cfg(test)]

@@ -290,23 +290,10 @@ impl ReaderCore {
     }
 
     pub fn wait_for_writers(&self, count: usize, timeout: Duration) -> Result<(), BusError> {
-        let deadline = Instant::now() + timeout;
-        loop {
-            let epoch = self.core.wake.epoch();
-            if self.matched_writers() >= count {
-                return Ok(());
-            }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return Err(BusError::NobodyThere {
-                    what: "writer",
-                    topic: self.spec.topic.clone(),
-                    waited: timeout,
-                    domain: self.core.domain,
-                });
-            }
-            self.core.wait_since(epoch, left.min(Duration::from_millis(5)));
-        }
+        let is_matched = self.core.wait_until(timeout, || self.matched_writers() >= count);
+        is_matched
+            .then_some(())
+            .ok_or_else(|| self.core.unmatched("writer", &self.spec.topic, timeout))
     }
 }
 

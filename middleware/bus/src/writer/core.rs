@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_idl::{Encoding, Endian, Guid, InstanceState, KeyHash, Representation};
+use tidewire_idl::{Encoding, Guid, InstanceState, KeyHash, Representation};
 use tidewire_qos::Qos;
-use tidewire_qos::policy::{DataRepresentation, Durability, LivelinessKind, Reliability};
+use tidewire_qos::policy::{Durability, LivelinessKind, Reliability};
 use tidewire_shm::{Delivered, ReaderId, ShmError, ShmWriter, monotonic_ns};
 use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::{
@@ -115,7 +115,7 @@ impl WriterCore {
             unread: Counter::default(),
             first_check: OnceLock::new(),
             lifespan: spec.qos.lifespan.nanos().and_then(|nanos| i64::try_from(nanos).ok()),
-            encoding: encoding(&spec.qos),
+            encoding: tidewire_transport::dds::encoding_for(&spec.qos),
             blocking_time: blocking_time(&spec.qos),
             state: Mutex::new(State {
                 history: serves.then(|| History::new(&spec.qos)),
@@ -452,25 +452,13 @@ impl WriterCore {
     }
 
     pub fn wait_for_readers(&self, count: usize, timeout: Duration) -> Result<(), BusError> {
-        let deadline = Instant::now() + timeout;
-        loop {
-            let epoch = self.core.wake.epoch();
+        let is_matched = self.core.wait_until(timeout, || {
             self.rematch();
-            if self.matched_readers() >= count {
-                return Ok(());
-            }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return Err(BusError::NobodyThere {
-                    what: "reader",
-                    topic: self.spec.topic.clone(),
-                    waited: timeout,
-                    domain: self.core.domain,
-                });
-            }
-            // Shared memory does not wake writers when a reader joins.
-            self.core.wait_since(epoch, left.min(Duration::from_millis(5)));
-        }
+            self.matched_readers() >= count
+        });
+        is_matched
+            .then_some(())
+            .ok_or_else(|| self.core.unmatched("reader", &self.spec.topic, timeout))
     }
 
     pub fn written(&self) -> u64 {
@@ -483,19 +471,7 @@ impl WriterCore {
 
     /// Waits until all [followers](crate::followers) read the topic.
     pub fn wait_for_followers(&self, timeout: Duration) -> bool {
-        let deadline = Instant::now() + timeout;
-        loop {
-            let epoch = self.core.wake.epoch();
-            if followers::all_read(self) {
-                return true;
-            }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return false;
-            }
-            // Shared memory does not wake writers when a reader joins.
-            self.core.wait_since(epoch, left.min(Duration::from_millis(5)));
-        }
+        self.core.wait_until(timeout, || followers::all_read(self))
     }
 
     pub fn dds_data_written(&self) -> u64 {
@@ -527,13 +503,4 @@ fn blocking_time(qos: &Qos) -> Duration {
         }
         Reliability::BestEffort => Duration::ZERO,
     }
-}
-
-/// How typed samples are encoded: as the QoS announces.
-fn encoding(qos: &Qos) -> Encoding {
-    let representation = match qos.representations()[0] {
-        DataRepresentation::Xcdr2 => Representation::Xcdr2,
-        _ => Representation::Xcdr1,
-    };
-    Encoding { representation, endian: Endian::Little }
 }

@@ -12,6 +12,7 @@ use cyclors::{
 };
 use tidewire_idl::xtypes::TypeHash;
 use tidewire_idl::{Definition, Guid, TypeDescriptor, TypeRef};
+use tidewire_text::duration::saturating_nanos;
 use tidewire_transport::dds::DdsError;
 
 use crate::participant::Owner;
@@ -195,7 +196,7 @@ impl Fetch {
 
     fn object(&self, id: &DDS_XTypes_TypeIdentifier) -> Result<Object, String> {
         let left = self.deadline.saturating_duration_since(Instant::now());
-        let left = i64::try_from(left.as_nanos()).unwrap_or(i64::MAX);
+        let left = saturating_nanos(left);
         let mut object = std::ptr::null_mut();
         // SAFETY: `ddsi_typeid` is an identifier and nothing else; the result is ours to free.
         check(unsafe {

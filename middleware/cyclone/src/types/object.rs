@@ -5,6 +5,7 @@ use std::ffi::{CStr, c_char};
 
 use cyclors as c;
 use tidewire_idl::{Case, Definition, Extensibility, Member, TypeRef};
+use tidewire_text::hex;
 
 use super::Fetch;
 use super::identifier::list;
@@ -34,10 +35,6 @@ fn extensibility(flags: u16) -> Extensibility {
 fn text(name: &[c_char]) -> String {
     let bytes: Vec<u8> = name.iter().map(|c| *c as u8).take_while(|c| *c != 0).collect();
     String::from_utf8_lossy(&bytes).into_owned()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn member(name: String, id: u32, flags: u16, ty: TypeRef, unit: Option<String>) -> Member {

@@ -83,19 +83,8 @@ pub(super) fn address(socket: &UdpSocket) -> io::Result<SocketAddrV4> {
 /// readable without receiving a datagram. It wraps at 2^32.
 pub(super) fn dropped(socket: &UdpSocket) -> u64 {
     const DROPS: usize = libc::SK_MEMINFO_DROPS as usize;
-    let mut info = [0_u32; 16];
-    let mut bytes = size_of_val(&info) as libc::socklen_t;
-    // SAFETY: `info` holds `bytes` bytes, and the kernel writes at most as many.
-    let result = unsafe {
-        libc::getsockopt(
-            socket.as_raw_fd(),
-            libc::SOL_SOCKET,
-            libc::SO_MEMINFO,
-            info.as_mut_ptr().cast(),
-            &mut bytes,
-        )
-    };
-    if result == 0 { u64::from(info[DROPS]) } else { 0 }
+    let info = crate::sockopt::get::<[u32; 16]>(socket, libc::SOL_SOCKET, libc::SO_MEMINFO);
+    info.map_or(0, |info| u64::from(info[DROPS]))
 }
 
 /// Waits until there is something to read; false after `timeout`.
@@ -191,17 +180,8 @@ pub(super) struct Batch {
 impl Batch {
     pub fn new(socket: UdpSocket) -> Self {
         let spin = SPIN.as_micros() as libc::c_int;
-        // SAFETY: the option's value is the `c_int` pointed to, whose size is given. It makes the
-        // kernel ask the driver itself; a refusal (no driver, no privileges) changes nothing.
-        unsafe {
-            libc::setsockopt(
-                socket.as_raw_fd(),
-                libc::SOL_SOCKET,
-                libc::SO_BUSY_POLL,
-                (&raw const spin).cast(),
-                size_of::<libc::c_int>() as libc::socklen_t,
-            )
-        };
+        // The kernel then polls the driver itself; a refusal (no driver, no privileges) changes nothing.
+        let _ = crate::sockopt::set(&socket, libc::SOL_SOCKET, libc::SO_BUSY_POLL, &spin);
         Self { socket, buffers: vec![[0; MAX_DATAGRAM_BYTES]; BATCH].into_boxed_slice() }
     }
 

@@ -53,19 +53,7 @@ pub(super) fn name(fd: BorrowedFd<'_>) -> String {
 /// The peer's credentials. The pid is 0 if its PID namespace is invisible to us, which rustix
 /// cannot represent.
 fn credentials(fd: BorrowedFd<'_>) -> io::Result<libc::ucred> {
-    let mut peer = libc::ucred { pid: 0, uid: u32::MAX, gid: u32::MAX };
-    let mut bytes = size_of::<libc::ucred>() as libc::socklen_t;
-    // SAFETY: `peer` is plain numbers and holds `bytes` bytes, and the kernel writes at most as many.
-    let result = unsafe {
-        libc::getsockopt(
-            fd.as_raw_fd(),
-            libc::SOL_SOCKET,
-            libc::SO_PEERCRED,
-            (&raw mut peer).cast(),
-            &mut bytes,
-        )
-    };
-    if result == 0 { Ok(peer) } else { Err(io::Error::last_os_error()) }
+    crate::sockopt::get(fd, libc::SOL_SOCKET, libc::SO_PEERCRED)
 }
 
 /// The peer's supplementary groups; empty before Linux 4.13.

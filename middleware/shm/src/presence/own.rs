@@ -10,6 +10,7 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
+use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
 use super::annex::{Annex, Text};
@@ -17,7 +18,6 @@ use super::layout::{Assertions, Entry, MAGIC, NAME_MAX, PresenceFile, SLOTS, Slo
 use super::peer::Peer;
 use crate::backing::back_file;
 use crate::error::ShmError;
-use crate::hash::hex;
 use crate::map::Mapping;
 use crate::wake::WakeWords;
 

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
 use super::own::OwnPresence;
 use super::peer::Peer;
 use crate::control::Control;
 use crate::error::ShmError;
-use crate::hash::{hex, unhex12};
+use crate::hash::unhex12;
 
 /// How many departed participants are remembered. Their last DDS samples may still be in flight,
 /// and must still count as local.

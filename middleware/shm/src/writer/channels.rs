@@ -176,7 +176,7 @@ impl ShmWriter {
     /// take-then-process loop has finished with it. Returns false on timeout.
     pub fn wait_until_taken(&mut self, timeout: Duration) -> bool {
         let start = Instant::now();
-        let mut asked = start;
+        let mut prompted = start;
         loop {
             self.refresh();
             if self.routes.is_taken() {
@@ -190,9 +190,9 @@ impl ShmWriter {
                 std::thread::yield_now();
                 continue;
             }
-            if asked.elapsed() >= PROMPT_PERIOD || asked == start {
+            if prompted.elapsed() >= PROMPT_PERIOD || prompted == start {
                 self.prompt_readers();
-                asked = Instant::now();
+                prompted = Instant::now();
             }
             std::thread::sleep(Duration::from_micros(50));
         }
@@ -231,15 +231,7 @@ impl ShmWriter {
             return Ok(false);
         }
         let Some(mut into) = self.ports[channel.index()].take() else { return Ok(false) };
-        let from = match from {
-            Storage::PublisherPort(channel) => {
-                self.ports[channel.index()].as_ref().map(PublisherPort::bytes)
-            }
-            Storage::Heap => Some(self.heap.bytes()),
-            Storage::Nowhere => None,
-        };
-        let all = PAD..PAD + self.len;
-        let from = from.and_then(|from| from.get(all.clone()));
+        let (from, all) = (self.payload_in(from), PAD..PAD + self.len);
         let copied = match (from, into.bytes_mut().get_mut(all)) {
             (Some(from), Some(to)) => {
                 to.copy_from_slice(from);

@@ -200,14 +200,18 @@ impl ShmWriter {
 
     /// The bytes last reserved; empty if there are none.
     pub fn reserved(&self) -> &[u8] {
-        let bytes = match self.place {
+        self.payload_in(self.place).unwrap_or_default()
+    }
+
+    fn payload_in(&self, storage: Storage) -> Option<&[u8]> {
+        let bytes = match storage {
             Storage::PublisherPort(channel) => {
                 self.ports[channel.index()].as_ref().map(PublisherPort::bytes)
             }
             Storage::Heap => Some(self.heap.bytes()),
             Storage::Nowhere => None,
         };
-        bytes.and_then(|bytes| bytes.get(PAD..PAD + self.len)).unwrap_or_default()
+        bytes.and_then(|bytes| bytes.get(PAD..PAD + self.len))
     }
 
     /// The bytes last reserved, to be filled; empty if there are none.

@@ -20,7 +20,9 @@ mod sample;
 pub use discovery::{DdsEvent, DdsStatus, Discovered, RemoteEndpoint, RemoteParticipant};
 pub use error::{DdsError, DdsWriteError};
 pub use options::DdsOptions;
-pub use sample::{DdsSample, HEADER, Sink, Waiters, check_payload, representation_of};
+pub use sample::{
+    DdsSample, HEADER, Sink, Waiters, check_payload, encoding_for, representation_of,
+};
 
 #[doc(hidden)]
 #[deprecated(note = "use `Waiters`")]

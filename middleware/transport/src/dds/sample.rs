@@ -1,8 +1,8 @@
 //! Received samples, and the traits through which a backend delivers them.
 
 use bytes::Bytes;
-use tidewire_idl::{Guid, InstanceState, KeyHash};
-use tidewire_qos::DataRepresentation;
+use tidewire_idl::{Encoding, Endian, Guid, InstanceState, KeyHash, Representation};
+use tidewire_qos::{DataRepresentation, Qos};
 
 use super::DdsWriteError;
 
@@ -18,6 +18,15 @@ pub fn representation_of(payload: &[u8]) -> Option<DataRepresentation> {
         [0, 6..=0x0b | 0x10..=0x15] => Some(DataRepresentation::Xcdr2),
         _ => None,
     }
+}
+
+/// The encoding that a writer's DATA_REPRESENTATION policy announces.
+pub fn encoding_for(qos: &Qos) -> Encoding {
+    let representation = match qos.representations().first() {
+        Some(DataRepresentation::Xcdr2) => Representation::Xcdr2,
+        _ => Representation::Xcdr1,
+    };
+    Encoding { representation, endian: Endian::Little }
 }
 
 /// One sample received over DDS.

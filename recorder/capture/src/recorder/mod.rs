@@ -14,6 +14,7 @@ use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::{Store, StoreReader};
+use tidewire_text::duration::saturating_nanos;
 
 use crate::cluster_feed::ClusterFeed;
 use crate::durable::Durable;
@@ -244,7 +245,7 @@ fn follow(participant: &Participant, options: &CaptureOptions) -> Option<TopicFo
 
 /// The instant `wait` from now, in ns since the Unix epoch.
 fn after(wait: Duration) -> i64 {
-    now_ns().saturating_add(i64::try_from(wait.as_nanos()).unwrap_or(i64::MAX))
+    now_ns().saturating_add(saturating_nanos(wait))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::path::Path;
 use mcap::MAGIC;
 use mcap::records::op;
 use sha2::{Digest, Sha256};
+use tidewire_text::hex;
 
 use super::existing::short;
 use crate::FilesError;
@@ -47,7 +48,7 @@ pub fn identity(path: &Path, file: &File, recording: &Path) -> Result<[u8; 12], 
 }
 
 fn entry(length: u64, own: [u8; 12]) -> String {
-    own.iter().fold(format!("{length} "), |line, byte| format!("{line}{byte:02x}"))
+    format!("{length} {}", hex(&own))
 }
 
 /// Of the file's first `length` bytes.

@@ -223,7 +223,10 @@ impl Importer<'_> {
         let (topic, type_name) = match declared(TOPIC).zip(declared(TYPE)) {
             Some((topic, type_name)) => (topic.clone(), type_name.clone()),
             None => match names::dds_type(about.type_name) {
-                Some(ty) => (format!("rt/{}", about.topic.trim_start_matches('/')), ty),
+                Some(ty) => {
+                    let ros_name = format!("/{}", about.topic.trim_start_matches('/'));
+                    (names::dds_topic(&ros_name).unwrap_or(ros_name), ty)
+                }
                 None => (about.topic.to_owned(), about.type_name.to_owned()),
             },
         };

@@ -13,7 +13,7 @@ use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
 use crate::error::{Failure, Offset, Result};
-use crate::formula::{EvalError, Formula};
+use crate::formula::{Formula, invalid};
 use crate::syntax::{Expr, Function, Kind, Statement};
 use crate::time::Duration;
 use arguments::Arguments;
@@ -80,13 +80,6 @@ struct Evaluator {
     work: usize,
     depth: usize,
     yields: Vec<Yield>,
-}
-
-fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
-    move |(message, help)| {
-        let failure = Failure::new(at, message);
-        if let Some(help) = help { failure.help(help) } else { failure }
-    }
 }
 
 impl Evaluator {

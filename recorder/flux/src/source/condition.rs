@@ -101,14 +101,7 @@ fn value(field: &str) -> Expr {
 }
 
 fn literal(value: &Value) -> Option<Expr> {
-    Some(Expr::Literal(match value {
-        Value::Float(value) => Literal::Float(*value),
-        Value::Integer(value) => Literal::Integer(*value),
-        Value::Unsigned(value) => Literal::Unsigned(*value),
-        Value::Boolean(value) => Literal::Boolean(*value),
-        Value::Text(text) => Literal::Text(text.to_string()),
-        Value::Time(_) | Value::Null => return None,
-    }))
+    Literal::of(value).map(Expr::Literal)
 }
 
 /// Joins conditions into a balanced tree.

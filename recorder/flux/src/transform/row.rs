@@ -5,15 +5,8 @@ use tidewire_influxql::Value;
 use super::MapRecord;
 use super::group::split;
 use crate::error::{Failure, Offset, Result};
-use crate::formula::{EvalError, Formula, describe};
+use crate::formula::{Formula, describe, invalid};
 use crate::table::{Cells, Column, Kind, Limits, Table, merge};
-
-fn invalid(at: Offset) -> impl Fn(EvalError) -> Failure {
-    move |(message, help)| {
-        let failure = Failure::new(at, message);
-        if let Some(help) = help { failure.help(help) } else { failure }
-    }
-}
 
 /// Keeps the rows for which the formula is true. Empty tables are dropped.
 pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: Offset) -> Result<Vec<Table>> {

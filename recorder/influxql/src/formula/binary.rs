@@ -1,7 +1,5 @@
 //! Binary operators.
 
-use std::cmp::Ordering;
-
 use crate::statement::Op;
 use crate::value::Value;
 
@@ -43,25 +41,12 @@ fn condition(op: Op, left: &Value, right: &Value) -> bool {
         _ => match (integer(left), integer(right)) {
             (Some(a), Some(b)) => Some(a.cmp(&b)),
             _ => match (left.as_f64(), right.as_f64()) {
-                (Some(a), Some(b)) => return compare(op, a.partial_cmp(&b)),
+                (Some(a), Some(b)) => return op.holds(a.partial_cmp(&b)),
                 _ => None,
             },
         },
     };
-    order.is_some_and(|order| compare(op, Some(order)))
-}
-
-/// Whether a comparison holds. NaN is unequal to everything.
-pub(crate) fn compare(op: Op, order: Option<Ordering>) -> bool {
-    match op {
-        Op::Equal => order == Some(Ordering::Equal),
-        Op::NotEqual => order != Some(Ordering::Equal),
-        Op::Less => order == Some(Ordering::Less),
-        Op::LessEqual => matches!(order, Some(Ordering::Less | Ordering::Equal)),
-        Op::Greater => order == Some(Ordering::Greater),
-        Op::GreaterEqual => matches!(order, Some(Ordering::Greater | Ordering::Equal)),
-        _ => false,
-    }
+    order.is_some_and(|order| op.holds(Some(order)))
 }
 
 fn logic(op: Op, a: bool, b: &Value) -> Value {

@@ -7,7 +7,7 @@ mod standalone;
 use crate::statement::{Expr, Literal, Name, Op, Pattern};
 use crate::value::Value;
 
-pub(crate) use binary::{binary, compare, fit};
+pub(crate) use binary::{binary, fit};
 pub(crate) use math::Math;
 pub use standalone::Calculation;
 

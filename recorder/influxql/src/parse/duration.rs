@@ -1,18 +1,10 @@
 //! Durations such as `1h30m`.
 
+use tidewire_text::duration::sum_terms;
+
 /// Nanoseconds, if it is valid and does not overflow.
 pub(crate) fn parse(text: &str) -> Option<i64> {
-    let mut rest = text;
-    let mut total = 0_i64;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let count: i64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        total = total.checked_add(count.checked_mul(unit(&rest[..end])?)?)?;
-        rest = &rest[end..];
-    }
-    (!text.is_empty()).then_some(total)
+    sum_terms(text, |sum: i64, count, name| sum.checked_add(count.checked_mul(unit(name)?)?))
 }
 
 fn unit(name: &str) -> Option<i64> {

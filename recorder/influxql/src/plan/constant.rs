@@ -58,7 +58,7 @@ fn call(name: &str, args: &[Expr]) -> Option<Expr> {
         })
         .collect();
     let values = values?;
-    unliteral(&math.value(&values[0], values.get(1))).map(Expr::Literal)
+    Literal::of(&math.value(&values[0], values.get(1))).map(Expr::Literal)
 }
 
 fn literals(op: Op, a: &Literal, b: &Literal, zone: Option<&TimeZone>) -> Option<Literal> {
@@ -88,24 +88,15 @@ fn literals(op: Op, a: &Literal, b: &Literal, zone: Option<&TimeZone>) -> Option
         | (Op::Subtract, Time(ns), Integer(by)) => Time(ns.saturating_sub(*by)),
         (Op::Subtract, Time(a), Time(b)) => Duration(a.saturating_sub(*b)),
         (_, Time(a), Time(b)) | (_, Duration(a), Duration(b)) => match op.is_condition() {
-            true => return unliteral(&binary(op, &Value::Integer(*a), &Value::Integer(*b), false)),
+            true => {
+                return Literal::of(&binary(op, &Value::Integer(*a), &Value::Integer(*b), false));
+            }
             false => return None,
         },
         (_, Time(_) | Duration(_), _) | (_, _, Time(_) | Duration(_)) => return None,
         (Op::Add, Text(a), Text(b)) => Text(format!("{a}{b}")),
         (Op::And, Boolean(a), Boolean(b)) => Boolean(*a && *b),
-        _ => return unliteral(&binary(op, &literal(a), &literal(b), false)),
-    })
-}
-
-fn unliteral(value: &Value) -> Option<Literal> {
-    Some(match value {
-        Value::Integer(value) => Literal::Integer(*value),
-        Value::Unsigned(value) => Literal::Unsigned(*value),
-        Value::Float(value) => Literal::Float(*value),
-        Value::Boolean(value) => Literal::Boolean(*value),
-        Value::Text(text) => Literal::Text(text.to_string()),
-        Value::Null | Value::Time(_) => return None,
+        _ => return Literal::of(&binary(op, &literal(a), &literal(b), false)),
     })
 }
 

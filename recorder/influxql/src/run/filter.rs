@@ -1,6 +1,6 @@
 //! Evaluates `WHERE` without its time range. What a series' tags decide is not evaluated for each row.
 
-use crate::formula::{Formula, binary, compare, literal};
+use crate::formula::{Formula, binary, literal};
 use crate::plan::Read;
 use crate::plan::compile::read;
 use crate::plan::expand::kind_of;
@@ -254,7 +254,7 @@ fn each<T: PartialOrd + Copy>(cells: &[T], with: T, op: Op) -> Vec<bool> {
         Op::LessEqual => cells.iter().map(|cell| *cell <= with).collect(),
         Op::Greater => cells.iter().map(|cell| *cell > with).collect(),
         Op::GreaterEqual => cells.iter().map(|cell| *cell >= with).collect(),
-        _ => cells.iter().map(|cell| compare(op, cell.partial_cmp(&with))).collect(),
+        _ => cells.iter().map(|cell| op.holds(cell.partial_cmp(&with))).collect(),
     }
 }
 

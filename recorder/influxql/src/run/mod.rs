@@ -18,7 +18,7 @@ mod subquery;
 mod transform;
 pub(crate) mod window;
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use tidewire_text::duration::system_time_ns;
 
 use crate::error::QueryError;
 use crate::plan::times::TimeRange;
@@ -49,9 +49,8 @@ pub struct Options {
 impl Default for Options {
     /// The system clock, InfluxDB's behaviour, and 10 million rows of any length.
     fn default() -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
-            now: i64::try_from(now.as_nanos()).unwrap_or(i64::MAX),
+            now: system_time_ns(),
             end: None,
             strict: false,
             most_rows: 10_000_000,

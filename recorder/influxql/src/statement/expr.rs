@@ -1,6 +1,8 @@
 //! Expressions.
 
-use crate::value::FieldType;
+use std::cmp::Ordering;
+
+use crate::value::{FieldType, Value};
 
 /// An expression of `SELECT`, `WHERE` or `GROUP BY`.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,6 +97,20 @@ pub enum Literal {
 pub struct Pattern {
     text: String,
     regex: regex::Regex,
+}
+
+impl Literal {
+    /// The literal for a value. Null and times have none.
+    pub fn of(value: &Value) -> Option<Self> {
+        Some(match value {
+            Value::Integer(value) => Self::Integer(*value),
+            Value::Unsigned(value) => Self::Unsigned(*value),
+            Value::Float(value) => Self::Float(*value),
+            Value::Boolean(value) => Self::Boolean(*value),
+            Value::Text(text) => Self::Text(text.to_string()),
+            Value::Null | Value::Time(_) => return None,
+        })
+    }
 }
 
 impl Pattern {
@@ -229,6 +245,20 @@ impl Op {
     /// Whether the result is a boolean.
     pub fn is_condition(self) -> bool {
         self.level() <= 2
+    }
+
+    /// Whether a comparison holds. NaN, which has no order, is unequal to everything.
+    #[inline]
+    pub fn holds(self, order: Option<Ordering>) -> bool {
+        match self {
+            Self::Equal => order == Some(Ordering::Equal),
+            Self::NotEqual => order != Some(Ordering::Equal),
+            Self::Less => order == Some(Ordering::Less),
+            Self::LessEqual => matches!(order, Some(Ordering::Less | Ordering::Equal)),
+            Self::Greater => order == Some(Ordering::Greater),
+            Self::GreaterEqual => matches!(order, Some(Ordering::Greater | Ordering::Equal)),
+            _ => false,
+        }
     }
 
     /// The comparison with its sides swapped.

@@ -56,7 +56,11 @@ impl Statement {
     pub(crate) fn databases(&self) -> Vec<&str> {
         let mut names = Vec::new();
         match self {
-            Self::Select(select) => select.databases(&mut names),
+            Self::Select(select) => {
+                names.extend(
+                    select.measurements().into_iter().filter_map(|from| from.database.as_deref()),
+                );
+            }
             Self::Show(show) => {
                 names.extend(show.database.as_deref());
                 names.extend(show.from.iter().filter_map(|from| from.database.as_deref()));
@@ -180,11 +184,21 @@ pub struct Select {
 }
 
 impl Select {
-    fn databases<'a>(&'a self, names: &mut Vec<&'a str>) {
-        for from in &self.from {
+    /// The measurements that it reads, including those of subqueries.
+    pub fn measurements(&self) -> Vec<&Measurement> {
+        let all = self.from.iter().flat_map(|from| match from {
+            Origin::Measurement(measurement) => vec![measurement],
+            Origin::Select(inner) => inner.measurements(),
+        });
+        all.collect()
+    }
+
+    /// Changes each of its [measurements](Self::measurements).
+    pub fn change_measurements(&mut self, change: &dyn Fn(&mut Measurement)) {
+        for from in &mut self.from {
             match from {
-                Origin::Measurement(measurement) => names.extend(measurement.database.as_deref()),
-                Origin::Select(select) => select.databases(names),
+                Origin::Measurement(measurement) => change(measurement),
+                Origin::Select(inner) => inner.change_measurements(change),
             }
         }
     }

@@ -9,7 +9,7 @@ use tidewire_store::{Rollup, TableName, tables};
 use crate::error::QueryError;
 use crate::output::rfc3339;
 use crate::rollup::WithRollups;
-use crate::source::{Catalog, Extent, TableSource, measurements_of};
+use crate::source::{Catalog, Extent, TableSource};
 
 /// The part of a query's memory that a table may use for prefetching: a quarter.
 const PREFETCH_SHARE: usize = 4;
@@ -53,7 +53,7 @@ impl Database {
 
     /// Where the windows of a query end if it sets no end.
     pub fn end_time(&self, select: &Select, now: i64) -> Option<i64> {
-        let ends = measurements_of(select).into_iter().flat_map(|from| {
+        let ends = select.measurements().into_iter().flat_map(|from| {
             let policy = from.policy.as_deref();
             let names = self.names(policy).into_iter().filter(|name| from.which.matches(name));
             names.filter_map(move |name| self.find(policy, &name)?.end_time(now))

@@ -2,9 +2,7 @@
 
 use std::borrow::Cow;
 
-use tidewire_influxql::statement::{Measurement, Origin, Select, Statement, Which};
-
-use crate::source::measurements_of;
+use tidewire_influxql::statement::{Measurement, Statement, Which};
 
 /// Replaces each measurement name for which `ros_topic` returns a topic.
 pub(super) fn resolve_ros_names<'s>(
@@ -14,7 +12,7 @@ pub(super) fn resolve_ros_names<'s>(
     let is_renamed =
         |from: &Measurement| matches!(&from.which, Which::Name(name) if ros_topic(name).is_some());
     let is_needed = match statement {
-        Statement::Select(select) => measurements_of(select).into_iter().any(is_renamed),
+        Statement::Select(select) => select.measurements().into_iter().any(is_renamed),
         Statement::Show(show) => show.from.iter().any(is_renamed),
         Statement::Delete(delete) | Statement::DropSeries(delete) => {
             delete.from.iter().any(is_renamed)
@@ -37,7 +35,7 @@ pub(super) fn resolve_ros_names<'s>(
     };
     let mut statement = statement.clone();
     match &mut statement {
-        Statement::Select(select) => each(select, &rename),
+        Statement::Select(select) => select.change_measurements(&rename),
         Statement::Show(show) => show.from.iter_mut().for_each(rename),
         Statement::Delete(delete) | Statement::DropSeries(delete) => {
             delete.from.iter_mut().for_each(rename)
@@ -45,13 +43,4 @@ pub(super) fn resolve_ros_names<'s>(
         _ => {}
     }
     Cow::Owned(statement)
-}
-
-fn each(select: &mut Select, change: &dyn Fn(&mut Measurement)) {
-    for from in &mut select.from {
-        match from {
-            Origin::Measurement(measurement) => change(measurement),
-            Origin::Select(inner) => each(inner, change),
-        }
-    }
 }

@@ -140,14 +140,7 @@ fn text<'a>(value: &'a str, field: &Field) -> Cell<'a> {
 }
 
 fn hex(bytes: Option<&[u8]>) -> Cell<'static> {
-    use std::fmt::Write;
-    let bytes = bytes.unwrap_or_default();
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        // Writing to a String cannot fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    Cell::Text(Cow::Owned(text))
+    Cell::Text(tidewire_text::hex(bytes.unwrap_or_default()).into())
 }
 
 fn nanoseconds(array: &dyn Array, unit: TimeUnit, row: usize) -> i128 {

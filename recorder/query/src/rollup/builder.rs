@@ -12,6 +12,7 @@ use tidewire_influxql::SourceError;
 use tidewire_store::rollups::{Built, Ranges};
 use tidewire_store::tables::{self, Policy, Retention};
 use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
+use tidewire_text::duration::saturating_nanos;
 
 use super::diff::{DiffResult, Flush, RollupDiff};
 use crate::error::QueryError;
@@ -91,12 +92,8 @@ struct Job {
     times: Range<i64>,
 }
 
-fn nanoseconds(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
-}
-
 fn patterns(specs: &[Spec]) -> Vec<(String, i64)> {
-    specs.iter().map(|it| (it.tables.clone(), nanoseconds(it.every).max(1))).collect()
+    specs.iter().map(|it| (it.tables.clone(), saturating_nanos(it.every).max(1))).collect()
 }
 
 impl Builder {
@@ -135,7 +132,7 @@ impl Builder {
         let (before, mut count) = (store.rollups(), 0);
         let mut after = before.clone();
         for (rollup, spec) in after.iter_mut().zip(self.specs.clone()) {
-            let keep = spec.keep.map_or(i64::MAX, nanoseconds);
+            let keep = spec.keep.map_or(i64::MAX, saturating_nanos);
             let from = spec.keep.map_or(i64::MIN, |_| {
                 rollup.window(now.saturating_sub(keep)).saturating_add(rollup.every)
             });

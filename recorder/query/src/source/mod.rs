@@ -26,7 +26,7 @@ pub(crate) use rows::FieldTypeChanged;
 pub use rows::ROLLUP;
 pub use scope::{ReadScope, TimeRange};
 pub(crate) use snapshot::{ReaderPool, Snapshot};
-pub(crate) use store::{LazyCatalog, OpenStore, measurements_of};
+pub(crate) use store::{LazyCatalog, OpenStore};
 pub(crate) use table::{
     BatchScan, BatchSink, Role, ScanRequest, TableSource, TableSummary, time_literal, time_type,
 };

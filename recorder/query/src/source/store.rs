@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tidewire_influxql::statement::{Measurement, Origin, Select, Statement, Which};
+use tidewire_influxql::statement::{Measurement, Statement, Which};
 use tidewire_store::deletion::{Target, Text};
 use tidewire_store::{DATABASE, POLICY, Rollup, Store, StoreError, TableName, Tables};
 
@@ -68,7 +68,7 @@ impl OpenStore {
             }
         };
         match statement {
-            Statement::Select(select) => measurements_of(select).into_iter().all(is_no_topic),
+            Statement::Select(select) => select.measurements().into_iter().all(is_no_topic),
             Statement::Show(show) => !show.from.is_empty() && show.from.iter().all(is_no_topic),
             _ => true,
         }
@@ -150,13 +150,4 @@ impl LazyCatalog {
             }
         }
     }
-}
-
-/// The measurements that a query and its subqueries name.
-pub(crate) fn measurements_of(select: &Select) -> Vec<&Measurement> {
-    let all = select.from.iter().flat_map(|from| match from {
-        Origin::Measurement(measurement) => vec![measurement],
-        Origin::Select(inner) => measurements_of(inner),
-    });
-    all.collect()
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidewire_store::{Store, StoreError};
 use tidewire_table::{Table, TableName, Want};
+use tidewire_text::duration::saturating_nanos;
 use tidewire_yaml::Problems;
 
 use super::{Action, Names, Rejection, RuleSource, SampleCheck, number, text};
@@ -84,7 +85,11 @@ impl Rates {
         let mut known = known.lock();
         // The table may have been dropped since.
         if known.as_ref().is_none_or(|known| !Arc::ptr_eq(&known.table, table)) {
-            let from = rows.times.iter().min().map_or(0, |first| first.saturating_sub(ns(within)));
+            let from = rows
+                .times
+                .iter()
+                .min()
+                .map_or(0, |first| first.saturating_sub(saturating_nanos(within)));
             let fields = match store {
                 Some(store) => stored(store, table, from, |name| {
                     rules.iter().any(|(_, rule)| rule.fields.matches(name))
@@ -176,10 +181,6 @@ impl SampleCheck for Samples {
     fn fresh_copy(&self) -> Box<dyn SampleCheck> {
         Box::new(Self { rate: self.rate.clone(), last: Instances::default() })
     }
-}
-
-fn ns(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
 /// The last stored value of each series since a time, by field.

@@ -5,9 +5,10 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tidewire_text::duration::system_time_ns;
 use ureq::http::header::{
     AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, EXPECT, HeaderValue, LOCATION, RETRY_AFTER,
 };
@@ -54,7 +55,7 @@ pub struct Client {
 pub struct Written {
     /// Lines that are stored.
     pub stored: u64,
-    /// Lines that the server rejects for good.
+    /// Lines that the server rejects permanently.
     pub refused: u64,
     /// The errors that the server lists.
     #[doc(alias = "errors")]
@@ -267,8 +268,7 @@ impl Client {
 
     /// Strictly increasing ns since the Unix epoch: of two points with the same tags and time one would be lost.
     fn now(&self) -> i64 {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let now = i64::try_from(now.as_nanos()).unwrap_or(i64::MAX);
+        let now = system_time_ns();
         let mut last = self.last.lock();
         *last = now.max(*last + 1);
         *last

@@ -32,6 +32,7 @@ use sha2::{Digest, Sha256};
 use tidewire_store::json;
 use tidewire_store::manifest::MANIFEST;
 use tidewire_store::tables::matches_pattern;
+use tidewire_text::hex;
 
 /// The prefix of every token's secret.
 pub const PREFIX: &str = "tw_";
@@ -219,7 +220,7 @@ impl Tokens {
         if list.tokens.iter().any(|token| token.name == name) {
             return Err(TokenError::Taken(name.to_owned()));
         }
-        let text = format!("{PREFIX}{}", hexadecimal(&rand::random::<[u8; SECRET_BYTES]>()));
+        let text = format!("{PREFIX}{}", hex(&rand::random::<[u8; SECRET_BYTES]>()));
         let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&text) });
         self.replace(&list)?;
@@ -275,9 +276,5 @@ impl Tokens {
 }
 
 fn hash(text: &str) -> String {
-    hexadecimal(&Sha256::digest(text))
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&Sha256::digest(text))
 }

@@ -27,6 +27,7 @@ use tidewire_query::arrow::array::{AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
 use tidewire_query::influxql::DAMAGE;
+use tidewire_text::quote_identifier;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::{Caller, credential};
@@ -333,7 +334,7 @@ impl FlightSqlService for Sql {
         let mut builder = query.into_builder();
         for table in self.query_strings(TABLES, &scope).await? {
             let schema = if with_columns {
-                let sql = format!("SELECT * FROM \"{}\" LIMIT 0", table.replace('"', "\"\""));
+                let sql = format!("SELECT * FROM {} LIMIT 0", quote_identifier(&table));
                 self.start(&sql, &scope).await?.schema().as_ref().clone()
             } else {
                 Schema::empty()

@@ -45,11 +45,7 @@ const COMMON_PARAMETERS: [&str; 7] = ["format", "db", "rp", "precision", "stream
         (String = "application/x-protobuf"),
         (String = "application/vnd.influx.line-protocol"),
     )),
-    responses(
-        (status = 204, description = "All points are on disk."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 204, description = "All points are on disk."), ApiError)
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Write>,
@@ -57,7 +53,7 @@ pub async fn post(
     request: Request,
 ) -> Result<Response, ApiError> {
     let kind = request.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
-    let is_told = parameters.get("format").is_some()
+    let is_explicit = parameters.get("format").is_some()
         || kind.is_some_and(|kind| Format::of(kind).is_some() && !kind.starts_with("text/plain"));
     let format = format(&parameters, kind.unwrap_or_default())?;
     let unit = match format {
@@ -67,7 +63,7 @@ pub async fn post(
     let intake = WriteContext::new(caller, &parameters, &request)?;
     let dest = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
     let outcome = intake.take(&shared, request, dest, format, unit).await?;
-    let is_none = !is_told && outcome.report.taken == 0;
+    let is_none = !is_explicit && outcome.report.taken == 0;
     outcome.reply().map_err(|problem| match is_none {
         true => {
             problem.hint("if this is not JSON, name its format: ?format=csv, lines or protobuf")

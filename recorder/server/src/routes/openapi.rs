@@ -1,11 +1,14 @@
 //! The OpenAPI document, generated from the handlers.
 
+use std::collections::BTreeMap;
+
 use axum::Router;
 use axum::routing::get;
 use bytes::Bytes;
-use utoipa::OpenApi;
+use utoipa::openapi::{Content, RefOr, Response, ResponseBuilder};
+use utoipa::{IntoResponses, OpenApi};
 
-use crate::response::{Body, typed};
+use crate::response::{ApiError, Body, typed};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -20,6 +23,17 @@ use crate::response::{Body, typed};
     )
 )]
 struct Head;
+
+/// The error responses that most routes have.
+impl IntoResponses for ApiError {
+    fn responses() -> BTreeMap<String, RefOr<Response>> {
+        let json = |(status, description): (&str, &str)| {
+            let response = ResponseBuilder::new().description(description);
+            (status.to_owned(), response.content("application/json", Content::default()).into())
+        };
+        [("4XX", "`error` describes the problem."), ("5XX", "Retry later.")].map(json).into()
+    }
+}
 
 /// The document without its paths.
 pub fn head() -> utoipa::openapi::OpenApi {

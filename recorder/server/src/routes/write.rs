@@ -24,11 +24,7 @@ use crate::response::ApiError;
         ("Idempotency-Key" = Option<String>, Header, description = "A retried request with the same key is written only once."),
     ),
     request_body(content = String, content_type = "text/plain", description = "A line for each point."),
-    responses(
-        (status = 204, description = "All points are on disk."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 204, description = "All points are on disk."), ApiError)
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Write>,

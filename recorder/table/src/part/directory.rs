@@ -287,7 +287,7 @@ impl Entry {
     }
 }
 
-fn put_numbers(out: &mut Vec<u8>, values: &Values) {
+pub(super) fn put_numbers(out: &mut Vec<u8>, values: &Values) {
     match values {
         Values::Float(values) => put_floats(out, values),
         Values::Integer(values) => put_integers(out, values),

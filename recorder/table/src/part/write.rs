@@ -3,15 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::directory::{Block, ColumnEntry, Directory, Entry};
+use super::directory::{Block, ColumnEntry, Directory, Entry, put_numbers};
 use super::read::get_cells;
 use super::{HEADER_BYTES, MAGIC, VERSION};
 use crate::cells::{Cells, Texts, Values};
 use crate::registry::Table;
 use crate::run::Run;
-use crate::stream::{
-    Streams, put_flags, put_floats, put_integers, put_plain, put_steps, put_texts,
-};
+use crate::stream::{Streams, put_flags, put_integers, put_plain, put_steps, put_texts};
 
 /// A block with this many rows ends with its current series.
 const TARGET_BLOCK_ROWS: usize = 1 << 13;
@@ -267,13 +265,8 @@ fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
         put_flags(out, valid);
     }
     match &cells.values {
-        Values::Float(values) => put_floats(out, values),
-        Values::Integer(values) => put_integers(out, values),
-        Values::Unsigned(values) => {
-            let values: Vec<i64> = values.iter().map(|value| value.cast_signed()).collect();
-            put_integers(out, &values);
-        }
         Values::Boolean(values) => put_flags(out, values),
         Values::Text(texts) => put_texts(out, &texts.ends, texts.text.as_bytes()),
+        numbers => put_numbers(out, numbers),
     }
 }

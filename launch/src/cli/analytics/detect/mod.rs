@@ -4,6 +4,7 @@ mod file;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 
 use anyhow::Context;
 use serde_json::json;
@@ -14,7 +15,7 @@ use tidewire_types::event::Anomaly;
 use super::chart::{short, sparks};
 use super::series::is_table;
 use crate::base::output::{self, count, paint};
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, error};
+use crate::base::{Bus, Counts, NodeSpec, Report, Stop, error};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
@@ -93,33 +94,20 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     let spec = NodeSpec::of(&args.bus, "detect", detect::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let mut progress = Progress::new(json);
-    let (sender, received) = std::sync::mpsc::channel();
     let show = !args.params.topics.is_empty();
-    let node = || {
-        let sender = sender;
+    let node = |sender: Sender<(Detection, Option<Near>)>| {
         detect::run(&spec, &stop, &counts, |found, near| {
-            let _ = sender.send((found.clone(), near.cloned()));
+            if show {
+                let _ = sender.send((found.clone(), near.cloned()));
+            }
         })
     };
-    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
-        for (found, near) in received.try_iter().filter(|_| show) {
-            progress.clear();
-            say(&found, near.as_ref(), json);
-        }
-        progress.show(|| {
-            let said: u64 = report.topics.values().map(|t| t.written).sum();
-            format!(
-                "{:.0} s  {} anomaly samples written  {}",
-                elapsed.as_secs_f64(),
-                count(said),
-                report.note
-            )
-        });
-    });
-    progress.clear();
-    received.try_iter().filter(|_| show).for_each(|(found, near)| say(&found, near.as_ref(), json));
-    outcome?;
+    let print = |(found, near): (Detection, Option<Near>)| say(&found, near.as_ref(), json);
+    let status = |report: &Report| {
+        let written: u64 = report.topics.values().map(|t| t.written).sum();
+        format!("{} anomaly samples written  {}", count(written), report.note)
+    };
+    foreground::run_printing(node, &stop, &counts, args.limit.for_, json, print, status)?;
     let note = counts.get().note;
     if !json && !note.is_empty() {
         output::note(&note);

@@ -3,10 +3,7 @@
 
 use tidewire_bus::TopicInfo;
 use tidewire_bus::select::is_ros_service;
-use tidewire_qos::names::{ros_topic, ros_type};
-
-/// Before the topics of ROS 2; services and actions have other prefixes.
-const PREFIX: &str = "rt/";
+use tidewire_qos::names::{dds_topic, ros_topic, ros_type};
 
 /// Whether names are ROS 2's.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -19,10 +16,10 @@ pub struct Names {
 impl Names {
     /// The name on the bus of the topic that the user calls `name`.
     pub fn on_bus(self, name: &str) -> String {
-        if !self.ros || name.starts_with(PREFIX) || is_ros_service(name) {
+        if !self.ros || ros_topic(name).is_some() || is_ros_service(name) {
             return name.to_owned();
         }
-        format!("{PREFIX}{}", name.trim_start_matches('/'))
+        dds_topic(&format!("/{}", name.trim_start_matches('/'))).unwrap_or_default()
     }
 
     pub fn topic(self, name: &str) -> String {
@@ -46,7 +43,7 @@ impl Names {
 
     /// Whether `topic list` shows the topic: ROS 2 hides what is not a topic of its own.
     pub fn lists(self, topic: &TopicInfo) -> bool {
-        !self.ros || topic.name.starts_with(PREFIX)
+        !self.ros || ros_topic(&topic.name).is_some()
     }
 }
 

@@ -178,7 +178,7 @@ fn head(info: &SampleInfo, state: &str) -> String {
 
 /// At most `max` bytes, in hexadecimal.
 fn hex(bytes: &[u8], max: usize) -> String {
-    let mut text: String = bytes.iter().take(max).map(|b| format!("{b:02x}")).collect();
+    let mut text = tidewire_text::hex(&bytes[..bytes.len().min(max)]);
     if bytes.len() > max {
         text.push('…');
     }

@@ -5,6 +5,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use super::packet;
 use super::ring::{Mapping, Ring};
+use crate::sockopt::{get, set};
 use crate::udp::Datagram;
 
 /// Frames the kernel has to fill, and as many that may wait for us, rounded.
@@ -21,35 +22,6 @@ pub struct Socket {
     /// The frame size minus one: the mask of an address's offset within its frame.
     within_frame: u64,
     damaged: u64,
-}
-
-fn set<T>(fd: &OwnedFd, option: libc::c_int, value: &T) -> io::Result<()> {
-    let size = size_of::<T>() as libc::socklen_t;
-    // SAFETY: the kernel reads `size` bytes at `value`, which is a plain C struct or number.
-    let result = unsafe {
-        libc::setsockopt(fd.as_raw_fd(), libc::SOL_XDP, option, (&raw const *value).cast(), size)
-    };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-}
-
-fn get<T>(fd: &OwnedFd, option: libc::c_int) -> io::Result<T> {
-    let mut value = std::mem::MaybeUninit::<T>::zeroed();
-    let mut size = size_of::<T>() as libc::socklen_t;
-    // SAFETY: `value` has `size` bytes, and the kernel writes at most as many.
-    let result = unsafe {
-        libc::getsockopt(
-            fd.as_raw_fd(),
-            libc::SOL_XDP,
-            option,
-            value.as_mut_ptr().cast(),
-            &mut size,
-        )
-    };
-    if result != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: only called for C structs of integers, for which any bytes are a value, zeros included.
-    Ok(unsafe { value.assume_init() })
 }
 
 impl Socket {
@@ -72,12 +44,12 @@ impl Socket {
             flags: 0,
             tx_metadata_len: 0,
         };
-        set(&fd, libc::XDP_UMEM_REG, &region)?;
-        set(&fd, libc::XDP_UMEM_FILL_RING, &FRAMES)?;
+        set(&fd, libc::SOL_XDP, libc::XDP_UMEM_REG, &region)?;
+        set(&fd, libc::SOL_XDP, libc::XDP_UMEM_FILL_RING, &FRAMES)?;
         // Nothing is sent, but the kernel wants the ring of what was.
-        set(&fd, libc::XDP_UMEM_COMPLETION_RING, &64_u32)?;
-        set(&fd, libc::XDP_RX_RING, &FRAMES)?;
-        let offsets: libc::xdp_mmap_offsets = get(&fd, libc::XDP_MMAP_OFFSETS)?;
+        set(&fd, libc::SOL_XDP, libc::XDP_UMEM_COMPLETION_RING, &64_u32)?;
+        set(&fd, libc::SOL_XDP, libc::XDP_RX_RING, &FRAMES)?;
+        let offsets: libc::xdp_mmap_offsets = get(&fd, libc::SOL_XDP, libc::XDP_MMAP_OFFSETS)?;
         let received = Ring::map(&fd, FRAMES, libc::XDP_PGOFF_RX_RING as u64, &offsets.rx)?;
         let mut to_fill = Ring::map(&fd, FRAMES, libc::XDP_UMEM_PGOFF_FILL_RING, &offsets.fr)?;
         for i in 0..FRAMES {
@@ -108,7 +80,7 @@ impl Socket {
 
     /// Whether the driver writes into our memory itself.
     pub fn is_zero_copy(&self) -> bool {
-        let options = get::<libc::xdp_options>(&self.fd, libc::XDP_OPTIONS);
+        let options = get::<libc::xdp_options>(&self.fd, libc::SOL_XDP, libc::XDP_OPTIONS);
         options.is_ok_and(|options| options.flags & libc::XDP_OPTIONS_ZEROCOPY != 0)
     }
 
@@ -141,7 +113,7 @@ impl Socket {
 
     /// Frames dropped because we were too slow.
     pub fn dropped(&self) -> u64 {
-        let counts = get::<libc::xdp_statistics>(&self.fd, libc::XDP_STATISTICS);
+        let counts = get::<libc::xdp_statistics>(&self.fd, libc::SOL_XDP, libc::XDP_STATISTICS);
         counts.map_or(0, |counts| counts.rx_dropped + counts.rx_ring_full)
     }
 

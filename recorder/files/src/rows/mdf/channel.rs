@@ -1,7 +1,8 @@
 //! A channel: the position of its value in a record, and its encoding (CN blocks).
 
-use std::fmt::Write;
 use std::rc::Rc;
+
+use tidewire_text::hex;
 
 use super::block::{Block, Blocks, FormatError, number};
 use super::conversion::{Cell, Conversion, Conversions};
@@ -227,10 +228,7 @@ impl Channel {
                 let units = units.map(|it| if self.is_big_endian { it.swap_bytes() } else { it });
                 String::from_utf16_lossy(&units.take_while(|unit| *unit != 0).collect::<Vec<_>>())
             }
-            DataType::Bytes => bytes.iter().fold(String::new(), |mut text, byte| {
-                let _ = write!(text, "{byte:02x}");
-                text
-            }),
+            DataType::Bytes => hex(bytes),
         };
         Cell::Text(text.into())
     }

@@ -1,7 +1,9 @@
 //! The sending thread: one batch at a time, the oldest first, until the server has acknowledged it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
+
+use tidewire_text::duration::system_time_ns;
 
 use super::cursor::{Cursor, CursorFile, InFlight};
 use super::queue::{Batch, Front};
@@ -197,8 +199,8 @@ impl Sender {
         Ok(())
     }
 
-    /// Waits. Closing the buffer triggers another attempt at once, unless the server has `asked` for the delay.
-    fn pause(&self, pause: Duration, asked: bool) -> (Next, bool) {
+    /// Waits. Closing the buffer triggers another attempt at once, unless the delay `is_requested` by the server.
+    fn pause(&self, pause: Duration, is_requested: bool) -> (Next, bool) {
         let until = Instant::now() + pause;
         let mut state = self.shared.state.lock();
         let before = state.hurry;
@@ -206,7 +208,7 @@ impl Sender {
             if state.stop {
                 return (Next::Stop, false);
             }
-            if state.hurry && !before && !asked {
+            if state.hurry && !before && !is_requested {
                 return (Next::Go, true);
             }
             if self.shared.wakeup.wait_until(&mut state, until).timed_out() {
@@ -225,10 +227,6 @@ impl Shared {
             let (server, dir) = (self.client.server(), self.dir.display());
             tracing::warn!(server, "{why}; lines wait in {dir}");
         }
-        let now = || {
-            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-            i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
-        };
-        state.away = Some(Outage { since: since.unwrap_or_else(now), why });
+        state.away = Some(Outage { since: since.unwrap_or_else(system_time_ns), why });
     }
 }

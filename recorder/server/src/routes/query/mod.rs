@@ -50,8 +50,7 @@ pub struct QueryBody {
     ),
     responses(
         (status = 200, description = "A result or an error for each statement.", content_type = "application/json"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn get(
@@ -68,8 +67,7 @@ pub async fn get(
     request_body(content = QueryBody, content_type = "application/json", description = "The query. A form with `q` is also accepted."),
     responses(
         (status = 200, description = "A result or an error for each statement.", content_type = "application/json"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn post(

@@ -18,8 +18,7 @@ use crate::routes::Shared;
     get, path = "/api/v1/cluster", tag = "server", operation_id = "cluster",
     responses(
         (status = 200, description = "`recorders` has an object for each, none if the server is alone; `volumes` has the placement of old rows and samples.", content_type = "application/json"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response, ApiError> {

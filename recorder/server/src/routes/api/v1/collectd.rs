@@ -34,11 +34,7 @@ pub struct ValueList {
     post, path = "/api/v1/collectd", tag = "write", operation_id = "collectd",
     params(("db" = Option<String>, Query, description = "Database; defaults to `tidewire`. It is created if it does not exist.")),
     request_body(content = Vec<ValueList>, content_type = "application/json"),
-    responses(
-        (status = 204, description = "All values are on disk."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 204, description = "All values are on disk."), ApiError)
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Write>,

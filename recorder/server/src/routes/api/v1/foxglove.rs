@@ -36,11 +36,7 @@ const ALLOWED_ORIGINS: [&str; 2] = ["file://", "https://app.foxglove.dev"];
 #[utoipa::path(
     get, path = "/api/v1/foxglove", tag = "ask", operation_id = "foxglove",
     params(("mode" = Option<String>, Query, description = "`live` or `playback`. If left out, it is `live` where samples are being recorded.")),
-    responses(
-        (status = 101, description = "It sends."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 101, description = "It sends."), ApiError)
 )]
 pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,

@@ -19,8 +19,7 @@ const POINT_BYTES: usize = 50;
     ),
     responses(
         (status = 200, description = "All topics and tables that the caller sees.", content_type = "application/octet-stream"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn get(

@@ -44,8 +44,7 @@ pub struct QueryBody {
             (String = "application/vnd.apache.arrow.stream"),
             (String = "application/vnd.apache.parquet"),
         )),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn get(
@@ -60,11 +59,7 @@ pub async fn get(
 #[utoipa::path(
     post, path = "/api/v1/sql", tag = "ask", operation_id = "ask_sql_in_body",
     request_body(content = QueryBody, content_type = "application/json", description = "The query. Plain text or a form with `q` is also accepted."),
-    responses(
-        (status = 200, description = "The rows.", content_type = "application/json"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 200, description = "The rows.", content_type = "application/json"), ApiError)
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Read>,

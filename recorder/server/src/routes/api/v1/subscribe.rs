@@ -42,11 +42,7 @@ enum Subscription {
         ("sql" = Option<String>, Query, description = "A query whose result is sent again when it changes, instead of `tables`."),
         ("every" = Option<f64>, Query, description = "Seconds between two results; defaults to 1."),
     ),
-    responses(
-        (status = 101, description = "It follows."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 101, description = "It follows."), ApiError)
 )]
 pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,

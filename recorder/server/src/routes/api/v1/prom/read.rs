@@ -37,8 +37,7 @@ const MAX_PATTERN_BYTES: usize = 4 << 20;
     request_body(content = String, content_type = "application/x-protobuf", description = "A `ReadRequest`, compressed with snappy."),
     responses(
         (status = 200, description = "A `ReadResponse`, compressed with snappy.", content_type = "application/x-protobuf"),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+        ApiError,
     )
 )]
 pub async fn post(

@@ -30,11 +30,7 @@ const WRITTEN_HEADERS: [&str; 3] = [
     post, path = "/api/v1/prom/write", tag = "write", operation_id = "prometheus_write",
     params(("db" = Option<String>, Query, description = "Database; defaults to `tidewire`. It is created if it does not exist.")),
     request_body(content = String, content_type = "application/x-protobuf", description = "A `WriteRequest`, compressed with snappy."),
-    responses(
-        (status = 204, description = "All samples are on disk."),
-        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
-        (status = "5XX", description = "Retry later.", content_type = "application/json"),
-    )
+    responses((status = 204, description = "All samples are on disk."), ApiError)
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Write>,
