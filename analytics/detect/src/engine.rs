@@ -426,7 +426,7 @@ impl Lane {
             fit.warned = true;
             stats.unfit.fetch_add(1, Relaxed);
             let model = &self.scorer.model().header().id;
-            tracing::warn!(%series, model, "for an hour most of its windows have been unlike the training data: if it is healthy, train the model anew");
+            tracing::warn!(%series, model, "for an hour most of its windows have been unlike the training data: if it is healthy, train the model again");
         } else if fit.warned && fit.above < DRIFT_SHARES.0 {
             fit.warned = false;
             stats.unfit.fetch_sub(1, Relaxed);

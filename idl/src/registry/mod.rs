@@ -41,7 +41,7 @@ pub struct TypeRegistry {
     incomplete: BTreeSet<String>,
     include_dirs: Vec<PathBuf>,
     handles: BTreeMap<String, TypeHandle>,
-    /// May be defined anew.
+    /// May be redefined.
     shipped: BTreeSet<String>,
     /// `#pragma keylist` chose their keys, which another file may not know.
     listed: BTreeSet<String>,

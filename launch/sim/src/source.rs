@@ -6,7 +6,7 @@
 //! let stats = Stats::default();
 //! stats.topic("vibration").wrote();
 //! assert_eq!(stats.topics()[0].written, 1);
-//! assert!(!stats.is_ready(), "ready is said by the node once its readers matched");
+//! assert!(!stats.is_ready(), "the node is ready once its readers matched");
 //! ```
 
 use std::collections::BTreeMap;

@@ -76,8 +76,8 @@ pub fn remote(
             };
             if let Some(mut ssh) = ssh {
                 let _ = (ssh.kill(), ssh.wait());
-                let said = super::supervisor::last_lines(&log, 3).join("; ");
-                why = if said.is_empty() { why } else { format!("{why}; ssh says: {said}") };
+                let stderr = super::supervisor::last_lines(&log, 3).join("; ");
+                why = if stderr.is_empty() { why } else { format!("{why}; ssh says: {stderr}") };
             }
             if !emit(LinkEvent::Lost(why)) {
                 return;

@@ -22,7 +22,7 @@ pub struct Outcome {
     /// The sample counts and the detectors' score.
     pub summary: Summary,
     pub gaps: Vec<Gap>,
-    /// Nodes that failed for good, or kept failing until the end.
+    /// Nodes that failed permanently, or kept failing until the end.
     pub failures: Vec<String>,
     pub problems: Vec<String>,
     /// Site and folder of every recording on this host.

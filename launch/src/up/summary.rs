@@ -132,13 +132,13 @@ pub fn score(faults: &[Fault], anomalies: &[Anomaly]) -> Score {
     };
     let mut delays = Vec::new();
     for fault in &faults {
-        let said = anomalies
+        let reported = anomalies
             .iter()
             .filter(|a| a.topic == fault.topic && touches(a, fault))
             .map(|a| a.said_ns)
             .min();
-        if let Some(said) = said {
-            delays.push(said.saturating_sub(fault.start_ns).max(0) as f64 / 1e6);
+        if let Some(reported) = reported {
+            delays.push(reported.saturating_sub(fault.start_ns).max(0) as f64 / 1e6);
         }
     }
     let strays: BTreeSet<_> = anomalies

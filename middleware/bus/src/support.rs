@@ -73,8 +73,8 @@ pub(crate) fn check(
     ];
     for (policy, data) in octets {
         if !data.is_empty() && transports.dds == Some(Backend::RustDds) {
-            let remedy = "RustDDS announces none: leave it empty, or use the Cyclone backend or shared \
-                          memory alone";
+            let remedy = "RustDDS does not announce it: leave it empty, or use the Cyclone backend or \
+                          shared memory only";
             return refuse(policy, format!("{} bytes", data.len()), remedy);
         }
     }
@@ -84,8 +84,8 @@ pub(crate) fn check(
         let (len, policy) = lengths
             .into_iter()
             .fold((names, Policy::Partition), |a, b| if b.0 > a.0 { b } else { a });
-        let remedy = "partition names and user, topic and group data of an endpoint may have 4,096 \
-                      bytes together, two for each of them included";
+        let remedy = "partition names and user, topic and group data of an endpoint are limited to \
+                      4,096 bytes in total, including 2 bytes of overhead for each";
         return refuse(policy, format!("{len} bytes"), remedy);
     }
     let lifecycle = &qos.reader_data_lifecycle;
@@ -95,7 +95,7 @@ pub(crate) fn check(
         return refuse(
             Policy::ReaderDataLifecycle,
             "a finite autopurge delay".to_owned(),
-            "leave the delays infinite: samples go when they are taken",
+            "leave the delays infinite: samples are removed when they are taken",
         );
     }
     if !qos.entity_factory.autoenable_created_entities {
@@ -111,7 +111,7 @@ pub(crate) fn check(
         return refuse(
             Policy::TypeConsistency,
             strictness,
-            "RustDDS and shared memory compare types by name alone: leave it at its default, or use the \
+            "RustDDS and shared memory compare types by name only: leave it at its default, or use the \
              Cyclone backend without shared memory",
         );
     }
@@ -128,7 +128,7 @@ pub(crate) fn check(
 /// Rejects a profile's policies for the participant `name` itself.
 pub(crate) fn check_participant(name: &str, qos: &Qos) -> Result<(), BusError> {
     let (policy, value, remedy) = if !qos.user_data.is_empty() {
-        let remedy = "participants announce their name alone: give the data to an endpoint";
+        let remedy = "participants announce only their name: set the data on a reader or a writer";
         (Policy::UserData, format!("{} bytes", qos.user_data.len()), remedy)
     } else if !qos.entity_factory.autoenable_created_entities {
         let value = "autoenable_created_entities=false".to_owned();
@@ -144,7 +144,8 @@ pub(crate) fn check_limits(spec: &EndpointSpec) -> Result<(), BusError> {
     let limits = &spec.qos.resource_limits;
     let (value, remedy) = match (limits.max_samples_per_instance, limits.max_instances) {
         (Some(max), _) if spec.qos.history.depth().is_none_or(|depth| depth > max) => {
-            let remedy = "leave it unlimited, use KEEP_LAST of no more, or a cached reader";
+            let remedy =
+                "leave it unlimited, use KEEP_LAST with at most that depth, or use a cached reader";
             (format!("max_samples_per_instance={max}"), remedy)
         }
         (_, Some(max)) if spec.keyed => {
@@ -163,22 +164,22 @@ pub(crate) fn check_raw_writer(spec: &EndpointSpec) -> Result<(), BusError> {
     };
     let (policy, value) = (Policy::ResourceLimits, format!("max_instances={max}"));
     let (role, topic) = ("a raw writer", spec.topic.clone());
-    let remedy = "leave it unlimited: it does not tell instances apart";
+    let remedy = "leave it unlimited: a raw writer cannot distinguish instances";
     Err(BusError::Policy { policy, value, role, topic, remedy })
 }
 
 /// Describes what `consistency` requires beyond equal type names.
 fn strictness(consistency: &TypeConsistency) -> String {
-    let asked = [
+    let required = [
         (consistency.kind == TypeConsistencyKind::DisallowTypeCoercion, "DISALLOW_TYPE_COERCION"),
         (!consistency.ignore_sequence_bounds, "ignore_sequence_bounds=false"),
         (!consistency.ignore_string_bounds, "ignore_string_bounds=false"),
         (consistency.prevent_type_widening, "prevent_type_widening=true"),
         (consistency.force_type_validation, "force_type_validation=true"),
     ];
-    asked
+    required
         .into_iter()
-        .filter_map(|(asked, what)| asked.then_some(what))
+        .filter_map(|(required, what)| required.then_some(what))
         .collect::<Vec<_>>()
         .join(" ")
 }
@@ -186,17 +187,17 @@ fn strictness(consistency: &TypeConsistency) -> String {
 fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static str> {
     let mut names = qos.partition.iter().filter(|name| !name.is_empty());
     if names.clone().any(|name| name.contains('\0')) {
-        return Some("leave out the NUL in the name");
+        return Some("remove the NUL character from the name");
     }
     match transports.dds {
         Some(Backend::RustDds) if names.next().is_some() => Some(
-            "RustDDS announces none: use the Cyclone backend or shared memory alone, or put the \
-             partition into the topic name",
+            "RustDDS does not announce partitions: use the Cyclone backend or shared memory \
+             only, or put the partition into the topic name",
         ),
         // The transports disagree on whether `[` starts a pattern.
         Some(Backend::Cyclone) if names.any(|name| name.contains(['[', '\\'])) => Some(
-            "Cyclone DDS knows no patterns but `*` and `?`: name the partitions one by one, or use \
-             shared memory alone",
+            "Cyclone DDS supports only the wildcards `*` and `?`: list the partitions, or use \
+             shared memory only",
         ),
         _ => None,
     }
@@ -205,25 +206,27 @@ fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static 
 fn liveliness_remedy(qos: &Qos, role: Role, transports: ActiveTransports) -> Option<&'static str> {
     let liveliness = &qos.liveliness;
     if liveliness.lease < MIN_LEASE {
-        return Some("it is looked after every few milliseconds: use a lease of at least 20ms");
+        return Some(
+            "liveliness is checked only every few milliseconds: use a lease of at least 20ms",
+        );
     }
     if transports.dds != Some(Backend::RustDds) {
         return None;
     }
     if liveliness.kind != LivelinessKind::Automatic {
         return Some(
-            "RustDDS does not compare the kinds, nor send assertions in time: use AUTOMATIC, or the \
-             Cyclone backend or shared memory alone",
+            "RustDDS neither matches liveliness kinds nor sends assertions in time: use \
+             AUTOMATIC, or the Cyclone backend or shared memory only",
         );
     }
     match role {
         Role::Reader if !liveliness.lease.is_infinite() => Some(
-            "RustDDS does not tell readers of lost liveliness: leave the lease infinite, or use the \
-             Cyclone backend or shared memory alone",
+            "RustDDS does not notify readers of lost liveliness: leave the lease infinite, or \
+             use the Cyclone backend or shared memory only",
         ),
         Role::Writer if liveliness.lease < MIN_RUSTDDS_LEASE => Some(
-            "RustDDS says once a second at most that it is alive: use a lease of at least 3s, or the \
-             Cyclone backend or shared memory alone",
+            "RustDDS asserts liveliness at most once a second: use a lease of at least 3s, or \
+             the Cyclone backend or shared memory only",
         ),
         _ => None,
     }
@@ -235,20 +238,20 @@ pub(crate) fn check_instances(spec: &EndpointSpec, keys_known: bool) -> Result<(
     if !spec.keyed || keys_known {
         return Ok(());
     }
-    let (policy, value, remedy) =
-        if spec.qos.destination_order == DestinationOrder::BySourceTimestamp {
-            let remedy =
-                "give the type, whose key tells instances apart, or use BY_RECEPTION_TIMESTAMP";
-            (Policy::DestinationOrder, spec.qos.destination_order.to_string(), remedy)
-        } else if spec.qos.ownership == Ownership::Exclusive {
-            let remedy = "give the type, whose key tells instances apart";
-            (Policy::Ownership, spec.qos.ownership.to_string(), remedy)
-        } else if !spec.qos.deadline.is_infinite() {
-            let remedy = "give the type, whose key tells instances apart";
-            (Policy::Deadline, spec.qos.deadline.to_string(), remedy)
-        } else {
-            return Ok(());
-        };
+    let (policy, value, remedy) = if spec.qos.destination_order
+        == DestinationOrder::BySourceTimestamp
+    {
+        let remedy = "give the type, whose key identifies instances, or use BY_RECEPTION_TIMESTAMP";
+        (Policy::DestinationOrder, spec.qos.destination_order.to_string(), remedy)
+    } else if spec.qos.ownership == Ownership::Exclusive {
+        let remedy = "give the type, whose key identifies instances";
+        (Policy::Ownership, spec.qos.ownership.to_string(), remedy)
+    } else if !spec.qos.deadline.is_infinite() {
+        let remedy = "give the type, whose key identifies instances";
+        (Policy::Deadline, spec.qos.deadline.to_string(), remedy)
+    } else {
+        return Ok(());
+    };
     let role = "a reader that does not know the type";
     Err(BusError::Policy { policy, value, role, topic: spec.topic.clone(), remedy })
 }
@@ -334,7 +337,7 @@ mod tests {
         qos.resource_limits.max_samples_per_instance = Some(8);
         assert!(check(true, &qos).is_err() && check(false, &qos).is_err());
         qos.history = History::KeepLast(8);
-        assert_eq!(check(true, &qos), Ok(()), "the depth sees to it");
+        assert_eq!(check(true, &qos), Ok(()), "the depth enforces it");
         qos.history = History::KeepLast(9);
         assert!(check(true, &qos).is_err());
     }

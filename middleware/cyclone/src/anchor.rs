@@ -38,7 +38,7 @@ impl Anchor {
     /// `instance` is a `ddsi_tkmap_instance` that Cyclone holds for the length of the call.
     pub unsafe fn of_sample(&self, instance: *mut c_void) {
         if self.is_new() {
-            // SAFETY: as the caller says.
+            // SAFETY: the caller guarantees it.
             unsafe { sys::ddsi_tkmap_instance_ref(instance) }
         }
     }

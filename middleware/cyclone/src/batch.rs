@@ -38,7 +38,7 @@ impl Batch {
         ty: *const ddsi_sertype,
         budget: Duration,
     ) -> Arc<Self> {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let packer = unsafe { Packer::new(writer, ty) };
         Arc::new(Self { packer, budget, waiting: AtomicBool::new(false) })
     }
@@ -52,7 +52,7 @@ impl Batch {
         serdata: *mut ddsi_serdata,
         shared: &Shared,
     ) -> dds_return_t {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let result = unsafe { self.packer.write(serdata) };
         // It may be in the packet even if local delivery failed.
         if !self.waiting.swap(true, Ordering::AcqRel) {

@@ -57,7 +57,7 @@ impl Cache {
     /// # Safety
     /// `cache` is of [`make`](Self::make), and this its last use.
     pub unsafe fn discard(cache: *mut cyclors::dds_rhc) {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         unsafe { free(cache.cast()) }
     }
 

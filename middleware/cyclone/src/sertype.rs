@@ -88,7 +88,7 @@ impl Announced {
 /// # Safety
 /// `ty` is of `topic`.
 unsafe fn announced<'a>(ty: *const ddsi_sertype) -> Option<&'a Announced> {
-    // SAFETY: the caller says so; `base` is the first member.
+    // SAFETY: the caller guarantees it; `base` is the first member.
     unsafe { (*ty.cast::<Sertype>()).announced.as_ref() }
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn topic(
 /// # Safety
 /// `made` is a type of ours, and `topic` holds a reference to it.
 unsafe fn is_dropped(made: *mut ddsi_sertype) -> bool {
-    // SAFETY: as the caller says; Cyclone's threads change the number atomically too.
+    // SAFETY: the caller guarantees it; Cyclone's threads change the number atomically too.
     let count = unsafe { AtomicU32::from_ptr(&raw mut (*made).flags_refc.v) };
     let count = count.load(Ordering::Acquire);
     count & DDSI_SERTYPE_REGISTERED == 0 && count & DDSI_SERTYPE_REFC_MASK == 1

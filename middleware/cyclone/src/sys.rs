@@ -103,7 +103,7 @@ impl Received<'_> {
     /// # Safety
     /// `chain` is what Cyclone hands to `ddsi_serdata_ops::from_ser`, for as long as that call lasts.
     pub unsafe fn new(chain: *const ddsi_rdata) -> Self {
-        // SAFETY: the caller says so; `Fragment` is a prefix of what it points to.
+        // SAFETY: the caller guarantees it; `Fragment` is a prefix of what it points to.
         Self { first: unsafe { &*chain.cast() } }
     }
 

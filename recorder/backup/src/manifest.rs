@@ -47,8 +47,8 @@ impl Backup {
     }
 
     pub(crate) fn all_files(&self) -> impl Iterator<Item = &File> {
-        let lent = self.volumes.iter().flat_map(|volume| &volume.files);
-        self.files.iter().chain(lent.map(|(_, file)| file))
+        let remote = self.volumes.iter().flat_map(|volume| &volume.files);
+        self.files.iter().chain(remote.map(|(_, file)| file))
     }
 }
 

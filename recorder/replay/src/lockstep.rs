@@ -21,8 +21,8 @@ impl Lockstep {
     pub(crate) fn wait(&mut self, writer: &RawWriter, mut stopped: impl FnMut() -> bool) {
         let begun = Instant::now();
         while !writer.wait_until_taken(POLL_INTERVAL) && !stopped() {
-            let is_told = || self.reported.iter().any(|topic| topic == writer.topic());
-            if begun.elapsed() >= WARN_AFTER && !is_told() {
+            let is_reported = || self.reported.iter().any(|topic| topic == writer.topic());
+            if begun.elapsed() >= WARN_AFTER && !is_reported() {
                 self.reported.push(writer.topic().to_owned());
                 tracing::warn!(
                     topic = writer.topic(),

@@ -46,16 +46,16 @@ impl Context<'_> {
         given
     }
 
-    /// Resolves the file's arguments, and reports given ones that it does not declare. `asked` is where a missing value should have been
+    /// Resolves the file's arguments, and reports given ones that it does not declare. `included_at` is where a missing value should have been
     /// given.
     pub(super) fn arguments(
         &mut self,
         declared: Option<&Node>,
         given: Vec<Given>,
-        asked: Option<&Span>,
+        included_at: Option<&Span>,
         scope: &mut Scope,
     ) {
-        let top = asked.is_none();
+        let top = included_at.is_none();
         let fields = declared.and_then(|node| self.problems.map(node, "`args`"));
         let entries = fields.map(|fields| fields.entries).unwrap_or_default();
         for (key, node) in &entries {
@@ -69,7 +69,7 @@ impl Context<'_> {
                 (None, Some(default)) => Some(default),
                 (None, None) => {
                     let what = format!("the argument `{}` has no value", key.text);
-                    let (place, remedy) = match asked {
+                    let (place, remedy) = match included_at {
                         Some(include) => {
                             (include, format!("give it here: `args: {{{}: …}}`", key.text))
                         }

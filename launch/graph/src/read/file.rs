@@ -36,14 +36,14 @@ const SITE_KEYS: &[&str] = &["domain", "namespace", "interfaces", "peers"];
 pub(super) const MAX_DOMAIN: u16 = 232;
 
 impl Context<'_> {
-    /// Reads one file into the context. `asked` is the include it came by.
+    /// Reads one file into the context. `included_at` is the place that includes it.
     pub(super) fn file(
         &mut self,
         path: &Path,
         source: &Arc<Source>,
         given: Vec<Given>,
         mut scope: Scope,
-        asked: Option<&Span>,
+        included_at: Option<&Span>,
     ) {
         self.files.push(path.to_owned());
         let root = match read(source, Content::Settings(EMPTY)) {
@@ -59,7 +59,7 @@ impl Context<'_> {
                 self.problem(&node.span, what, "write `version: 1`, or use a newer Tidewire");
             }
         }
-        self.arguments(fields.get("args").map(Rc::as_ref), given, asked, &mut scope);
+        self.arguments(fields.get("args").map(Rc::as_ref), given, included_at, &mut scope);
         self.defaults(&fields, &mut scope);
         if let Some(node) = fields.get("sites") {
             self.sites(node, &scope);

@@ -275,11 +275,11 @@ impl Abilities {
                 "`taskset -cp $$` lists those that there are",
             );
         }
-        let processors = if demand.pin.is_empty() { self.cpus.len() } else { demand.pin.len() };
-        if let Some(cpu) = requested.cpu.filter(|cpu| *cpu > processors as f64) {
+        let cpu_count = if demand.pin.is_empty() { self.cpus.len() } else { demand.pin.len() };
+        if let Some(cpu) = requested.cpu.filter(|cpu| *cpu > cpu_count as f64) {
             add(
                 "cpu",
-                format!("{cpu} CPUs are no limit where it has {processors}"),
+                format!("{cpu} CPUs are no limit where it has {cpu_count}"),
                 "ask for fewer",
             );
         }

@@ -360,7 +360,7 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
         .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
         anyhow::bail!(
-            "{} has too little to go on: record for longer, or take a shorter --every",
+            "{} has too little data for a forecast: record for longer, or take a shorter --every",
             dir.display()
         );
     }
@@ -407,11 +407,11 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
         }
         if latest.is_empty() || !screen.live() {
             progress.show(|| {
-                let said: u64 = report.topics.values().map(|topic| topic.written).sum();
+                let written: u64 = report.topics.values().map(|topic| topic.written).sum();
                 format!(
                     "{:.0} s  {} written  {}",
                     elapsed.as_secs_f64(),
-                    output::number(said, "forecast"),
+                    output::number(written, "forecast"),
                     report.note
                 )
             });

@@ -65,16 +65,16 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
     let client = BackupClient::of(&args.dir, &std::env::var(SECRET_ENV).unwrap_or_default())?;
     let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
-    let lender = client.as_ref().map(|client| client as &dyn RemoteVolumes);
-    let made = repository.back_up(&args.dir, lender, &mut show(&mut line));
+    let remote = client.as_ref().map(|client| client as &dyn RemoteVolumes);
+    let made = repository.back_up(&args.dir, remote, &mut show(&mut line));
     line.clear();
     let made = made.with_context(|| format!("cannot back up {}", args.dir.display()))?;
     let backup = &made.backup;
     if json {
-        let mut said = object(backup);
-        said["new_bytes"] = made.new_bytes.into();
-        said["warning"] = json!(warning);
-        output::json(&said)?;
+        let mut report = object(backup);
+        report["new_bytes"] = made.new_bytes.into();
+        report["warning"] = json!(warning);
+        output::json(&report)?;
     } else {
         let (all, new) = (bytes(backup.bytes()), bytes(made.new_bytes));
         output::say(&format!(
@@ -128,10 +128,10 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
     line.clear();
     let problems = done.with_context(|| format!("cannot restore backup {}", backup.id))?;
     if json {
-        let mut said = object(&backup);
-        said["dir"] = json!(dir);
-        said["problems"] = problems.iter().map(verify::object).collect();
-        output::json(&said)?;
+        let mut report = object(&backup);
+        report["dir"] = json!(dir);
+        report["problems"] = problems.iter().map(verify::object).collect();
+        output::json(&report)?;
     } else {
         let place =
             dir.map_or_else(|| "whole".to_owned(), |dir| format!("restored in {}", dir.display()));

@@ -183,7 +183,7 @@ impl Supervisor {
         self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
     }
 
-    /// Nodes that failed for good, and those that kept failing until the end.
+    /// Nodes that failed permanently, and those that kept failing until the end.
     pub fn broken(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| n.broken || n.state == State::Failed)
     }

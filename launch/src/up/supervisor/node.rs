@@ -165,7 +165,7 @@ impl Node {
                 Some((how.clone(), self.forced.as_ref().map_or(1, |(_, times)| times + 1)));
             super::append(log, format!("the launcher says: {how}\n").as_bytes());
         }
-        // A node that worked for a while starts its back-off anew.
+        // A node that worked for a while restarts its back-off.
         if self.started.is_some_and(|it| it.elapsed() > self.plan.respawn.max_backoff) {
             (self.streak, self.errors) = (0, 0);
         }

@@ -97,9 +97,10 @@ impl DurabilityService {
         known.retain(|reader, _| asking.contains(reader));
         let mut requests = Vec::new();
         for guid in asking {
-            let asked = known.entry(guid);
-            let asked = asked.or_insert_with(|| Requester { since: Instant::now(), answer: None });
-            if asked.answer.is_some() || asked.since.elapsed() < RESPONSE_DELAY {
+            let requester = known.entry(guid);
+            let requester =
+                requester.or_insert_with(|| Requester { since: Instant::now(), answer: None });
+            if requester.answer.is_some() || requester.since.elapsed() < RESPONSE_DELAY {
                 continue;
             }
             if let Some((topic, reader)) = self.reader(&guid) {

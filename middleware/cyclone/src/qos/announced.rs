@@ -19,7 +19,7 @@ use crate::sys::from_nanos;
 pub(crate) unsafe fn announced(from: *const c::dds_qos_t, writer: bool) -> Qos {
     let mut qos = if writer { Qos::default_writer() } else { Qos::default_reader() };
     let (mut kind, mut time) = (0_u32, 0_i64);
-    // SAFETY: as the caller says; all results are written to places of the right types, and what is
+    // SAFETY: the caller guarantees it; all results are written to places of the right types, and what is
     // allocated is given back.
     unsafe {
         if c::dds_qget_reliability(from, &mut kind, &mut time) {
@@ -157,7 +157,7 @@ unsafe fn octets(from: *const c::dds_qos_t, get: GetOctets) -> Vec<u8> {
 /// `from` is valid.
 pub(crate) unsafe fn entity_name(from: *const c::dds_qos_t) -> Option<String> {
     let mut name = ptr::null_mut::<c_char>();
-    // SAFETY: as the caller says.
+    // SAFETY: the caller guarantees it.
     let found = unsafe { c::dds_qget_entity_name(from, &mut name) } && !name.is_null();
     // SAFETY: a C string that is ours.
     found.then(|| unsafe { take_text(name) }).filter(|name| !name.is_empty())
@@ -169,7 +169,7 @@ pub(crate) unsafe fn entity_name(from: *const c::dds_qos_t) -> Option<String> {
 /// `from` is valid.
 pub(crate) unsafe fn discovery_locators(from: *const c::dds_qos_t) -> Option<String> {
     let (name, mut value) = (c"__NetworkAddresses", ptr::null_mut::<c_char>());
-    // SAFETY: as the caller says.
+    // SAFETY: the caller guarantees it.
     let found = unsafe { c::dds_qget_prop(from, name.as_ptr(), &mut value) } && !value.is_null();
     // SAFETY: a C string that is ours.
     found.then(|| unsafe { take_text(value) })
@@ -178,7 +178,7 @@ pub(crate) unsafe fn discovery_locators(from: *const c::dds_qos_t) -> Option<Str
 /// # Safety
 /// `text` is a C string that Cyclone has allocated for us.
 unsafe fn take_text(text: *mut c_char) -> String {
-    // SAFETY: as the caller says.
+    // SAFETY: the caller guarantees it.
     unsafe {
         let copy = CStr::from_ptr(text).to_string_lossy().into_owned();
         c::dds_free(text.cast());

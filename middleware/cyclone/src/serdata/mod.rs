@@ -60,7 +60,7 @@ impl Serdata {
         share: Option<Share>,
     ) -> *mut ddsi_serdata {
         let kind = if status == 0 { ddsi_serdata_kind_SDK_DATA } else { ddsi_serdata_kind_SDK_KEY };
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let mut serdata = unsafe { Self::new(ty, kind, Body::padded(payload)) };
         serdata.key = key;
         if tracks_instances {

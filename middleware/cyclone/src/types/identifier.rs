@@ -93,7 +93,7 @@ impl Fetch {
         element: *const DDS_XTypes_TypeIdentifier,
         size: u32,
     ) -> Result<TypeRef, String> {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let element = unsafe { self.element(element) }?;
         Ok(TypeRef::Sequence { element, bound: bound(size) })
     }
@@ -105,7 +105,7 @@ impl Fetch {
         element: *const DDS_XTypes_TypeIdentifier,
         dims: Vec<u32>,
     ) -> Result<TypeRef, String> {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let element = unsafe { self.element(element) }?;
         Ok(TypeRef::Array { element, dims })
     }
@@ -114,7 +114,7 @@ impl Fetch {
         &mut self,
         element: *const DDS_XTypes_TypeIdentifier,
     ) -> Result<Box<TypeRef>, String> {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees it.
         let element = unsafe { element.as_ref() };
         let element = element.ok_or_else(|| "it has a collection of nothing".to_owned())?;
         Ok(Box::new(self.reference(element)?))
@@ -129,7 +129,7 @@ pub(super) unsafe fn list<'a, T>(buffer: *const T, length: u32) -> &'a [T] {
     if length == 0 || buffer.is_null() {
         return &[];
     }
-    // SAFETY: as the caller says.
+    // SAFETY: the caller guarantees it.
     unsafe { std::slice::from_raw_parts(buffer, length as usize) }
 }
 

@@ -195,9 +195,9 @@ fn service_qos(
 ) -> DurabilityService {
     let default = Qos::default_writer().durability_service;
     if let Some(profile) = profile {
-        let said = profile.writer_qos(topic).durability_service;
-        if said != default {
-            return said;
+        let configured = profile.writer_qos(topic).durability_service;
+        if configured != default {
+            return configured;
         }
     }
     match options.depth {

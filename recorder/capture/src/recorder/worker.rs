@@ -161,7 +161,7 @@ impl Worker {
                 continue;
             };
             let topic = &mut self.topics[index];
-            let stranger = topic.conflicting_writer(&info.writers).map(|writer| {
+            let conflict = topic.conflicting_writer(&info.writers).map(|writer| {
                 format!(
                     "topic \"{}\" is recorded with type {}; {} writes it with {}{}, which is not \
                      recorded: give one of them another name",
@@ -185,7 +185,7 @@ impl Worker {
                     .for_each(|meta| cluster_feed.begin(meta));
             }
             for problem in
-                [stranger, failed.map(|error| error.to_string()), undescribed].into_iter().flatten()
+                [conflict, failed.map(|error| error.to_string()), undescribed].into_iter().flatten()
             {
                 self.report(problem);
             }

@@ -28,7 +28,7 @@ pub(crate) enum Described {
 
 struct Request {
     since: Instant,
-    asked: Vec<Arc<str>>,
+    tried: Vec<Arc<str>>,
     thread: Option<JoinHandle<Result<TypeHandle, String>>>,
     result: Option<Result<TypeHandle, String>>,
 }
@@ -63,7 +63,7 @@ impl Descriptions {
             let known = known.filter(|ty| type_hash(ty).as_deref() == Some(hash));
             Request {
                 since: Instant::now(),
-                asked: Vec::new(),
+                tried: Vec::new(),
                 thread: None,
                 result: known.cloned().map(Ok),
             }
@@ -71,14 +71,14 @@ impl Descriptions {
         if let Some(thread) = request.thread.take_if(|thread| thread.is_finished()) {
             request.result = thread.join().ok();
         }
-        let is_open = !matches!(request.result, Some(Ok(_))) && request.asked.len() < MAX_ATTEMPTS;
+        let is_open = !matches!(request.result, Some(Ok(_))) && request.tried.len() < MAX_ATTEMPTS;
         let writers =
             topic.writers.iter().filter(|writer| writer.qos.ros_type_hash() == Some(hash));
         let node = writers
             .filter_map(|writer| graph.node_of(&writer.guid))
-            .find(|it| !request.asked.contains(it));
+            .find(|it| !request.tried.contains(it));
         if let Some(node) = node.filter(|_| is_open && request.thread.is_none()).cloned() {
-            request.asked.push(node.clone());
+            request.tried.push(node.clone());
             let (bus, name, hash, alive) = (
                 bus.clone(),
                 topic.type_name.clone(),

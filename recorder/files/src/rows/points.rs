@@ -57,7 +57,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
         _ => requested,
     };
     let known = UNITS.iter().find(|(_, _, known)| *known == unit);
-    let time = known.map_or("in the unit that the size of each tells", |(_, name, _)| *name);
+    let time = known.map_or("in the unit that the size of each implies", |(_, name, _)| *name);
     sink.about.facts.push(("time", format!("{time} since 1970")));
     let format = if kind == Kind::Lines { Format::Lines } else { Format::Json };
     let target = Target { unit, now: i64::MIN, since: NO_TIME_LIMIT, ..Target::default() };

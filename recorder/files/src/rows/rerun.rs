@@ -145,7 +145,7 @@ fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, FormatError> {
 }
 
 /// The requested timeline; else the program's with most rows, dates before durations; else Rerun's; else a sequence.
-fn timeline(path: &Path, asked: &[String]) -> Result<String, Abort> {
+fn timeline(path: &Path, requested: &[String]) -> Result<String, Abort> {
     let mut all: Vec<(String, u8, usize)> = Vec::new();
     let cut = chunks(path, &mut |chunk| {
         for (field, _) in columns(chunk, "index") {
@@ -164,14 +164,14 @@ fn timeline(path: &Path, asked: &[String]) -> Result<String, Abort> {
     })?;
     let names = || all.iter().map(|(name, ..)| &**name);
     let best = all.iter().max_by_key(|(_, rank, rows)| (*rank, *rows));
-    Ok(match (asked, best) {
+    Ok(match (requested, best) {
         (_, None) => {
             let what = cut.unwrap_or_else(|| "nothing in it has a time".to_owned());
             Err(RowsError::file(path, format!("this file of Rerun has no rows: {what}")))
         }
         ([], Some((name, ..))) => Ok(name.clone()),
         ([name], _) if names().any(|there| there == name) => Ok(name.clone()),
-        _ => Err(common::no_column(path, "time", &asked.join(","), names())),
+        _ => Err(common::no_column(path, "time", &requested.join(","), names())),
     }?)
 }
 

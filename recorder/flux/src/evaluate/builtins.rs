@@ -343,8 +343,8 @@ impl Evaluator {
 
     /// Evaluates a predicate function to a formula.
     pub(super) fn predicate(&mut self, of: &mut Arguments, name: &str) -> Result<Formula> {
-        let (at, said) = self.parse_extern(of.require(name)?, None, "r", Term::Row([].into()))?;
-        said.formula(at)
+        let (at, term) = self.parse_extern(of.require(name)?, None, "r", Term::Row([].into()))?;
+        term.formula(at)
     }
 
     /// Evaluates the function of `map()` to a record of formulas.

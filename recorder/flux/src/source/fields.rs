@@ -104,10 +104,10 @@ impl Reader<'_, '_> {
             fields.dedup_by(|a, b| a.0 == b.0);
             // The topic `rt/scan` keeps the name `/scan` if the filters have that one.
             let name = series.name.unwrap_or_default();
-            let asked = names.as_ref().and_then(|names| {
+            let requested = names.as_ref().and_then(|names| {
                 names.get(&*name).or_else(|| names.get(tidewire_qos::names::ros_topic(&name)?))
             });
-            (asked.cloned().unwrap_or_else(|| name.into()), fields)
+            (requested.cloned().unwrap_or_else(|| name.into()), fields)
         };
         Ok(result.series.into_iter().map(measurement).collect())
     }

@@ -60,7 +60,7 @@ fn lines(cell: &Cell<'_>) -> Vec<String> {
     vec![out]
 }
 
-/// One line, safe to show: names of members and topics are whatever their writers said, too.
+/// One line, safe to show: names of members and topics are whatever their writers sent, too.
 fn plain(text: &str) -> String {
     text.chars().map(visible).collect()
 }

@@ -30,7 +30,7 @@ pub struct Topics<'a> {
     /// Names on the bus of those that cannot be read.
     refused: Vec<String>,
     /// Failed type requests, by topic.
-    asked: HashMap<String, u32>,
+    type_requests: HashMap<String, u32>,
 }
 
 impl<'a> Topics<'a> {
@@ -43,7 +43,7 @@ impl<'a> Topics<'a> {
             participant: args.bus.participant(name)?,
             measured: Vec::new(),
             refused: Vec::new(),
-            asked: HashMap::new(),
+            type_requests: HashMap::new(),
         })
     }
 
@@ -90,10 +90,12 @@ impl<'a> Topics<'a> {
     /// Gives up on pending type requests, so that their topics get a warning.
     pub fn stop_asking(&mut self) -> anyhow::Result<Vec<String>> {
         let mut is_asking = false;
-        for asked in
-            self.asked.values_mut().filter(|asked| (1..MAX_TYPE_REQUESTS).contains(&**asked))
+        for count in self
+            .type_requests
+            .values_mut()
+            .filter(|count| (1..MAX_TYPE_REQUESTS).contains(&**count))
         {
-            (*asked, is_asking) = (MAX_TYPE_REQUESTS, true);
+            (*count, is_asking) = (MAX_TYPE_REQUESTS, true);
         }
         if is_asking { self.look() } else { Ok(Vec::new()) }
     }
@@ -115,13 +117,13 @@ impl<'a> Topics<'a> {
     fn open(&mut self, info: &TopicInfo) -> anyhow::Result<Option<RawReader>> {
         let known = self.registry.get(&info.type_name);
         let opened = self.open_as(info, known.as_ref());
-        let asked = self.asked.entry(info.name.clone()).or_default();
+        let count = self.type_requests.entry(info.name.clone()).or_default();
         let is_futile =
-            known.is_some() || !self.participant.reads_types() || *asked >= MAX_TYPE_REQUESTS;
+            known.is_some() || !self.participant.reads_types() || *count >= MAX_TYPE_REQUESTS;
         if opened.is_ok() || is_futile {
             return opened.map(Some);
         }
-        *asked += 1;
+        *count += 1;
         // It may be the type that is missing.
         match self.participant.discovered_type(&info.name, TYPE_REQUEST_TIMEOUT) {
             Ok(announced) => self.open_as(info, Some(&announced)).map(Some),

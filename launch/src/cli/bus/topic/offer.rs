@@ -77,8 +77,8 @@ pub fn warn_of_other_types(args: &Args, type_name: &str, found: &TopicInfo) {
 
 /// Offers the durability and data representation that the existing readers request.
 pub fn adapt_qos(qos: &mut Qos, found: &TopicInfo) {
-    let asked = found.readers.iter().map(|reader| reader.qos.durability).max();
-    qos.durability = qos.durability.max(asked.unwrap_or_default());
+    let requested = found.readers.iter().map(|reader| reader.qos.durability).max();
+    qos.durability = qos.durability.max(requested.unwrap_or_default());
     let reads = |r| found.readers.iter().any(|end| end.qos.representations().contains(&r));
     if reads(DataRepresentation::Xcdr2) && !reads(DataRepresentation::Xcdr1) {
         qos.data_representation = vec![DataRepresentation::Xcdr2];

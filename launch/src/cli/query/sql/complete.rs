@@ -65,7 +65,7 @@ impl NameCompleter {
         {
             return known.clone();
         }
-        let ask = |sql: &str| -> Vec<Vec<String>> {
+        let query = |sql: &str| -> Vec<Vec<String>> {
             let answer = self.source.answer(sql, false);
             let text =
                 |value: serde_json::Value| plain(value.as_str().unwrap_or_default()).into_owned();
@@ -76,14 +76,15 @@ impl NameCompleter {
             |rows: Vec<Vec<String>>| rows.into_iter().filter_map(|row| row.into_iter().next());
         let columns = "SELECT table_name, column_name FROM information_schema.columns \
                        WHERE table_schema <> 'information_schema'";
-        let columns = ask(columns).into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok());
-        let tables = ask("SHOW TABLES");
+        let columns =
+            query(columns).into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok());
+        let tables = query("SHOW TABLES");
         let rollups = tables.iter().filter(|row| row.get(1).is_some_and(|kind| kind == ROLLUP));
         let known = Names {
             rollups: one(rollups.cloned().collect()).collect(),
             tables: one(tables).collect(),
             columns: columns.map(|[table, column]| (table, column)).collect(),
-            functions: one(ask("SELECT DISTINCT routine_name FROM information_schema.routines"))
+            functions: one(query("SELECT DISTINCT routine_name FROM information_schema.routines"))
                 .collect(),
         };
         kept.insert((Instant::now(), known)).1.clone()

@@ -186,7 +186,7 @@ impl Shell {
         if !about.is_empty() {
             self.latest = Some((about.to_owned(), None));
         }
-        let said = |what: &str, on: bool| {
+        let report_setting = |what: &str, on: bool| {
             output::note(&format!("{what} is {}", if on { "on" } else { "off" }))
         };
         match command {
@@ -197,11 +197,11 @@ impl Shell {
             }
             Command::Expand => {
                 self.expanded = !self.expanded;
-                said("one value in a line", self.expanded);
+                report_setting("one value in a line", self.expanded);
             }
             Command::Timing => {
                 self.timing = !self.timing;
-                said("timing", self.timing);
+                report_setting("timing", self.timing);
             }
             Command::Language { influxql } => {
                 if influxql && matches!(self.source, Source::Server(_)) {

@@ -13,7 +13,7 @@ const DISCOVERY_TIME: Duration = Duration::from_secs(3);
 const MAX_NAMED_TOPICS: usize = 5;
 
 /// The highest durability that is offered or requested.
-fn asked(topic: &TopicInfo) -> Durability {
+fn requested_durability(topic: &TopicInfo) -> Durability {
     let endpoints = topic.writers.iter().chain(&topic.readers);
     endpoints.map(|endpoint| endpoint.qos.durability).max().unwrap_or_default()
 }
@@ -33,8 +33,10 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
     };
     let topics = discovery::looked(&participant, DISCOVERY_TIME, &stop);
     let domain = bus.domain;
-    let durable: Vec<_> =
-        topics.iter().filter(|topic| asked(topic) > Durability::TransientLocal).collect();
+    let durable: Vec<_> = topics
+        .iter()
+        .filter(|topic| requested_durability(topic) > Durability::TransientLocal)
+        .collect();
     if durable.is_empty() {
         let found = format!("no topic of domain {domain} is TRANSIENT or PERSISTENT");
         return Ok(Check::new(name, Verdict::Ok, found, ""));
@@ -42,7 +44,7 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
     let mut names: Vec<_> = durable
         .iter()
         .take(MAX_NAMED_TOPICS)
-        .map(|topic| format!("`{}` ({})", topic.name, asked(topic)))
+        .map(|topic| format!("`{}` ({})", topic.name, requested_durability(topic)))
         .collect();
     if durable.len() > MAX_NAMED_TOPICS {
         names.push(format!("{} more", durable.len() - MAX_NAMED_TOPICS));

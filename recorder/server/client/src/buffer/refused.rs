@@ -1,4 +1,4 @@
-//! `refused.txt`: lines that the server rejected for good, with the reasons.
+//! `refused.txt`: lines that the server rejected permanently, with the reasons.
 //!
 //! Reasons are comments of line protocol, so the file can be corrected and sent again.
 
