@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::TIMEOUT;
+
 /// A child process whose standard output is read line by line; killed when dropped.
 pub struct Child {
     child: std::process::Child,
@@ -60,6 +62,15 @@ impl Child {
                 return line;
             }
         }
+    }
+
+    /// The next line, as JSON.
+    ///
+    /// # Panics
+    /// As [`Child::line`], or it is not JSON.
+    pub fn json_line(&self) -> Value {
+        let line = self.line(TIMEOUT);
+        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"))
     }
 
     /// The next JSON line with this `event`.
@@ -119,6 +130,29 @@ impl Child {
                 waitid(WaitId::Pid(pid), Options::STOPPED | Options::EXITED | Options::NOWAIT).ok();
             }
         }
+    }
+
+    /// Sends a signal and waits for the process to exit.
+    ///
+    /// # Panics
+    /// It fails, or hangs.
+    #[track_caller]
+    pub fn stop(&mut self, signal: i32) {
+        self.signal(signal);
+        let status = self.wait(TIMEOUT);
+        assert!(status.success(), "{} ended with {status}", self.name);
+    }
+
+    /// As [`Child::stop`], and returns the unread output: the JSON summary that a node prints when it exits.
+    ///
+    /// # Panics
+    /// It fails, hangs, or prints no JSON.
+    #[track_caller]
+    pub fn finish(&mut self, signal: i32) -> Value {
+        self.signal(signal);
+        let output = self.rest(TIMEOUT).concat();
+        assert!(self.wait(TIMEOUT).success(), "{}: {output}", self.name);
+        serde_json::from_str(&output).unwrap_or_else(|error| panic!("{error}: {output}"))
     }
 
     /// Closes its standard input.

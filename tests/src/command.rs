@@ -1,10 +1,11 @@
 use std::io::Read;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::tidewire;
+use crate::{text, tidewire};
 
 /// Time after which a command counts as hung.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
@@ -28,6 +29,14 @@ pub struct CommandOutput {
 /// It cannot be started, or hangs.
 pub fn say(args: &[&str]) -> CommandOutput {
     CommandOutput::of(&mut tidewire(args))
+}
+
+/// The rows that an SQL query returns from the recording in `dir`.
+///
+/// # Panics
+/// The query fails.
+pub fn query(dir: &Path, sql: &str) -> Value {
+    say(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
 }
 
 impl CommandOutput {
@@ -86,6 +95,14 @@ impl CommandOutput {
         self
     }
 
+    /// As [`Self::fails`], and asserts that standard error contains each of `words`.
+    ///
+    /// # Panics
+    /// It does not.
+    pub fn fails_with(self, code: i32, words: &[&str]) -> Self {
+        self.fails(code).stderr_contains(words)
+    }
+
     /// Asserts that standard error contains each of these.
     ///
     /// # Panics
@@ -103,6 +120,16 @@ impl CommandOutput {
     /// It is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("no JSON, {error}: {self}"))
+    }
+
+    /// Standard output as one JSON value a line.
+    ///
+    /// # Panics
+    /// A line is not JSON.
+    pub fn json_lines(&self) -> Vec<Value> {
+        let parse =
+            |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {self}"));
+        self.out.lines().map(parse).collect()
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::{Child, TIMEOUT, tidewire, until};
+use crate::{Child, TIMEOUT, tidewire, wait_for};
 
 /// A built-in node with the test as its launcher, which receives its reports and sends it control messages.
 pub struct Launched {
@@ -28,12 +28,7 @@ impl Launched {
         let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &path));
         // The node waits for this line, which confirms that its priority is set.
         child.say("");
-        let mut socket = None;
-        until("the node calls its launcher", || {
-            socket = listener.accept().ok();
-            socket.is_some()
-        });
-        let (socket, _) = socket.unwrap();
+        let (socket, _) = wait_for("the node connects to its launcher", || listener.accept().ok());
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { child, lines: BufReader::new(socket.try_clone().unwrap()).lines(), socket }
     }

@@ -27,8 +27,10 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_bus::{Participant, WriteError};
+
 pub use child::Child;
-pub use command::{CommandOutput, say};
+pub use command::{CommandOutput, query, say};
 pub use datagrams::{Datagrams, rtps_ports};
 pub use disk::SmallDisk;
 pub use help::HelpPage;
@@ -40,7 +42,7 @@ pub use recorders::{CLOCK, Node, Place, SECRET, cluster};
 pub use recording::{EPOCH, Recording, copy, files};
 pub use server::Web;
 pub use slow_link::SlowLink;
-pub use tidewire_skip::free_port;
+pub use tidewire_skip::{free_port, poll};
 
 /// The repository's root.
 pub fn root() -> &'static Path {
@@ -72,15 +74,60 @@ impl Drop for End<'_> {
     }
 }
 
-/// Waits until `done`.
+/// Waits until `done`. It polls more slowly than [`tidewire_skip::until`], since conditions here often run a command.
+#[track_caller]
+pub fn until(what: &str, mut done: impl FnMut() -> bool) {
+    wait_for(what, || done().then_some(()));
+}
+
+/// As [`until`], for a value.
+#[track_caller]
+pub fn wait_for<T>(what: &str, attempt: impl FnMut() -> Option<T>) -> T {
+    poll(TIMEOUT, Duration::from_millis(50), what, attempt)
+}
+
+/// A temporary directory, removed on drop.
 ///
 /// # Panics
-/// The wait times out.
-pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done() {
-        assert!(Instant::now() < deadline, "gave up waiting until {what}");
-        std::thread::sleep(Duration::from_millis(50));
+/// It cannot be created.
+pub fn scratch() -> tempfile::TempDir {
+    tempfile::tempdir().expect("the temporary directory can be written")
+}
+
+/// A loopback address with a free port.
+pub fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
+
+/// A participant with the default transports.
+///
+/// # Panics
+/// The domain cannot be joined.
+pub fn participant(domain: u16, name: &str) -> Participant {
+    Participant::builder().domain(domain).name(name).build().expect("the domain is joined")
+}
+
+/// The number in an environment variable, if it is set to one.
+pub fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
+/// A size in `/proc/PID/status`, such as `VmHWM`, in KiB; `None` once the process has exited.
+pub fn memory_kib(pid: i32, field: &str) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
+    line.split_whitespace().next()?.parse().ok()
+}
+
+/// Retries a write that times out.
+///
+/// # Panics
+/// It fails for another reason, or still times out after `limit`.
+pub fn retry_write(limit: Duration, write: impl Fn() -> Result<(), WriteError>) {
+    let started = Instant::now();
+    while let Err(error) = write() {
+        assert!(matches!(error, WriteError::Timeout { .. }), "{error}");
+        assert!(started.elapsed() < limit, "still blocked after {limit:?}: {error}");
     }
 }
 

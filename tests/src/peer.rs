@@ -2,7 +2,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::{Child, root};
+use serde_json::Value;
+
+use crate::{Child, CommandOutput, root};
 
 /// Third-party programs that tests talk to: daemons, and the Python programs of `tests/interop`, run with the packages that
 /// `deploy/setup.sh test` installs.
@@ -83,6 +85,14 @@ impl Peer {
         command.env("PYTHONPATH", root().join("deploy"));
         command.arg(folder.join(script)).current_dir(folder).env("PYTHONUNBUFFERED", "1");
         command
+    }
+
+    /// Runs a script to its end, and returns the JSON lines that it prints.
+    ///
+    /// # Panics
+    /// It fails.
+    pub fn run_python(script: &str, args: &[&str]) -> Vec<Value> {
+        CommandOutput::of(Self::python(script).args(args)).succeeds().json_lines()
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Mesh, Namespace, Web, binary, free_port, text, until};
+use crate::{Mesh, Namespace, Web, binary, free_address, free_port, text, wait_for};
 
 pub const SECRET: &str = "of the tests";
 
@@ -28,7 +28,15 @@ pub struct Node<'a> {
     pub web: Option<Web>,
 }
 
-impl Node<'_> {
+impl<'a> Node<'a> {
+    /// Starts `tidewire serve` with these options.
+    pub fn started(host: Option<&'a Namespace>, dir: PathBuf, options: &[&str]) -> Self {
+        let options = options.iter().map(|option| (*option).to_owned()).collect();
+        let mut node = Self { host, dir, options, clock: None, http: String::new(), web: None };
+        node.start();
+        node
+    }
+
     pub fn start(&mut self) {
         let before = std::env::var_os("TIDEWIRE_CLUSTER_FROM").filter(|_| !self.dir.exists());
         let program = before.map_or_else(binary, PathBuf::from);
@@ -56,18 +64,13 @@ impl Node<'_> {
         self.web = None;
     }
 
-    pub fn place(&self) -> Place<'_> {
+    pub fn place(&self) -> Place<'a> {
         Place { host: self.host, http: self.http.clone(), is_up: AtomicBool::new(true) }
     }
 
     /// The single result of a query. A recorder that installs a snapshot from another one is briefly unavailable.
     pub fn ask(&self, query: &str) -> Value {
-        let mut answer = None;
-        until("it answers", || {
-            answer = self.place().ask(query).ok();
-            answer.is_some()
-        });
-        answer.unwrap()
+        wait_for("the query succeeds", || self.place().ask(query).ok())
     }
 
     /// The values of each writer's rows, ascending.
@@ -84,7 +87,7 @@ impl Node<'_> {
     }
 }
 
-/// A recorder's write address. While the recorder is down another program may have its port, so clients do not write to it.
+/// A recorder's HTTP endpoint. While the recorder is down another program may have its port, so clients do not write to it.
 pub struct Place<'a> {
     pub host: Option<&'a Namespace>,
     pub http: String,
@@ -92,6 +95,7 @@ pub struct Place<'a> {
 }
 
 impl Place<'_> {
+    /// Runs `work` in the network namespace of the recorder's host.
     pub fn there<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
         match self.host {
             Some(host) => host.enter(work),
@@ -135,7 +139,7 @@ pub fn cluster<'a>(
 ) -> Vec<Node<'a>> {
     let place = |at: usize| match mesh {
         Some(_) => format!("{}:9001", Mesh::address(at)),
-        None => format!("127.0.0.1:{}", free_port()),
+        None => free_address(),
     };
     let places: Vec<String> = (0..dirs.len()).map(place).collect();
     let mut nodes = Vec::new();
@@ -146,16 +150,8 @@ pub fn cluster<'a>(
         if at > 0 {
             options.extend(["--join", &places[0]]);
         }
-        let mut node = Node {
-            host: mesh.map(|mesh| &mesh.hosts[at]),
-            dir: dirs[at].as_ref().join("recording"),
-            options: options.into_iter().map(str::to_owned).collect(),
-            clock: None,
-            http: String::new(),
-            web: None,
-        };
-        node.start();
-        nodes.push(node);
+        let host = mesh.map(|mesh| &mesh.hosts[at]);
+        nodes.push(Node::started(host, dirs[at].as_ref().join("recording"), &options));
     }
     nodes
 }

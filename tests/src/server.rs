@@ -3,7 +3,6 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::Value;
 use tidewire_bench::tsdb::Client;
 
 use crate::{Child, TIMEOUT, text, tidewire};
@@ -48,8 +47,8 @@ impl Web {
     /// It does not start.
     pub fn start(command: &mut Command) -> Self {
         let server = Child::spawn(command);
-        let first: Value = serde_json::from_str(&server.line(TIMEOUT)).expect("JSON comes first");
-        let http = first["http"].as_str().expect("it says where it listens").to_owned();
+        let first = server.json_line();
+        let http = first["http"].as_str().expect("it prints its address").to_owned();
         Self { server, http }
     }
 
@@ -100,6 +99,31 @@ impl Web {
     pub fn sql(&self, query: &str) -> String {
         let (_, csv) = self.call("POST /api/v1/sql?format=csv", &[], query);
         csv.split_once('\n').map_or(&*csv, |(_, rows)| rows).trim().to_owned()
+    }
+
+    /// The status and body of the response to an SQL query in CSV, over `GET`.
+    pub fn get_csv(http: &str, sql: &str) -> std::io::Result<(u16, String)> {
+        let (status, body) =
+            Self::client(http).get("/api/v1/sql", &[("q", sql), ("format", "csv")])?;
+        Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    }
+
+    /// Writes line protocol.
+    ///
+    /// # Panics
+    /// The server does not accept it.
+    #[track_caller]
+    pub fn write_lines(&self, lines: impl AsRef<[u8]>) {
+        let (status, body) = self.call("POST /write", &[], lines);
+        assert_eq!(status, 204, "{body}");
+    }
+
+    /// Shuts the server down with SIGTERM.
+    ///
+    /// # Panics
+    /// It fails, or hangs.
+    pub fn stop(mut self) {
+        self.server.stop(libc::SIGTERM);
     }
 
     /// Writes line protocol, and returns whether it was accepted.

@@ -1,17 +1,12 @@
-//! Alert rules through the command line: beside Prometheus' Alertmanager, in a launch file, and when they are wrong.
+//! Alert rules through the command line: with Prometheus' Alertmanager, in a launch file, and with errors.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tidewire_bench::tsdb::Client;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_port, say, text, tidewire, until};
-
-fn scratch() -> TempDir {
-    tempfile::tempdir().unwrap()
-}
+use tidewire_tests::{Child, Peer, Web, free_address, query, say, scratch, text, tidewire, until};
 
 fn file(dir: &Path, name: &str, content: &str) -> PathBuf {
     let path = dir.join(name);
@@ -22,7 +17,7 @@ fn file(dir: &Path, name: &str, content: &str) -> PathBuf {
 /// The last value of each site.
 const LAST: &str = "SELECT DISTINCT ON (site) site, celsius FROM pump ORDER BY site, time DESC";
 
-/// An Alertmanager that tells nobody, on a port of its own; nothing where the system has none.
+/// An Alertmanager without receivers, on a free port; `None` if it is not installed.
 fn alertmanager(dir: &Path) -> Option<(Child, Client, String)> {
     let program = Peer::program("prometheus-alertmanager")?;
     if !Path::new("/usr/share/prometheus/alertmanager/default.tmpl").exists() {
@@ -30,7 +25,7 @@ fn alertmanager(dir: &Path) -> Option<(Child, Client, String)> {
         return None;
     }
     let config = file(dir, "am.yaml", "route: {receiver: nobody}\nreceivers: [{name: nobody}]\n");
-    let address = format!("127.0.0.1:{}", free_port());
+    let address = free_address();
     let log = std::fs::File::create(dir.join("am.log")).unwrap();
     let mut command = Command::new(program);
     command
@@ -41,7 +36,7 @@ fn alertmanager(dir: &Path) -> Option<(Child, Client, String)> {
         .stderr(log);
     let child = Child::spawn(&mut command);
     let mut client = Client::new(address.parse().unwrap());
-    until("the Alertmanager answers", || {
+    until("the Alertmanager is ready", || {
         client.get("/-/ready", &[("", ""); 0]).is_ok_and(|(status, _)| status == 200)
     });
     Some((child, client, address))
@@ -53,7 +48,6 @@ fn an_alertmanager_is_told_what_fires_and_what_is_over() {
     let Some((_child, mut manager, address)) = alertmanager(dir.path()) else { return };
     let recording = dir.path().join("plant");
     let web = Web::serve(&recording);
-    let mut client = Web::client(&web.http);
     let rules = format!(
         r#"
 alerts:
@@ -67,22 +61,22 @@ send: {{alertmanager: "http://{address}"}}
 "#
     );
     let wrong = file(dir.path(), "rules.yaml", &rules);
-    say(&["check", text(&wrong)])
-        .fails(1)
-        .stderr_contains(&["rules.yaml:7:30", "`über` cannot name a label"]);
+    say(&["check", text(&wrong)]).fails_with(1, &["rules.yaml:7:30", "`über` cannot name a label"]);
     let rules = file(dir.path(), "rules.yaml", &rules.replace("über", "team"));
 
-    assert!(Web::write(&mut client, r#"pump,site=<b>oslo\ "1" celsius=95.5"#));
+    web.write_lines(r#"pump,site=<b>oslo\ "1" celsius=95.5"#);
     let mut alert =
         Child::spawn(&mut tidewire(&["alert", text(&rules), "-d", text(&recording), "--json"]));
-    let told: Value = serde_json::from_str(&alert.line(TIMEOUT)).unwrap();
+    let told = alert.json_line();
     assert_eq!((&told["state"], &told["rule"]), (&json!("firing"), &json!("pump-hot")), "{told}");
     let mut listed = || -> Value {
         let (status, body) = manager.get("/api/v2/alerts", &[("", ""); 0]).unwrap();
         assert_eq!(status, 200);
         serde_json::from_slice(&body).unwrap()
     };
-    until("it fires there", || listed().as_array().is_some_and(|alerts| alerts.len() == 1));
+    until("the Alertmanager lists the alert", || {
+        listed().as_array().is_some_and(|alerts| alerts.len() == 1)
+    });
     let there = &listed()[0];
     assert_eq!(there["labels"], told["labels"], "{there}");
     assert_eq!(
@@ -93,12 +87,11 @@ send: {{alertmanager: "http://{address}"}}
     assert_eq!(there["fingerprint"], told["id"]);
     assert_eq!(there["status"]["state"], "active");
 
-    assert!(Web::write(&mut client, r#"pump,site=<b>oslo\ "1" celsius=40"#));
-    let told: Value = serde_json::from_str(&alert.line(TIMEOUT)).unwrap();
+    web.write_lines(r#"pump,site=<b>oslo\ "1" celsius=40"#);
+    let told = alert.json_line();
     assert_eq!(told["state"], "resolved", "{told}");
-    until("it is over there", || listed() == json!([]));
-    alert.signal(libc::SIGINT);
-    assert!(alert.wait(TIMEOUT).success());
+    until("the Alertmanager has resolved it", || listed() == json!([]));
+    alert.stop(libc::SIGINT);
 }
 
 #[test]
@@ -106,10 +99,7 @@ fn rules_are_tried_once() {
     let dir = scratch();
     let recording = dir.path().join("plant");
     let web = Web::serve(&recording);
-    assert!(Web::write(
-        &mut Web::client(&web.http),
-        "pump,site=oslo celsius=95\npump,site=bergen celsius=20"
-    ));
+    web.write_lines("pump,site=oslo celsius=95\npump,site=bergen celsius=20");
     let once = |rule: &str, more: &[&str]| {
         let rules = file(dir.path(), "rules.yaml", &format!("alerts:\n  hot:\n    {rule}\n"));
         say(&[&["alert", text(&rules), "-d", text(&recording), "--once"], more].concat())
@@ -126,11 +116,9 @@ fn rules_are_tried_once() {
     assert!(calm.out.contains("nothing would fire"), "{calm}");
     let influxql = "{influxql: SELECT last(celsius) FROM pump GROUP BY site, when: last < 30}";
     assert!(once(influxql, &[]).fails(1).out.contains("site=bergen"));
-    once("{query: SELECT * FROM pmup}", &[])
-        .fails(1)
-        .stderr_contains(&["hot cannot be evaluated", "pump"]);
+    once("{query: SELECT * FROM pmup}", &[]).fails_with(1, &["hot cannot be evaluated", "pump"]);
     let rules = dir.path().join("rules.yaml");
-    say(&["alert", text(&rules), "--once"]).fails(2).stderr_contains(&["-d DIR"]);
+    say(&["alert", text(&rules), "--once"]).fails_with(2, &["-d DIR"]);
 }
 
 #[test]
@@ -159,19 +147,17 @@ alerts:
     let said = say(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).succeeds();
     assert!(said.out.contains("sample counts match"), "{said}");
     let sql = "SELECT point, rule, state, text FROM alert";
-    let rows =
-        say(&["query", "-d", text(&out.join("plant")), "--format", "json", sql]).succeeds().json();
+    let rows = query(&out.join("plant"), sql);
     assert_eq!(rows.as_array().map(Vec::len), Some(1), "{rows}");
     assert_eq!((&rows[0]["point"], &rows[0]["state"]), (&json!("plant/pump"), &json!("FIRING")));
     let log = std::fs::read_to_string(out.join("logs/plant-bell.log")).unwrap();
     assert!(log.contains("firing") && log.contains("plant/pump has sent"), "{log}");
 
-    // Mistakes in the rules are found before anything runs, at their place.
+    // Errors in the rules are reported with their location before anything runs.
     file(dir.path(), "rules.yaml", &rules.replace("when: n > 5", "when: n > > 5"));
-    say(&["check", text(&launch)]).fails(1).stderr_contains(&["rules.yaml:4:15"]);
-    say(&["up", text(&launch), "--for", "1s"]).fails(1).stderr_contains(&["rules.yaml:4:15"]);
+    say(&["check", text(&launch)]).fails_with(1, &["rules.yaml:4:15"]);
+    say(&["up", text(&launch), "--for", "1s"]).fails_with(1, &["rules.yaml:4:15"]);
     std::fs::remove_file(dir.path().join("rules.yaml")).unwrap();
     say(&["check", text(&launch)])
-        .fails(1)
-        .stderr_contains(&["plant.yaml:4:3", "cannot read the alert rules"]);
+        .fails_with(1, &["plant.yaml:4:3", "cannot read the alert rules"]);
 }

@@ -1,11 +1,11 @@
-//! Every route and every kind of statement against every scope: what is not allowed changes nothing.
+//! Every route and every kind of statement against every token scope: a forbidden request changes nothing.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 use tidewire_tests::{Web, say, text, until};
 
-/// What a request would do.
+/// The permission that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Needs {
     Nothing,
@@ -139,7 +139,7 @@ fn state(web: &Web) -> String {
 fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let web = Web::serve(dir.path());
-    assert_eq!(web.call("POST /write", &[], "cpu,host=a v=1 1\nsecret,host=hidden v=2 1").0, 204);
+    web.write_lines("cpu,host=a v=1 1\nsecret,host=hidden v=2 1");
     assert_eq!(web.call("POST /api/v2/write?bucket=vault", &[], "gold v=1 1").0, 204);
     let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
     for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
@@ -176,7 +176,7 @@ fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
             }
         }
     }
-    // The writes are right ones: a token that may write gets them through.
+    // The write requests are valid: they succeed with a token that may write.
     for (_, request, header, body) in requests.iter().filter(|it| it.0 == Needs::Write) {
         let (status, answer) = web.call(request, &[&tokens[2].0, header], body);
         let is_taken = status < 300 && !answer.contains("\"error\"");

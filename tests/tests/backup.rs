@@ -15,7 +15,7 @@ fn backup(dir: &Path, place: &Path) -> Value {
     say(&["backup", "-d", text(dir), "--to", text(place), "--json"]).succeeds().json()
 }
 
-fn query(dir: &Path, sql: &str) -> String {
+fn query_csv(dir: &Path, sql: &str) -> String {
     let csv = say(&["query", "-d", text(dir), "--format", "csv", sql]).succeeds().out;
     csv.lines().skip(1).collect()
 }
@@ -62,7 +62,7 @@ fn fifty_backups_under_load_each_restore_every_acknowledged_row() {
     for (backup, rows) in made {
         let (id, dir) = (backup["id"].as_str().unwrap(), scratch.path().join("restored"));
         say(&["restore", "--from", text(&place), "--id", id, "-d", text(&dir)]).succeeds();
-        let found = query(&dir, &format!("SELECT count(*), sum(n) FROM load WHERE n < {rows}"));
+        let found = query_csv(&dir, &format!("SELECT count(*), sum(n) FROM load WHERE n < {rows}"));
         assert_eq!(found, format!("{rows},{}", rows * (rows - 1) / 2), "{id}");
         std::fs::remove_dir_all(dir).unwrap();
     }
@@ -70,12 +70,11 @@ fn fifty_backups_under_load_each_restore_every_acknowledged_row() {
 
 /// A closed recording with 5,000 rows.
 fn record(dir: &Path) {
-    let mut web = Web::serve(dir);
+    let web = Web::serve(dir);
     let lines: String =
         (0..5_000).map(|row| format!("load v={} {row}\n", rand::random::<f64>())).collect();
-    assert_eq!(web.call("POST /write", &[], lines).0, 204);
-    web.server.signal(libc::SIGTERM);
-    assert!(web.server.wait(TIMEOUT).success());
+    web.write_lines(lines);
+    web.stop();
 }
 
 #[test]
@@ -104,7 +103,7 @@ fn a_bucket_takes_only_what_it_lacks_and_gives_back_rows_and_tokens() {
     );
     assert_eq!(run(&["restore", "--from", place, "-d", text(&restored)])["id"], second["id"]);
     let sql = "SELECT count(*), min(v), max(v) FROM load";
-    assert_eq!(query(&restored, sql), query(&live, sql));
+    assert_eq!(query_csv(&restored, sql), query_csv(&live, sql));
     assert!(say(&["token", "list", "-d", text(&restored)]).succeeds().out.contains("grafana"));
 }
 
@@ -114,9 +113,7 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     let [live, place, restored] = ["live", "backups", "restored"].map(|it| scratch.path().join(it));
     record(&live);
     backup(&live, &place);
-    say(&["restore", "--from", text(&place), "-d", text(&live)])
-        .fails(1)
-        .stderr_contains(&[text(&live)]);
+    say(&["restore", "--from", text(&place), "-d", text(&live)]).fails_with(1, &[text(&live)]);
     let link = scratch.path().join("link");
     std::os::unix::fs::symlink(&live, &link).unwrap();
     say(&["backup", "-d", text(&live), "--to", text(&link.join("inner"))]).fails(1);
@@ -132,7 +129,7 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
         std::fs::write(&file, whole).unwrap();
     }
     say(&["restore", "--from", text(&place), "-d", text(&restored)]).succeeds();
-    assert_eq!(query(&restored, "SELECT count(*) FROM load"), "5000");
+    assert_eq!(query_csv(&restored, "SELECT count(*) FROM load"), "5000");
 }
 
 #[test]
@@ -140,12 +137,9 @@ fn a_backup_names_a_damaged_journal() {
     let scratch = tempfile::tempdir().unwrap();
     let [live, place] = ["live", "backups"].map(|it| scratch.path().join(it));
     let web = Web::serve(&live);
-    (0..10)
-        .for_each(|row| assert_eq!(web.call("POST /write", &[], format!("load v=1 {row}")).0, 204));
+    (0..10).for_each(|row| web.write_lines(format!("load v=1 {row}")));
     drop(web);
     crate::damage::flip(&files(&live.join("journal"))[0]);
-    say(&["backup", "-d", text(&live), "--to", text(&place)])
-        .fails(1)
-        .stderr_contains(&["journal"]);
-    say(&["restore", "--from", text(&place), "--dry-run"]).fails(1).stderr_contains(&["journal"]);
+    say(&["backup", "-d", text(&live), "--to", text(&place)]).fails_with(1, &["journal"]);
+    say(&["restore", "--from", text(&place), "--dry-run"]).fails_with(1, &["journal"]);
 }

@@ -1,4 +1,4 @@
-//! Two sites, two DDS domains, one zenoh network: directly and through a router.
+//! Bridges between two sites with a DDS domain each, over zenoh: directly and through a router.
 
 use std::collections::HashSet;
 use std::process::Command;
@@ -12,7 +12,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
-use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, tidewire, until};
+use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, participant, tidewire, until};
 use tidewire_types::event::Anomaly;
 
 /// A bridge on a thread; stopped and joined when dropped.
@@ -55,10 +55,10 @@ struct Sites {
 impl Sites {
     fn new() -> Self {
         let domains = [free_domain(), free_domain()];
-        let join = |i: usize, name: &str| {
-            Participant::builder().domain(domains[i]).name(name).build().unwrap()
-        };
-        let (plant, exchange) = (join(0, "plant/detector"), join(1, "exchange/detector"));
+        let (plant, exchange) = (
+            participant(domains[0], "plant/detector"),
+            participant(domains[1], "exchange/detector"),
+        );
         Self { plant, exchange }
     }
 
@@ -102,7 +102,7 @@ fn nothing_more(reader: &Reader<Anomaly>) {
 fn the_first_sample_of_a_new_topic_reaches_who_follows_it_elsewhere() {
     let sites = Sites::new();
     let bridges = joined(&sites);
-    until("the sites know each other", || bridges.iter().all(|b| b.stats.sites.lock().len() == 1));
+    until("the bridges connect", || bridges.iter().all(|b| b.stats.sites.lock().len() == 1));
     let _follower = sites.exchange.follow_topics(&["shared*"], &[""; 0]).unwrap();
     let names = ["shared/a", "shared/b", "shared/c"];
     std::thread::scope(|scope| {
@@ -178,7 +178,7 @@ fn clients_meet_at_a_router_and_survive_its_restart() {
     let reader = sites.exchange.reader::<Anomaly>("anomaly", &qos).unwrap();
     let writer = sites.plant.writer::<Anomaly>("anomaly", &qos).unwrap();
     let deadline = Instant::now() + TIMEOUT;
-    // The bridges come back by themselves; until then samples of this kind are not carried.
+    // The bridges reconnect by themselves. Samples written before that are not forwarded.
     for round in 0.. {
         writer.write(&anomaly("plant/after", f64::from(round))).unwrap();
         let got = reader.recv_timeout(Duration::from_millis(300)).unwrap();
@@ -189,7 +189,7 @@ fn clients_meet_at_a_router_and_survive_its_restart() {
     }
 }
 
-/// Four instances are written before the other site comes, which gets the last sample of each.
+/// Writes four instances before the other site connects, and checks that it gets the last sample of each.
 fn late_with_history(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly>, [Bridge; 2]) {
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
     let plant =
@@ -197,11 +197,7 @@ fn late_with_history(sites: &Sites, writer: &Writer<Anomaly>) -> (Reader<Anomaly
     for i in 0..4 {
         writer.write(&anomaly(&format!("plant/pump{i}"), 1.0)).unwrap();
     }
-    let deadline = Instant::now() + TIMEOUT;
-    while plant.stats.taken.load(Ordering::Relaxed) < 4 {
-        assert!(Instant::now() < deadline, "the bridge did not read its own site");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the bridge reads its own site", || plant.stats.taken.load(Ordering::Relaxed) >= 4);
     let exchange =
         Bridge::start(BridgeOptions { connect: vec![endpoint], ..sites.options("exchange") });
     let reader = sites.exchange.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
@@ -286,7 +282,7 @@ fn a_topic_crosses_in_each_representation() {
     assert_eq!(bridges[1].stats.refused.load(Ordering::Relaxed), 0);
 }
 
-/// Bridges of plant and exchange over a link of so many bytes a second.
+/// Connects the bridges of plant and exchange over a link limited to `rate` bytes a second.
 fn joined_over(rate: u64, options: [BridgeOptions; 2]) -> (SlowLink, [Bridge; 2]) {
     let port = free_port();
     let [plant, exchange] = options;
@@ -295,7 +291,7 @@ fn joined_over(rate: u64, options: [BridgeOptions; 2]) -> (SlowLink, [Bridge; 2]
     let link = SlowLink::to(port, rate);
     let exchange = Bridge::start(BridgeOptions { connect: endpoint(link.port()), ..exchange });
     let bridges = [plant, exchange];
-    until("the sites meet", || bridges.iter().all(|one| !one.stats.sites.lock().is_empty()));
+    until("the bridges connect", || bridges.iter().all(|one| !one.stats.sites.lock().is_empty()));
     (link, bridges)
 }
 
@@ -312,8 +308,21 @@ fn large(point: &str, bytes: usize) -> Anomaly {
     Anomaly { model: "m".repeat(bytes), ..anomaly(point, 1.0) }
 }
 
-/// Takes longer than zenoh waits for an answer by default, and than it waits for a link that takes
-/// nothing.
+/// RELIABLE, with writes that block for as long as it takes.
+fn blocking() -> Qos {
+    let max_blocking_time = tidewire_qos::Duration::INFINITE;
+    Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
+}
+
+/// A writer of `news` at the plant that has matched the bridge, and a reader at the exchange.
+fn news(sites: &Sites, qos: &Qos) -> (Reader<Anomaly>, Writer<Anomaly>) {
+    let reader = sites.exchange.reader("news", &Qos::reliable()).unwrap();
+    let writer = sites.plant.writer("news", qos).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    (reader, writer)
+}
+
+/// The transfer takes longer than zenoh's default query timeout, and than its timeout for a congested link.
 #[test]
 fn a_newcomer_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     const INSTANCES: usize = 6000;
@@ -331,7 +340,7 @@ fn a_newcomer_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     let mut points = HashSet::new();
     let (mut said, mut heard) = (0, 0);
     while points.len() < INSTANCES {
-        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the history goes on");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the history continues");
         assert!(points.insert(sample.data.point), "a sample came twice");
         if points.len() % 100 == 0 {
             talker.write(&anomaly("live", f64::from(said))).unwrap();
@@ -372,11 +381,8 @@ fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing
     let stopped =
         Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
     stopped.event("ready", TIMEOUT);
-    // Waits as long as it has to.
-    let patient = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::INFINITE };
-    let patient = Qos { reliability: patient, ..Qos::reliable() };
-    let held = sites.plant.writer::<Anomaly>("held", &patient).unwrap();
-    let free = sites.plant.writer::<Anomaly>("free", &patient).unwrap();
+    let held = sites.plant.writer::<Anomaly>("held", &blocking()).unwrap();
+    let free = sites.plant.writer::<Anomaly>("free", &blocking()).unwrap();
     let reader = sites.exchange.reader::<Anomaly>("free", &Qos::reliable()).unwrap();
     held.wait_for_readers(1, TIMEOUT).unwrap();
     free.wait_for_readers(1, TIMEOUT).unwrap();
@@ -413,16 +419,9 @@ fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
     let here =
         Bridge::start(BridgeOptions { listen: vec![endpoint.clone()], ..sites.options("plant") });
     let domain = sites.exchange.domain().to_string();
-    let there = Child::spawn(&mut tidewire(&[
-        "bridge",
-        "--site",
-        "exchange",
-        "--domain",
-        &domain,
-        "--connect",
-        &endpoint,
-    ]));
-    until("the sites know each other", || !here.stats.sites.lock().is_empty());
+    let args = ["bridge", "--site", "exchange", "--domain", &domain, "--connect", &endpoint];
+    let there = Child::spawn(&mut tidewire(&args));
+    until("the bridges connect", || !here.stats.sites.lock().is_empty());
     let reader = sites.exchange.reader::<Anomaly>("shared", &Qos::reliable()).unwrap();
     let writer = sites.plant.writer::<Anomaly>("shared", &Qos::reliable()).unwrap();
     assert!(writer.wait_for_followers(TIMEOUT));
@@ -430,10 +429,10 @@ fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
         writer.write(&anomaly("p", f64::from(i))).unwrap();
         assert_eq!(take(&reader).score, f64::from(i));
     }
-    // It has told by then what it has written.
+    // By then it has acknowledged what it has written.
     std::thread::sleep(Duration::from_secs(3));
     there.signal(libc::SIGKILL);
-    until("it is gone", || here.stats.sites.lock().is_empty());
+    until("the site is disconnected", || here.stats.sites.lock().is_empty());
     let stats = here.stats.clone();
     drop(here);
     assert_eq!(stats.unsent.load(Ordering::Relaxed), 0);
@@ -443,9 +442,7 @@ fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
 fn what_is_written_while_the_link_is_cut_comes_afterwards() {
     let sites = Sites::new();
     let (link, bridges) = joined_over(256 << 20, everything(&sites));
-    let reader = sites.exchange.reader::<Anomaly>("news", &Qos::reliable()).unwrap();
-    let writer = sites.plant.writer::<Anomaly>("news", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = news(&sites, &Qos::reliable());
     let write = |numbers: std::ops::Range<u32>| {
         numbers.for_each(|i| writer.write(&anomaly("news", f64::from(i))).unwrap());
     };
@@ -466,16 +463,12 @@ fn what_is_written_while_the_link_is_cut_comes_afterwards() {
     assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
 }
 
-/// The sites find out after ten seconds that nothing comes any more.
+/// The bridges detect a silent link after ten seconds.
 #[test]
 fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
     let sites = Sites::new();
     let (link, _bridges) = joined_over(256 << 20, everything(&sites));
-    let reader = sites.exchange.reader::<Anomaly>("news", &Qos::reliable()).unwrap();
-    let patient = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::INFINITE };
-    let patient = Qos { reliability: patient, ..Qos::reliable() };
-    let writer = sites.plant.writer::<Anomaly>("news", &patient).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = news(&sites, &blocking());
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
     link.stall(true);
@@ -485,7 +478,7 @@ fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
     });
     std::thread::sleep(Duration::from_secs(12));
     link.stall(false);
-    until("the link is seen to be given up", || link.breaks() > 0);
+    until("the stalled connection is closed", || link.breaks() > 0);
     (1..100).for_each(|i| assert_eq!(take(&reader).score, f64::from(i)));
     nothing_more(&reader);
 }
@@ -494,9 +487,7 @@ fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
 fn a_bridge_that_is_started_anew_says_what_the_last_one_had_not_written() {
     let sites = Sites::new();
     let (link, [plant, exchange]) = joined_over(256 << 20, everything(&sites));
-    let reader = sites.exchange.reader::<Anomaly>("news", &Qos::reliable()).unwrap();
-    let writer = sites.plant.writer::<Anomaly>("news", &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = news(&sites, &Qos::reliable());
     writer.write(&anomaly("news", 0.0)).unwrap();
     take(&reader);
     drop(exchange);

@@ -1,28 +1,26 @@
-//! The shared memory of a topic, as `tidewire topic info` tells it.
+//! The shared memory of a topic, as `tidewire topic info` reports it.
 
 use std::time::Duration;
 
 use serde_json::Value;
-use tidewire_bus::{Participant, testing};
+use tidewire_bus::testing;
 use tidewire_qos::Qos;
-use tidewire_tests::tidewire;
+use tidewire_tests::{participant, say};
 use tidewire_types::bench::Block64K;
 
 fn info(domain: u16, more: &[&str]) -> String {
     let domain = domain.to_string();
     let args = [&["topic", "info", "blocks", "--domain", &domain][..], more].concat();
-    let output = tidewire(&args).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    say(&args).succeeds().out
 }
 
 #[test]
 fn reserved_and_used_memory_of_each_writer_are_told() {
     let domain = testing::free_domain();
-    let bus = Participant::builder().domain(domain).name("plant/camera").build().unwrap();
+    let bus = participant(domain, "plant/camera");
     let writer = bus.writer::<Block64K>("blocks", &Qos::reliable()).unwrap();
     let told: Value = serde_json::from_str(&info(domain, &["--json"])).unwrap();
-    assert_eq!(told["shared_memory"]["segments"], Value::Array(Vec::new()), "nobody reads");
+    assert_eq!(told["shared_memory"]["segments"], Value::Array(Vec::new()), "there is no reader");
 
     let reader = bus.reader::<Block64K>("blocks", &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, Duration::from_secs(30)).unwrap();

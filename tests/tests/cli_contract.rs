@@ -12,19 +12,16 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidewire_bus::testing::free_domain;
-use tidewire_bus::{Change, InstanceState, Participant, RawTopic, Sample};
+use tidewire_bus::{Change, InstanceState, RawTopic, Sample};
 use tidewire_idl::TypeSupport;
 use tidewire_qos::{Durability, Qos};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, CommandOutput, EPOCH, HelpPage, Recording, TIMEOUT, binary, say, text, tidewire, until,
+    Child, CommandOutput, EPOCH, HelpPage, Recording, TIMEOUT, binary, participant, say, scratch,
+    text, tidewire, until,
 };
 use tidewire_types::event::{Health, Log};
 use tidewire_types::sensor::{Temperature, Vibration};
-
-fn scratch() -> TempDir {
-    tempfile::tempdir().unwrap()
-}
 
 /// Half a second of two topics: 100 vibrations, one each 5 ms, and 10 temperatures, each 50 ms.
 fn recording(dir: &TempDir) -> PathBuf {
@@ -149,7 +146,7 @@ fn doctor_says_of_each_thing_whether_it_works_and_how_to_mend_it() {
     let checks = checks.as_array().unwrap();
     let names: Vec<_> = checks.iter().filter_map(|check| check["name"].as_str()).collect();
     for name in ["multicast", "socket buffers", "shared memory", "durability", "disk", "viewer"] {
-        assert!(names.contains(&name), "{name} is not looked at: {names:?}");
+        assert!(names.contains(&name), "{name} is not checked: {names:?}");
     }
     for check in checks {
         let verdict = check["verdict"].as_str().unwrap();
@@ -171,16 +168,15 @@ fn a_bench_prints_one_json_line_per_figure() {
     let args = ["bench", "store", "--json", "--samples", "2000", "--dir", text(dir.path())];
     let said = say(&args).succeeds();
     assert!(said.out.lines().count() >= 2, "{said}");
-    for line in said.out.lines() {
-        let figure: Value = serde_json::from_str(line).unwrap();
+    for figure in said.json_lines() {
         let keys: Vec<_> = figure.as_object().unwrap().keys().map(String::as_str).collect();
         let known = ["name", "unit", "ours", "peer", "theirs", "ratio", "ratio_range"];
-        assert_eq!(keys, known, "{line}");
+        assert_eq!(keys, known, "{figure}");
         let number = |value: &Value| value.as_f64().unwrap();
-        assert!(number(&figure["ours"]) > 0.0 && number(&figure["theirs"]) > 0.0, "{line}");
+        assert!(number(&figure["ours"]) > 0.0 && number(&figure["theirs"]) > 0.0, "{figure}");
         let range = figure["ratio_range"].as_array().unwrap();
         let [low, ratio, high] = [&range[0], &figure["ratio"], &range[1]].map(number);
-        assert!(0.0 < low && low <= ratio && ratio <= high, "{line}");
+        assert!(0.0 < low && low <= ratio && ratio <= high, "{figure}");
     }
 }
 
@@ -205,9 +201,7 @@ fn a_launch_file_is_drawn_in_two_languages_and_told_in_json() {
     assert!(!blind.contains("viewer"), "{blind}");
     let graph = say(&["graph", "launch/demo.yaml", "--json"]).succeeds().json();
     assert_eq!(graph["nodes"].as_array().map(Vec::len), Some(12), "{graph}");
-    say(&["graph", "launch/demo.yaml", "--format", "png"])
-        .fails(2)
-        .stderr_contains(&["mermaid", "dot"]);
+    say(&["graph", "launch/demo.yaml", "--format", "png"]).fails_with(2, &["mermaid", "dot"]);
 }
 
 #[test]
@@ -222,7 +216,7 @@ fn the_commands_to_try_next_work_as_printed() {
            pump: {{kind: pump, needs: recorder, params: {{faults: {{kinds: []}}}}}}\n"
     );
     std::fs::write(&file, yaml).unwrap();
-    // A folder as people have them.
+    // A directory name with a space.
     let out = dir.path().join("my recordings");
     let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
     assert!(said.out.contains("sample counts match"), "{said}");
@@ -237,8 +231,7 @@ fn the_commands_to_try_next_work_as_printed() {
     let table = CommandOutput::of(&mut shell_of(commands[0])).succeeds();
     assert!(table.out.contains("  pump  "), "{table}");
     CommandOutput::of(&mut shell_of(commands[1])).succeeds();
-    // A viewer stays until it is closed. Which viewer is this machine's affair; ask for none that
-    // needs a screen.
+    // A viewer runs until it is closed. The default viewer depends on the machine, so request one that needs no screen.
     let mut view = shell_of(&format!("exec {} --web", commands[2]));
     let log = dir.path().join("view.log");
     view.stderr(std::fs::File::create(&log).unwrap());
@@ -254,7 +247,7 @@ fn the_commands_to_try_next_work_as_printed() {
     assert!(view.wait(TIMEOUT).success(), "{}", told());
 }
 
-/// A command line in a shell that finds the binary, as the one who reads it would run it.
+/// A command line in a shell that has the binary on its `PATH`, as a user would run it.
 fn shell_of(line: &str) -> Command {
     let folder = binary().parent().unwrap().to_owned();
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -277,9 +270,7 @@ fn a_recording_is_saved_as_a_rerun_file() {
         assert!(found, "{name} is not in the file of {} bytes", bytes.len());
     }
     let nowhere = text(dir.path()).to_owned() + "/no/such/folder/f.rrd";
-    say(&["view", "-d", text(&recording), "--save", &nowhere])
-        .fails(1)
-        .stderr_contains(&["/no/such/folder"]);
+    say(&["view", "-d", text(&recording), "--save", &nowhere]).fails_with(1, &["/no/such/folder"]);
 }
 
 // --- topics ------------------------------------------------------------------------------------
@@ -290,14 +281,13 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let number = free_domain().to_string();
     let pump =
         ["sim", "pump", "--point", "plant/p", "--faults", "none", "--json", "--domain", &number];
-    let pump = Child::spawn(&mut tidewire(&pump));
+    let mut pump = Child::spawn(&mut tidewire(&pump));
     let on = |command: &[&str], more: &[&str]| {
         say(&[command, more, &["--json", "--domain", &number]].concat()).succeeds()
     };
-    let echo = on(&["topic", "echo", "temperature"], &["-n", "3"]).out;
+    let echo = on(&["topic", "echo", "temperature"], &["-n", "3"]);
     let mut sequences = Vec::new();
-    for line in echo.lines() {
-        let line: Value = serde_json::from_str(line).unwrap();
+    for line in echo.json_lines() {
         assert_eq!(
             (&line["point"], &line["state"]),
             (&json!("plant/p"), &json!("alive")),
@@ -316,8 +306,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     assert_eq!(echo.lines().count(), 3, "{echo}");
     let none = ["--filter", "celsius < -300", "--timeout", "5s", "--domain", &number];
     say(&[&["topic", "echo", "temperature"][..], &none].concat())
-        .fails(1)
-        .stderr_contains(&["no sample on `temperature` passes the filter", "kept"]);
+        .fails_with(1, &["no sample on `temperature` passes the filter", "kept"]);
 
     let list = on(&["topic", "list"], &[]).json();
     let vibration = list.as_array().unwrap().iter().find(|t| t["topic"] == "vibration").unwrap();
@@ -337,11 +326,8 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let us = |key: &str| delay[key].as_f64().unwrap_or_else(|| panic!("{key}: {delay}"));
     assert!(us("delay_us_min") <= us("delay_us_p50") && us("delay_us_p50") <= us("delay_us_max"));
     assert_eq!(delay["same_clock"], true, "{delay}");
-    let all = on(&["topic", "hz", "vibration", "temp*"], &["--for", "3s"]).out;
-    let names: Vec<Value> = all
-        .lines()
-        .map(|line| serde_json::from_str::<Value>(line).unwrap()["topic"].clone())
-        .collect();
+    let all = on(&["topic", "hz", "vibration", "temp*"], &["--for", "3s"]);
+    let names: Vec<Value> = all.json_lines().iter().map(|line| line["topic"].clone()).collect();
     assert_eq!(names, [json!("temperature"), json!("vibration")], "{all}");
     for tool in ["hz", "bw", "delay"] {
         let table = say(&["topic", tool, "vibration", "--for", "300ms", "--domain", &number])
@@ -353,7 +339,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let out = dir.path().join("recording");
     let books = on(&["record", "vibration", "-o", text(&out)], &["--for", "1s"]).json();
     let topics = books["topics"].as_object().unwrap();
-    assert_eq!(topics.keys().collect::<Vec<_>>(), ["vibration"], "only what was asked for");
+    assert_eq!(topics.keys().collect::<Vec<_>>(), ["vibration"], "only the requested topic");
     assert_eq!(topics["vibration"]["recorded"], topics["vibration"]["received"]);
     let part = dir.path().join("part");
     let filter = "vibration:=x > 0";
@@ -373,7 +359,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
         say(&["query", "-d", text(&out), "--format", "csv", "SELECT count(*) FROM vibration"]);
     let count: u64 = count.succeeds().out.lines().nth(1).unwrap().parse().unwrap();
     assert_eq!(topics["vibration"]["recorded"], count);
-    let pump = finish(pump);
+    let pump = pump.finish(libc::SIGINT);
     assert!(pump["topics"]["vibration"]["written"].as_u64() >= Some(count), "{pump}");
 }
 
@@ -381,13 +367,13 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
 fn what_is_published_arrives_as_it_was_given() {
     let domain = free_domain();
     let number = domain.to_string();
-    let bus = Participant::builder().domain(domain).name("reader").build().unwrap();
+    let bus = participant(domain, "reader");
     let reader = bus.reader::<Temperature>("t", &Qos::event()).unwrap();
     let publish = |more: &[&str]| {
         let args = ["topic", "pub", "t", "tidewire::sensor::Temperature"];
         tidewire(&[&args, more, &["--timeout", "30s", "--json", "--domain", &number]].concat())
     };
-    // What comes until the child has ended: a writer that ends waits for its readers, not for ever.
+    // Reads while the child runs: an exiting writer waits for its readers only for a limited time.
     let hear = |mut child: Child, count: usize| {
         let deadline = Instant::now() + TIMEOUT;
         let mut heard = Vec::new();
@@ -426,8 +412,7 @@ fn what_is_published_arrives_as_it_was_given() {
 
     let nobody = ["topic", "pub", "tt", "tidewire::sensor::Temperature", "{}", "--once"];
     say(&[&nobody[..], &["--timeout", "5s", "--domain", &number]].concat())
-        .fails(1)
-        .stderr_contains(&["no reader for topic `tt`", "did you mean `t`?"]);
+        .fails_with(1, &["no reader for topic `tt`", "did you mean `t`?"]);
     // Each waits for the other: the reader for a writer, the writer for a reader.
     let echo = ["topic", "echo", "later", "-n", "1", "--json", "--domain", &number];
     let mut echo = Child::spawn(&mut tidewire(&echo));
@@ -442,7 +427,7 @@ fn what_is_published_arrives_as_it_was_given() {
 fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     let domain = free_domain();
     let number = domain.to_string();
-    let join = |name| Participant::builder().domain(domain).name(name).build().unwrap();
+    let join = |name| participant(domain, name);
     let (pump, display) = (join("plant/pump1"), join("plant/display"));
     let topic = RawTopic::new("vibration", "tidewire::sensor::Vibration", true);
     let _writer = pump.raw_writer(&topic, &Qos::sensor_data()).unwrap();
@@ -473,15 +458,15 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     drop(strict);
     let said = say(&["why", "rt/state", "--domain", &number]).fails(1).out;
     assert!(said.contains("it has no writer"), "{said}");
-    say(&["why", "state", "--domain", &number]).fails(1).stderr_contains(&["there is `rt/state`"]);
-    say(&["why", "vibratoin", "--domain", &number]).fails(1).stderr_contains(&["`vibration`?"]);
+    say(&["why", "state", "--domain", &number]).fails_with(1, &["there is `rt/state`"]);
+    say(&["why", "vibratoin", "--domain", &number]).fails_with(1, &["`vibration`?"]);
 
     let node =
         |name: &str, writers: u32| json!({ "node": name, "writers": writers, "vendor": "RustDDS" });
     let wanted = [node("plant/display", 0), node("plant/pump1", 1)];
-    // The vendor is told by discovery, which may take longer than the tool looks.
+    // The vendor comes from discovery, which may take longer than the tool waits.
     let mut nodes = Value::Null;
-    until("both nodes are told of with their vendor", || {
+    until("both nodes are listed with their vendor", || {
         nodes = ask(&["node", "list"]).succeeds().json();
         let told = nodes.as_array().unwrap().iter();
         let told = told
@@ -495,9 +480,7 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     let prefix = nodes[1]["prefix"].as_str().unwrap();
     let node = ask(&["node", "info", prefix]).succeeds().json();
     assert_eq!(node["writers"][0]["topic"], "vibration", "{node}");
-    ask(&["node", "info", "plant/pump9"])
-        .fails(1)
-        .stderr_contains(&["`plant/pump9`", "plant/pump1"]);
+    ask(&["node", "info", "plant/pump9"]).fails_with(1, &["`plant/pump9`", "plant/pump1"]);
 }
 
 #[test]
@@ -514,12 +497,12 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     let quiet = doctor();
     assert_eq!(quiet["verdict"], "ok", "{quiet}");
 
-    let plant = Participant::builder().domain(domain).name("plant").build().unwrap();
+    let plant = participant(domain, "plant");
     let durable = |durability| Qos { durability, ..Qos::reliable() };
     let topic = |name: &str| RawTopic::new(name, "tidewire::sensor::Vibration", true);
     let level = plant.raw_writer(&topic("level"), &durable(Durability::Transient)).unwrap();
     let _display = plant.raw_reader(&topic("level"), &durable(Durability::Transient)).unwrap();
-    // Kept by the writer itself: nobody is missing.
+    // The writer keeps this history itself, so it needs no durability service.
     let _kept = plant.raw_writer(&topic("kept"), &durable(Durability::TransientLocal)).unwrap();
     let unserved = doctor();
     assert_eq!(unserved["verdict"], "warn", "{unserved}");
@@ -537,9 +520,9 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     let dir = scratch();
     let out = dir.path().join("recording");
     let record = ["record", "-o", text(&out), "--durable", "--json", "--domain", &number];
-    let service = Child::spawn(&mut tidewire(&record));
+    let mut service = Child::spawn(&mut tidewire(&record));
     until("the service comes", || !plant.durability_services().is_empty());
-    // Each is a participant of its own, and may look for less time than discovery takes.
+    // Each command is a new participant, and may exit before discovery is complete.
     until("the doctor finds the service", || doctor()["verdict"] == "ok");
     let served = doctor();
     assert!(served["found"].as_str().unwrap().contains("`level` (TRANSIENT)"), "{served}");
@@ -547,15 +530,7 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
         until("the service is found", || ask(command)["unserved"].is_null());
     }
     drop(level);
-    finish(service);
-}
-
-/// Ends a node the way a person does and returns the JSON it ends with.
-fn finish(mut child: Child) -> Value {
-    child.signal(libc::SIGINT);
-    let lines = child.rest(TIMEOUT).concat();
-    assert!(child.wait(TIMEOUT).success(), "{lines}");
-    serde_json::from_str(&lines).unwrap_or_else(|error| panic!("{error}: {lines}"))
+    service.finish(libc::SIGINT);
 }
 
 // --- queries -----------------------------------------------------------------------------------
@@ -623,7 +598,7 @@ struct Listener {
 impl Listener {
     fn new(topic: &str) -> Self {
         let domain = free_domain();
-        let bus = Participant::builder().domain(domain).name("listener").build().unwrap();
+        let bus = participant(domain, "listener");
         let read = |name: &str, type_name: &str| {
             bus.raw_reader(&RawTopic::new(name, type_name, true), &Qos::reliable()).unwrap()
         };
@@ -632,7 +607,7 @@ impl Listener {
         let (send, samples) = channel();
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
-        // A reader takes what comes while it comes: a writer that ends waits a while, not for ever.
+        // Take samples as they arrive: an exiting writer waits for its readers only for a limited time.
         let thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
                 bus.wait(Duration::from_millis(50));
@@ -727,7 +702,7 @@ fn replay_renames_skips_and_keeps_bytes_order_and_time() {
     };
     assert!(bytes(&heard) == bytes(&recorded), "replayed bytes differ from the recorded");
     assert!(heard.iter().zip(&recorded).all(|(a, b)| a.info.key == b.info.key), "keys differ");
-    // Stamped anew, never ahead of the recorded rhythm.
+    // Samples get new timestamps, and are never played ahead of the recorded timing.
     assert!(heard.iter().all(|sample| sample.info.source_time >= begun));
     let elapsed = summary["elapsed_ns"].as_i64().unwrap();
     assert!(elapsed >= 99 * 5_000_000 / 5, "played in {elapsed} ns, faster than five times");
@@ -753,11 +728,11 @@ fn replay_loops_until_it_is_interrupted() {
     let on = Listener::new("vibration");
     let args = ["replay", text(&recording), "--loop", "--rate", "20", "--json"];
     let args = [&args[..], &["--domain", &on.number]].concat();
-    let replay = Child::spawn(&mut tidewire(&args));
+    let mut replay = Child::spawn(&mut tidewire(&args));
     for heard in 0..250 {
         assert!(on.samples.recv_timeout(TIMEOUT).is_ok(), "only {heard} samples");
     }
-    let summary = finish(replay);
+    let summary = replay.finish(libc::SIGINT);
     assert!(summary["rounds"].as_u64() >= Some(3), "{summary}");
     assert!(summary["samples"].as_u64() >= Some(250), "{summary}");
 }

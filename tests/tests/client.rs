@@ -1,4 +1,4 @@
-//! Points on their way to a server elsewhere: the client crate, `tidewire write`, `tidewire ingress --server`.
+//! Writing to a remote server with store-and-forward: the client crate, `tidewire write`, `tidewire ingress --server`.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -9,21 +9,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions};
 use tidewire_tests::{
-    Child, CommandOutput, SmallDisk, TIMEOUT, Web, free_port, say, text, tidewire, until,
+    Child, CommandOutput, SmallDisk, TIMEOUT, Web, free_address, query, say, scratch, text,
+    tidewire, until,
 };
 
 const WRITERS: usize = 10;
-
-fn scratch() -> TempDir {
-    tempfile::tempdir().unwrap()
-}
-
-fn address() -> String {
-    format!("127.0.0.1:{}", free_port())
-}
 
 fn open(dir: &Path, http: &str) -> Buffer {
     let server = format!("http://{http}");
@@ -32,18 +24,13 @@ fn open(dir: &Path, http: &str) -> Buffer {
     Buffer::open(dir, client, BufferOptions { gather, ..BufferOptions::default() }).unwrap()
 }
 
-/// Runs a statement on the recording in a folder.
-fn ask(dir: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
-}
-
 /// A writer's line, with a time and without one.
 fn lines(writer: usize, number: u64) -> String {
     let time = 1_700_000_000_000_000_000 + number * 1_000;
     format!("timed,writer={writer} n={number}i {time}\nuntimed,writer={writer},n={number} one=1i\n")
 }
 
-/// The client that is killed, see the next test: ten threads push, and say which lines were taken.
+/// The child process of the next test: ten threads push lines, and print those that the buffer accepted.
 #[test]
 fn pushes_until_it_is_killed() {
     let Some(dir) = std::env::var_os("TIDEWIRE_TEST_BUFFER") else { return };
@@ -66,9 +53,9 @@ fn pushes_until_it_is_killed() {
 
 #[test]
 fn whoever_is_killed_every_line_is_there_once() {
-    let (dir, http) = (scratch(), address());
+    let (dir, http) = (scratch(), free_address());
     let (recording, waiting) = (dir.path().join("plant"), dir.path().join("waiting"));
-    // What each writer was told is taken, and where its next life begins.
+    // The acknowledged lines of each writer, and the number at which the next process starts.
     let (mut pushed, mut begin) = (BTreeMap::<usize, Vec<u64>>::new(), 0);
     let mut server = None;
     for round in 0..6 {
@@ -97,7 +84,7 @@ fn whoever_is_killed_every_line_is_there_once() {
                 heard > count
             });
         };
-        // Away, there, away again; in each second round the client ends while the server is there.
+        // The server is down, up, and down again. In every second round the client is killed while the server is up.
         more(200);
         let web = server.take().unwrap_or_else(|| Web::serve_at(&recording, &http));
         more(600 + 300 * round);
@@ -119,7 +106,7 @@ fn whoever_is_killed_every_line_is_there_once() {
     for (table, number) in [("timed", "n"), ("untimed", "CAST(n AS BIGINT)")] {
         let sql = format!("SELECT CAST(writer AS BIGINT) AS writer, {number} AS n FROM {table}");
         let mut found = BTreeMap::<usize, Vec<u64>>::new();
-        for row in ask(&recording, &sql).as_array().unwrap() {
+        for row in query(&recording, &sql).as_array().unwrap() {
             let writer = row["writer"].as_u64().unwrap() as usize;
             found.entry(writer).or_default().push(row["n"].as_u64().unwrap());
         }
@@ -128,41 +115,30 @@ fn whoever_is_killed_every_line_is_there_once() {
             numbers.sort_unstable();
             assert!(
                 numbers.windows(2).all(|pair| pair[0] < pair[1]),
-                "{table}: {writer} has doubles"
+                "{table}: {writer} has duplicates"
             );
             let missing = pushed[writer].iter().filter(|n| numbers.binary_search(n).is_err());
             assert_eq!(missing.count(), 0, "{table}: lines of {writer} are missing");
         }
-        // Of each writer and life one more may have been taken, which nobody heard of.
+        // Each writer of each process may have pushed one more line that it did not live to print.
         assert!(
             (told..=told + 6 * WRITERS).contains(&all),
-            "{table}: {told} were told, {all} are there"
+            "{table}: {told} were acknowledged, {all} are there"
         );
     }
 }
 
 #[test]
 fn an_ingress_keeps_lines_until_the_server_is_there() {
-    let (dir, http) = (scratch(), address());
+    let (dir, http) = (scratch(), free_address());
     let at = |name: &str| dir.path().join(name);
     let (socket, log) = (at("lines"), at("log"));
     let listen = format!("line+unix://{}", socket.display());
     let server = format!("http://{http}");
     let run = || {
-        let mut ingress = tidewire(&[
-            "ingress",
-            "--json",
-            "--listen",
-            &listen,
-            "--listen",
-            "line+udp://127.0.0.1:0",
-            "--server",
-            &server,
-            "--db",
-            "plant",
-            "--buffer",
-            text(&at("waiting")),
-        ]);
+        let mut ingress = tidewire(&["ingress", "--json", "--listen", &listen]);
+        ingress.args(["--listen", "line+udp://127.0.0.1:0", "--server", &server]);
+        ingress.args(["--db", "plant", "--buffer", text(&at("waiting"))]);
         let ingress = Child::spawn(ingress.stderr(std::fs::File::create(&log).unwrap()));
         until("it listens", || UnixStream::connect(&socket).is_ok());
         ingress
@@ -175,19 +151,13 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
         client.read_to_string(&mut said).unwrap();
         said
     };
-    let finish = |mut ingress: Child| -> Value {
-        ingress.signal(libc::SIGINT);
-        let end = ingress.rest(TIMEOUT).concat();
-        assert!(ingress.wait(TIMEOUT).success(), "{end}");
-        serde_json::from_str(&end).unwrap()
-    };
-    let ingress = run();
+    let mut ingress = run();
     assert_eq!(write("pump,site=oslo flow=1 1000000000\npump flow=2 2000000000\n"), "");
     assert!(write("pump flow=\n").starts_with("error: line 1: column 11:"));
-    until("it says that the server is away", || {
+    until("it reports that the server is unreachable", || {
         std::fs::read_to_string(&log).unwrap().contains("connection refused")
     });
-    let end = finish(ingress);
+    let end = ingress.finish(libc::SIGINT);
     let server = &end["details"]["server"];
     assert_eq!((&server["waiting_lines"], &server["sent_lines"]), (&json!(2), &json!(0)), "{end}");
     assert!(server["away"]["since"].is_i64(), "{end}");
@@ -195,19 +165,19 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
     assert!(end["topics"].as_object().unwrap().is_empty(), "nothing is for the bus: {end}");
 
     let _web = Web::serve_at(&at("plant"), &http);
-    let ingress = run();
+    let mut ingress = run();
     assert_eq!(write("pump flow=3 3000000000\n"), "");
     let rows = || {
         let info = say(&["info", text(&at("plant")), "--json"]).succeeds().json();
         let tables = info["tables"].as_array().unwrap().iter();
-        // The server's own tables remember what it has got.
+        // The server records what it has received in tables of its own.
         tables
             .filter(|it| it["database"] == "plant")
             .map(|it| it["rows"].clone())
             .collect::<Vec<_>>()
     };
     until("all rows are there", || rows() == [3]);
-    let end = finish(ingress);
+    let end = ingress.finish(libc::SIGINT);
     let server = &end["details"]["server"];
     assert_eq!((&server["waiting_lines"], &server["sent_lines"]), (&json!(0), &json!(3)), "{end}");
 }
@@ -230,9 +200,9 @@ fn files_and_pipes_are_written_and_refusals_are_told() {
     assert!(said.out.contains("2 lines written to http://"), "{said}");
     said.stderr_contains(&["bad.txt:2: column 8: ", "bad.txt:3: `n`: ", "error: 2 lines refused"]);
     let count = "SELECT count(*) AS n FROM pump";
-    assert_eq!(ask(&dir.path().join("plant"), count)[0]["n"], 50_002);
+    assert_eq!(query(&dir.path().join("plant"), count)[0]["n"], 50_002);
 
-    // From a pipe, with a folder: the line that is refused is written down.
+    // From a pipe, with a buffer directory: the refused line is saved there.
     let waiting = dir.path().join("waiting");
     let mut write =
         tidewire(&["write", "--server", &server, "--buffer", text(&waiting), "--stamp"]);
@@ -247,7 +217,7 @@ fn files_and_pipes_are_written_and_refusals_are_told() {
         std::fs::read_to_string(waiting.join("refused.txt")).unwrap().ends_with("\nvalve open=\n")
     );
     let count = "SELECT count(*) AS n FROM valve";
-    assert_eq!(ask(&dir.path().join("plant"), count)[0]["n"], 2, "each has a time of its own");
+    assert_eq!(query(&dir.path().join("plant"), count)[0]["n"], 2, "each has a time of its own");
 }
 
 #[test]
@@ -255,17 +225,7 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
     let dir = scratch();
     let at = |name: &str| dir.path().join(name);
     let mut openssl = Command::new("openssl");
-    openssl.args([
-        "req",
-        "-x509",
-        "-newkey",
-        "rsa:2048",
-        "-nodes",
-        "-days",
-        "2",
-        "-subj",
-        "/CN=localhost",
-    ]);
+    openssl.args("req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=localhost".split(' '));
     openssl.args(["-addext", "subjectAltName=IP:127.0.0.1"]);
     openssl.args(["-addext", "basicConstraints=critical,CA:FALSE"]);
     CommandOutput::of(openssl.arg("-keyout").arg(at("key")).arg("-out").arg(at("cert"))).succeeds();
@@ -285,8 +245,8 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
         let write: Vec<&str> = write.iter().map(String::as_str).collect();
         say(&[&write, more].concat())
     };
-    // Nobody vouches for the certificate but the one who made it.
-    with(&[]).fails(1).stderr_contains(&["certificate", "--ca-file"]);
+    // The certificate is self-signed, so the client does not trust it.
+    with(&[]).fails_with(1, &["certificate", "--ca-file"]);
     let (ca, key, waiting) = (at("cert"), at("token"), at("waiting"));
     let known = ["--ca-file", text(&ca), "--token-file", text(&key)];
     let said = with(&[&known[..], &["--buffer", text(&waiting)]].concat()).fails(1);
@@ -296,11 +256,11 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
     assert!(refused.ends_with("\nprices n=1i 1\n"), "{refused}");
 }
 
-/// A disk that is full holds lines back; they go on when there is room.
+/// A full disk makes pushes fail; they succeed again once there is free space.
 #[test]
 fn a_full_disk_loses_nothing() {
     let Some(disk) = SmallDisk::mount(2) else { return };
-    let (dir, http) = (scratch(), address());
+    let (dir, http) = (scratch(), free_address());
     let buffer = open(&disk.path().join("waiting"), &http);
     buffer.push("pump n=0i 1").unwrap();
     let ballast = disk.fill();
@@ -309,7 +269,7 @@ fn a_full_disk_loses_nothing() {
     let error = error.expect("the disk is full");
     assert!(error.is_full() && error.to_string().contains("free some disk space"), "{error}");
     let before = buffer.status().waiting_lines;
-    // The server takes what is there, although nothing can be written.
+    // The buffered lines are sent, although nothing can be written to the disk.
     let _web = Web::serve_at(&dir.path().join("plant"), &http);
     until("all is sent", || buffer.status().waiting_lines == 0);
     assert_eq!(buffer.status().sent_lines, before);
@@ -320,12 +280,12 @@ fn a_full_disk_loses_nothing() {
 
 #[test]
 fn what_cannot_be_written_now_waits_or_fails() {
-    let (dir, http) = (scratch(), address());
+    let (dir, http) = (scratch(), free_address());
     let (server, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
     let points = dir.path().join("points.txt");
     std::fs::write(&points, "pump n=1i 1\npump n=2i 2\n").unwrap();
     let write = ["write", text(&points), "--server", &server, "--timeout", "100ms"];
-    say(&write).fails(1).stderr_contains(&["connection refused", "--buffer DIR"]);
+    say(&write).fails_with(1, &["connection refused", "--buffer DIR"]);
     let kept = [&write[..], &["--buffer", text(&waiting)]].concat();
     let said = say(&kept).fails(1);
     said.stderr_contains(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);
@@ -333,25 +293,21 @@ fn what_cannot_be_written_now_waits_or_fails() {
     let later = ["write", "/dev/null", "--server", &server, "--buffer", text(&waiting), "--json"];
     assert_eq!(say(&later).succeeds().json()["stored"], 2);
 
-    say(&["write", "/no/such/file", "--server", &server])
-        .fails(1)
-        .stderr_contains(&["/no/such/file"]);
-    say(&["write", text(&points), "--server", &http])
-        .fails(2)
-        .stderr_contains(&["write http://HOST:8080"]);
-    say(&["write", "--drop-oldest"]).fails(2).stderr_contains(&["--buffer"]);
+    say(&["write", "/no/such/file", "--server", &server]).fails_with(1, &["/no/such/file"]);
+    say(&["write", text(&points), "--server", &http]).fails_with(2, &["write http://HOST:8080"]);
+    say(&["write", "--drop-oldest"]).fails_with(2, &["--buffer"]);
 }
 
 #[test]
 fn a_small_folder_takes_large_files_and_drops_their_oldest_lines() {
-    let (dir, http) = (scratch(), address());
+    let (dir, http) = (scratch(), free_address());
     let (server, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
     let points = dir.path().join("points.txt");
     let lines: String = (0..100_000).map(|n| format!("pump n={n}i {n}\n")).collect();
     std::fs::write(&points, lines).unwrap();
     let write = ["write", text(&points), "--server", &server, "--buffer", text(&waiting)];
     let small = ["--buffer-size", "1MB", "--timeout", "100ms", "--json"];
-    say(&[&write[..], &small].concat()).fails(1).stderr_contains(&["all that may (1000000 bytes)"]);
+    say(&[&write[..], &small].concat()).fails_with(1, &["all that may (1000000 bytes)"]);
     std::fs::remove_dir_all(&waiting).unwrap();
     let said = say(&[&write[..], &small, &["--drop-oldest"]].concat()).fails(1);
     let counts: Value = serde_json::from_str(&said.out).unwrap();
@@ -360,7 +316,8 @@ fn a_small_folder_takes_large_files_and_drops_their_oldest_lines() {
     assert!(waits > 10_000 && dropped > 10_000 && waits + dropped == 100_000, "{counts}");
     let _web = Web::serve_at(&dir.path().join("plant"), &http);
     say(&["write", "/dev/null", "--server", &server, "--buffer", text(&waiting)]).succeeds();
-    let newest = ask(&dir.path().join("plant"), "SELECT max(n) AS n, count(*) AS count FROM pump");
+    let newest =
+        query(&dir.path().join("plant"), "SELECT max(n) AS n, count(*) AS count FROM pump");
     assert_eq!((&newest[0]["n"], &newest[0]["count"]), (&json!(99_999), &json!(waits)));
 }
 
@@ -388,5 +345,5 @@ fn a_server_for_lines_is_checked_before_anything_starts() {
     };
     node("server: \"http://plant:8080\", buffer: waiting, drop_oldest: true").succeeds();
     let said: CommandOutput = node("server: \"http://plant:8080\"");
-    said.fails(1).stderr_contains(&["plant.yaml:2:", "`buffer`"]);
+    said.fails_with(1, &["plant.yaml:2:", "`buffer`"]);
 }

@@ -1,9 +1,9 @@
-//! Recorders that keep the same rows: four processes on four hosts, while cables are cut, disks fill up, clocks jump, and
-//! one after the other is killed or stopped. Two of them keep what is old.
+//! Raft replication in a cluster of four recorders on four hosts, under network partitions, full disks, clock jumps, crashes
+//! and pauses. Old volumes have two replicas.
 //!
-//! `TIDEWIRE_CLUSTER_SECONDS=600` makes it last longer, and `TIDEWIRE_CLUSTER_SEED` makes the same plan again.
-//! `TIDEWIRE_CLUSTER_FROM` names the `tidewire` of another release: recorders begin with it, and go on with this one after they
-//! were killed.
+//! `TIDEWIRE_CLUSTER_SECONDS=600` makes the run longer, and `TIDEWIRE_CLUSTER_SEED` repeats a fault schedule.
+//! `TIDEWIRE_CLUSTER_FROM` names the `tidewire` of another release for a rolling upgrade: recorders start with it, and restart
+//! with this one after they were killed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,14 +19,14 @@ use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_tests::{
     CLOCK, CommandOutput, End, Impairment, Mesh, Node, Place, SECRET, SmallDisk, TIMEOUT, Web,
-    cluster, free_port, say, text, tidewire, until,
+    cluster, env_number, free_address, say, text, tidewire, until,
 };
 
-/// Programs that write at the same time.
+/// Concurrent clients.
 const WRITERS: usize = 4;
 
-/// Writes numbered rows to all recorders in turn until told to stop, each until it is safe. The server gives them their
-/// times: a row that counted twice would be there twice. Returns how many there are.
+/// Writes numbered rows until `stop`, and retries each on the next recorder until it is acknowledged. The server assigns the
+/// timestamps, so a write that was applied twice shows as two rows. Returns the number of rows.
 fn writer(
     name: &str,
     places: &[Place],
@@ -38,7 +38,7 @@ fn writer(
         let (key, line) = (format!("{name}-{row}"), format!("load,writer={name} value={row}i"));
         let begun = Instant::now();
         loop {
-            assert!(begun.elapsed() < TIMEOUT, "nobody takes {line}");
+            assert!(begun.elapsed() < TIMEOUT, "no recorder acknowledges {line}");
             at = (at + 1) % places.len();
             if places[at].is_up.load(Ordering::Relaxed) && places[at].write(&key, &line) {
                 break;
@@ -52,10 +52,10 @@ fn writer(
     row
 }
 
-/// Rows from before the others.
+/// Rows with old timestamps.
 const OLD: u64 = 150_000;
 
-/// Writes them, and waits until only two recorders have them.
+/// Writes them, and waits until their volume is on two recorders only.
 fn write_old(nodes: &[Node<'_>]) {
     let mut random = StdRng::seed_from_u64(1);
     let mut line = |row| format!("old value={}i {}\n", random.random::<u32>(), 1_600_000_000 + row);
@@ -72,13 +72,13 @@ fn write_old(nodes: &[Node<'_>]) {
         serde_json::from_slice(&status.unwrap().1).unwrap()
     };
     // Files are written ten seconds after the last row.
-    until("a volume begins", || !status()["volumes"].as_array().unwrap().is_empty());
-    until("two keep what is old", || {
+    until("a volume is created", || !status()["volumes"].as_array().unwrap().is_empty());
+    until("the volume has two replicas", || {
         status()["recorders"].as_array().unwrap().iter().all(|it| it["moving"] == 0)
     });
 }
 
-/// Asks one recorder again and again: what it has shown once, it always shows.
+/// Queries one recorder in a loop, and checks that its reads are monotonic.
 fn reader(place: &Place, stop: &AtomicBool) {
     let mut last = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -99,14 +99,10 @@ fn reader(place: &Place, stop: &AtomicBool) {
     }
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
-}
-
 #[test]
 fn nothing_is_lost_doubled_or_invented_whatever_happens() {
-    let seed = number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
-    let last = Duration::from_secs(number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(20));
+    let seed = env_number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
+    let last = Duration::from_secs(env_number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(20));
     println!("TIDEWIRE_CLUSTER_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let (dirs, disk) = ([(); 3].map(|()| tempfile::tempdir().unwrap()), SmallDisk::mount(256));
@@ -122,11 +118,8 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
         nodes[1].clock = Some(clock.clone());
         nodes[1].start();
     }
-    let places: Vec<Place> = nodes
-        .iter()
-        .map(|node| Place { host: node.host, http: node.http.clone(), is_up: true.into() })
-        .collect();
-    until("the cluster takes rows", || places[2].write("first", "first value=1"));
+    let places: Vec<Place> = nodes.iter().map(Node::place).collect();
+    until("the cluster accepts writes", || places[2].write("first", "first value=1"));
     until("all have joined", || {
         nodes.iter().all(|node| !node.ask("SELECT * FROM first").is_null())
     });
@@ -152,15 +145,15 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
                 |what: &str| println!("{:5.1} s: host {at} {what}", begun.elapsed().as_secs_f64());
             match (random.random_range(0..10), &mesh, &disk) {
                 (0..2, ..) => {
-                    tell("is stopped");
+                    tell("is paused");
                     nodes[at].signal(libc::SIGSTOP);
                     sleep(length);
                     nodes[at].signal(libc::SIGCONT);
                 }
                 (2..5, Some(mesh), _) => {
-                    // To the others, from them, or both.
+                    // A network partition: outbound, inbound, or both.
                     let ways = random.random_range(1..4);
-                    tell(["", "is not heard", "hears nothing", "is alone"][ways]);
+                    tell(["", "cannot send", "cannot receive", "is partitioned"][ways]);
                     let cut = |is_cut| {
                         for other in (0..4).filter(|other| *other != at) {
                             let pairs = [(1, at, other), (2, other, at)];
@@ -209,9 +202,9 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
     for node in &nodes {
         until("every recorder has all rows", || {
             let rows = node.rows();
-            // More than was written never goes away again.
+            // A duplicate never disappears, so fail at once.
             let all: usize = rows.values().map(Vec::len).sum();
-            assert!(all as u64 <= written.iter().sum::<u64>(), "doubled: {rows:?}");
+            assert!(all as u64 <= written.iter().sum::<u64>(), "duplicates: {rows:?}");
             rows == expected
         });
         if std::env::var_os("TIDEWIRE_CLUSTER_FROM").is_none() {
@@ -220,8 +213,7 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
         }
     }
     for mut node in nodes {
-        node.signal(libc::SIGTERM);
-        assert!(node.web.take().unwrap().server.wait(TIMEOUT).success());
+        node.web.take().unwrap().stop();
         say(&["verify", text(&node.dir)]).succeeds();
     }
 }
@@ -235,34 +227,36 @@ fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
     let write = |http: &str, key: &str, line: &str| {
         Place { host: None, http: http.into(), is_up: true.into() }.write(key, line)
     };
-    until("the cluster takes rows", || write(&http[2], "first", "old value=1"));
+    until("the cluster accepts writes", || write(&http[2], "first", "old value=1"));
     until("all have joined", || nodes.iter().all(|node| !node.ask("SELECT * FROM old").is_null()));
     let server = format!("http://{}", http[0]);
     let status = || say(&["cluster", "status", "--json", "--server", &server]);
     let is_known =
         |status: &CommandOutput| status.json()["recorders"].as_array().unwrap().len() == 3;
-    until("all count", || {
+    until("all are voters", || {
         let status = status();
         is_known(&status) && !status.out.contains(r#""votes":false"#)
     });
     status().succeeds();
     nodes[2].kill();
-    assert!(is_known(&status().fails(1)), "one does not answer");
+    assert!(is_known(&status().fails(1)), "one member is unreachable");
     for row in 0..100 {
         let line = format!("load,writer=w value={row}i");
         let key = format!("k{row}");
-        // The one that was killed may have led.
-        until("two of three are enough", || write(&http[row % 2], &key, &line));
-        until("it is known elsewhere, too", || write(&http[(row + 1) % 2], &key, &line));
+        // The killed recorder may have been the leader.
+        until("a quorum of two commits the write", || write(&http[row % 2], &key, &line));
+        until("another recorder acknowledges the retry", || {
+            write(&http[(row + 1) % 2], &key, &line)
+        });
     }
     nodes[0].ask("DROP MEASUREMENT old");
     nodes[1].ask("CREATE DATABASE plant");
-    // Beyond what the third one has: by then there were a few entries.
+    // The log must be purged beyond the few entries that the third recorder has.
     let purged = || {
         let text = std::fs::read(dirs[0].join("recording/cluster/purged.json")).unwrap_or_default();
         serde_json::from_slice::<Value>(&text).ok().and_then(|id| id["index"].as_u64())
     };
-    until("the log that it needs is gone", || {
+    until("the log is purged", || {
         write(&http[0], &format!("{:?}", Instant::now()), "other value=1");
         purged() >= Some(100)
     });
@@ -276,10 +270,7 @@ fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
         assert!(tables.contains("load") && !tables.contains("old"), "{tables}");
         assert!(node.ask("SHOW DATABASES").to_string().contains("plant"));
     }
-    let (status, body) = Web::client(&http[2])
-        .get("/api/v1/sql", &[("q", "SELECT count(*) AS n FROM load"), ("format", "csv")])
-        .unwrap();
-    let body = String::from_utf8_lossy(&body).into_owned();
+    let (status, body) = Web::get_csv(&http[2], "SELECT count(*) AS n FROM load").unwrap();
     assert_eq!((status, body.split_whitespace().last()), (200, Some("100")), "{body}");
 }
 
@@ -288,17 +279,14 @@ fn questions_about_many_rows_are_answered_by_all_and_outlive_each() {
     let dir = tempfile::tempdir().unwrap();
     let dirs = ["n0", "n1", "n2"].map(|name| dir.path().join(name));
     let mut nodes = cluster(None, &dirs, &[]);
-    until("the cluster takes rows", || nodes[2].place().write("first", "other value=1"));
+    until("the cluster accepts writes", || nodes[2].place().write("first", "other value=1"));
     let (parts, rows) = (12, 100_000);
     for part in 0..parts {
         let line = |row: u64| format!("load,host=h{} value={row}i {row}\n", row % 3);
         let lines: String = (part * rows..(part + 1) * rows).map(line).collect();
         assert!(Web::write(&mut Web::client(&nodes[0].http), &lines));
     }
-    let ask = |http: &str, sql: &str| {
-        let answer = Web::client(http).get("/api/v1/sql", &[("q", sql), ("format", "csv")]);
-        answer.map(|(status, body)| (status, String::from_utf8_lossy(&body).into_owned()))
-    };
+    let ask = Web::get_csv;
     let sql = "SELECT host, count(*) AS n, sum(value) AS s FROM load GROUP BY host ORDER BY host";
     let (all, mut expected) = (parts * rows, "host,n,s\n".to_owned());
     for host in 0..3 {
@@ -308,7 +296,7 @@ fn questions_about_many_rows_are_answered_by_all_and_outlive_each() {
     let places: Vec<String> = nodes.iter().map(|node| node.options[3].clone()).collect();
     for node in &nodes {
         until("it has all rows", || ask(&node.http, sql).unwrap() == (200, expected.clone()));
-        until("all take part", || {
+        until("the plan uses all recorders", || {
             let (_, plan) = ask(&node.http, &format!("EXPLAIN {sql}")).unwrap();
             plan.contains("Recorders: ") && places.iter().all(|place| plan.contains(place))
         });
@@ -329,19 +317,8 @@ fn questions_about_many_rows_are_answered_by_all_and_outlive_each() {
 #[test]
 fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     let dir = tempfile::tempdir().unwrap();
-    let place = format!("127.0.0.1:{}", free_port());
-    let start = |name: &str, options: &[&str]| {
-        let mut node = Node {
-            host: None,
-            dir: dir.path().join(name),
-            options: options.iter().map(|text| text.to_string()).collect(),
-            clock: None,
-            http: String::new(),
-            web: None,
-        };
-        node.start();
-        node
-    };
+    let place = free_address();
+    let start = |name: &str, options: &[&str]| Node::started(None, dir.path().join(name), options);
     let first = start("n1", &["--http", "127.0.0.1:0", "--cluster", &place]);
     let mut others = ["n2", "n3"].map(|name| start(name, &["--join", &place]));
     let server = format!("http://{}", first.http);
@@ -350,19 +327,19 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
         let all = status["recorders"].as_array().unwrap().iter().filter(|it| it[is] == value);
         all.map(|it| it["address"].as_str().unwrap().to_owned()).collect()
     };
-    until("three count", || those("votes", true).len() == 3);
+    until("there are three voters", || those("votes", true).len() == 3);
     for node in &others {
-        // Killed now, it could be let into another cluster otherwise.
+        // Otherwise it could join another cluster if it were killed now.
         let known = fs::read(node.dir.join("cluster/node.json")).unwrap();
         let known: Value = serde_json::from_slice(&known).unwrap();
-        assert!(known["cluster"].is_string(), "it counts, and knows where: {known}");
+        assert!(known["cluster"].is_string(), "a voter has stored its cluster id: {known}");
     }
-    until("the last one takes rows", || others[1].place().write("k", "cpu value=1"));
+    until("the last one accepts writes", || others[1].place().write("k", "cpu value=1"));
 
     let add = say(&["cluster", "add", "my n4", "--server", &server]).succeeds().out;
     assert!(add.starts_with("tidewire serve -d 'my n4' --join ") && add.contains(&place), "{add}");
 
-    // It is found again where it was.
+    // A restarted recorder keeps its address.
     let before = those("votes", true);
     others[0].kill();
     others[0].start();
@@ -370,66 +347,58 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     assert_eq!(those("answers", true), before);
 
     let remove = |address: &str| say(&["cluster", "remove", address, "--server", &server]);
-    remove("127.0.0.1:1").fails(1).stderr_contains(&["no recorder at 127.0.0.1:1", &place]);
-    remove(&place).fails(1).stderr_contains(&["stop it first"]);
+    remove("127.0.0.1:1").fails_with(1, &["no recorder at 127.0.0.1:1", &place]);
+    remove(&place).fails_with(1, &["stop it first"]);
     let table = say(&["cluster", "status", "--server", &server]).succeeds().out;
     assert!(table.contains("leads") && table.contains("follows"), "{table}");
     others[1].kill();
-    until("two agree", || remove(&those("answers", false)[0]).code == Some(0));
+    until("the quorum commits the removal", || remove(&those("answers", false)[0]).code == Some(0));
     assert_eq!((those("votes", true).len(), those("answers", false).len()), (2, 0));
     others[1].start();
-    until("it belongs to them again", || those("votes", true).len() == 3);
+    until("it has rejoined", || those("votes", true).len() == 3);
 
     let refused = |options: &[&str]| {
         let mut command = tidewire(&["serve", "-d"]);
         CommandOutput::of(command.args(options).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
     };
-    // One that is wrong about a single other one goes on with the rest; one that is alone is told.
-    let elsewhere = format!("127.0.0.1:{}", free_port());
+    // A recorder continues if only one of its seeds is of another cluster. One whose only seed is gets an error.
+    let elsewhere = free_address();
     let mut stranger = start("elsewhere", &["--http", "127.0.0.1:0", "--cluster", &elsewhere]);
     others[0].kill();
     let join = others[0].options.iter().position(|option| *option == place).unwrap();
     others[0].options[join] = format!("{elsewhere},{place}");
     others[0].start();
-    until("it takes rows", || others[0].place().write("k2", "cpu value=2"));
+    until("it accepts writes", || others[0].place().write("k2", "cpu value=2"));
     stranger.kill();
     refused(&[text(&stranger.dir), "--cluster", &elsewhere, "--join", &place])
-        .fails(1)
-        .stderr_contains(&["belongs to another cluster", "empty folder"]);
-    assert!(others[0].place().write("k3", "cpu value=3"), "it runs on");
+        .fails_with(1, &["belongs to another cluster", "empty folder"]);
+    assert!(others[0].place().write("k3", "cpu value=3"), "it keeps running");
 
-    // A copy would vote as the one that it was copied from.
+    // A copied directory would vote with the identity of the original.
     let copy = dir.path().join("copy");
-    assert!(
-        Command::new("cp")
-            .args(["-r", text(&others[0].dir), text(&copy)])
-            .status()
-            .unwrap()
-            .success()
-    );
+    CommandOutput::of(Command::new("cp").args(["-r", text(&others[0].dir), text(&copy)]))
+        .succeeds();
     refused(&[text(&copy), "--join", &place])
-        .fails(1)
-        .stderr_contains(&["copy of that of the recorder at", "empty folder"]);
-    // One that has lost its disk does not find itself.
-    let lost = format!("127.0.0.1:{}", free_port());
+        .fails_with(1, &["copy of that of the recorder at", "empty folder"]);
+    // A recorder that has lost its disk cannot join through itself.
+    let lost = free_address();
     refused(&[text(&dir.path().join("lost")), "--cluster", &lost, "--join", &lost])
-        .fails(1)
-        .stderr_contains(&["is this recorder itself"]);
+        .fails_with(1, &["is this recorder itself"]);
 
-    // Alone it would take rows that the others never get.
+    // Outside the cluster it would accept rows that are never replicated.
     others[1].kill();
     let alone = say(&["serve", "-d", text(&others[1].dir), "--http", "127.0.0.1:0"]);
-    alone.fails(1).stderr_contains(&["belongs to a cluster", "--join"]);
+    alone.fails_with(1, &["belongs to a cluster", "--join"]);
 }
 
 #[test]
 fn a_recording_with_rows_does_not_lose_them_by_joining() {
     let dir = tempfile::tempdir().unwrap();
     let alone = Web::serve(dir.path());
-    assert!(Web::write(&mut Web::client(&alone.http), "cpu value=1"));
+    alone.write_lines("cpu value=1");
     drop(alone);
-    let place = format!("127.0.0.1:{}", free_port());
+    let place = free_address();
     let options = ["--http", "127.0.0.1:0", "--cluster", &place, "--join", "127.0.0.1:1"];
     let refused = say(&[&["serve", "-d", text(dir.path())], &options[..]].concat());
-    refused.fails(1).stderr_contains(&["would lose what it has", "new folder"]);
+    refused.fails_with(1, &["would lose what it has", "new folder"]);
 }

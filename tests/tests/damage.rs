@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tidewire_tests::{
-    CommandOutput, EPOCH, Recording, TIMEOUT, Web, copy, files, free_port, say, text, until,
+    CommandOutput, EPOCH, Recording, Web, copy, files, free_address, say, text, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -33,13 +33,8 @@ fn write(web: &Web, day: i64) {
         let line = |row| {
             format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + day * DAY + part * 1000 + row)
         };
-        assert_eq!(web.call("POST /write", &[], (0..1000).map(line).collect::<String>()).0, 204);
+        web.write_lines((0..1000).map(line).collect::<String>());
     }
-}
-
-fn stop(mut web: Web) {
-    web.server.signal(libc::SIGTERM);
-    assert!(web.server.wait(TIMEOUT).success());
 }
 
 /// Samples, rows in files and in the journal, and tokens. Then either a tier, or what a member of a cluster keeps.
@@ -52,7 +47,7 @@ fn record(dir: &Path, archive: Option<&Path>) {
     store.close().unwrap();
     let web = Web::serve(dir);
     write(&web, 0);
-    stop(web);
+    web.stop();
     say(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).succeeds();
     let web = match archive {
         Some(archive) => {
@@ -60,11 +55,11 @@ fn record(dir: &Path, archive: Option<&Path>) {
             Web::serve(dir)
         }
         None => {
-            let cluster = format!("127.0.0.1:{}", free_port());
+            let cluster = free_address();
             Web::serve_with(dir, &["--http", "127.0.0.1:0", "--cluster", &cluster])
         }
     };
-    until("it takes rows", || web.call("POST /write", &[], "first v=1").0 == 204);
+    until("it accepts writes", || web.call("POST /write", &[], "first v=1").0 == 204);
     write(&web, 1);
 }
 
@@ -120,7 +115,7 @@ fn the_scrub_shows_damage_and_every_language_reports_it() {
     let dir = tempfile::tempdir().unwrap();
     let web = Web::serve(dir.path());
     write(&web, 0);
-    stop(web);
+    web.stop();
     flip(&files(&dir.path().join("parts"))[0]);
     let web = Web::serve(dir.path());
     let health = || serde_json::from_str::<Value>(&web.call("GET /health", &[], "").1).unwrap();
@@ -129,20 +124,12 @@ fn the_scrub_shows_damage_and_every_language_reports_it() {
         web.call("GET /metrics", &[], "").1.replace("{}", "").contains("tidewire_damaged_files 1")
     );
     let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> map(fn: (r) => ({r with _value: r._value * 2.0}))"#;
-    // SQL answers with what is whole, and names the damage in a header.
+    // SQL returns the undamaged rows, and reports the damage in a header.
     let sql = format!("http://{}/api/v1/sql", web.http);
+    let mut curl = Command::new("curl");
+    curl.args(["-si", &sql, "-d", "SELECT sum(v * v) FROM pump"]);
     let answers = [
-        (
-            200,
-            CommandOutput::of(Command::new("curl").args([
-                "-si",
-                &sql,
-                "-d",
-                "SELECT sum(v * v) FROM pump",
-            ]))
-            .succeeds()
-            .out,
-        ),
+        (200, CommandOutput::of(&mut curl).succeeds().out),
         web.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),
         web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], flux),
     ];

@@ -22,11 +22,6 @@ fn serve(dir: &Path, options: &[&str]) -> Web {
     Web::serve_with(dir, &[&["--http", "127.0.0.1:0", "--rollup", "1h"], options].concat())
 }
 
-fn stop(mut web: Web) {
-    web.server.signal(libc::SIGTERM);
-    web.server.wait(tidewire_tests::TIMEOUT);
-}
-
 fn change(web: &Web, parameters: &str, statement: &str) {
     let request = format!("POST /query?{parameters}");
     let (status, answer) =
@@ -42,10 +37,7 @@ fn rolled_up(web: &Web, table: &str, sum: &str) {
 
 fn write(web: &Web, table: &str, values: &[&str]) {
     let line = |(at, value)| format!("{table},host=a value={value} {}\n", EPOCH + at * HOUR / 2);
-    assert_eq!(
-        web.call("POST /write", &[], (0..).zip(values).map(line).collect::<String>()).0,
-        204
-    );
+    web.write_lines((0..).zip(values).map(line).collect::<String>());
 }
 
 #[test]
@@ -60,7 +52,7 @@ fn samples_are_deleted_by_their_key_from_files_tiers_and_rollups() {
     let sums = "SELECT sum(value), sum(value + 0) FROM readings";
     assert_eq!(web.sql(sums), "5856,5856");
     rolled_up(&web, "readings", "5856");
-    stop(web);
+    web.stop();
 
     say(&["tier", "-d", text(&dir), "--to", text(&tier), "--older", "1d"]).succeeds();
     let delete =
@@ -72,7 +64,7 @@ fn samples_are_deleted_by_their_key_from_files_tiers_and_rollups() {
     change(&web, "", "DELETE FROM readings WHERE channel =~ /1$/");
     assert_eq!(web.sql(sums), "96,96");
     rolled_up(&web, "readings", "96");
-    stop(web);
+    web.stop();
 
     say(&["tier", "-d", text(&dir), "--back"]).succeeds();
     say(&["verify", text(&dir)]).succeeds();
@@ -101,13 +93,13 @@ fn expired_rows_are_answered_from_rollups_for_a_narrow_token_and_after_a_repair(
     for table in ["pump1", "pump22"] {
         write(&web, table, &["1", "2", "4"]);
     }
-    stop(web);
+    web.stop();
     say(&["compact", text(dir.path())]).succeeds();
     let options = ["--keep", "1d", "--keep", "pump?=100y"];
     let web = serve(dir.path(), &options);
     until("the rows expire", || web.sql("SELECT count(*) FROM pump22") == "0");
     assert_eq!(web.sql("SELECT count(*) FROM pump1"), "3");
-    stop(web);
+    web.stop();
 
     std::fs::remove_dir_all(dir.path().join("index")).unwrap();
     say(&["repair", text(dir.path())]);
@@ -154,7 +146,7 @@ fn a_deletion_inside_an_expired_window_is_answered_by_the_shorter_rollup() {
     change(&web, "", &format!("DELETE FROM pump WHERE time >= {} AND time < {from}", EPOCH + 1));
     let (_, answer) = web.call("GET /query?q=SELECT+sum(value)+FROM+pump", &[], "");
     assert!(answer.contains("count deleted ones"), "{answer}");
-    stop(web);
+    web.stop();
     let delete =
         ["delete", "-d", text(dir.path()), "--json", "--table", "pump", "--all", "--dry-run"];
     assert_eq!(say(&delete).succeeds().json()["rollup_windows"], 3);
@@ -169,7 +161,7 @@ fn rollups_take_neither_the_tags_nor_the_policies_of_users() {
     assert_eq!(web.sql("SELECT max(value) FROM named"), "2");
     change(&web, "", "CREATE RETENTION POLICY rollup_5m ON tidewire DURATION 52w REPLICATION 1");
     assert_eq!(web.call("POST /write?rp=rollup_5m", &[], "own value=1").0, 204);
-    stop(web);
+    web.stop();
     let serve = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0", "--rollup", "5m"];
-    say(&serve).fails(1).stderr_contains(&["`rollup_5m`", "no rollup"]);
+    say(&serve).fails_with(1, &["`rollup_5m`", "no rollup"]);
 }

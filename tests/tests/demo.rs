@@ -1,4 +1,4 @@
-//! The demo graph end to end: books that balance, faults that are found, a recorder that is killed.
+//! The demo graph end to end: matching sample counts, detected faults, a killed recorder.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -7,22 +7,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, Namespace, Peer, binary, text, tidewire};
+use tidewire_tests::{Child, Namespace, Peer, binary, say, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
 
-/// Graphs share the demo's two DDS domains: one at a time.
-fn turn() -> impl Drop {
-    struct Turn(std::fs::File);
-    impl Drop for Turn {
-        fn drop(&mut self) {
-            self.0.unlock().ok();
-        }
-    }
+/// Graphs share the demo's two DDS domains, so they run one at a time. The lock is held until the file is dropped.
+fn turn() -> std::fs::File {
     let file = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
     file.lock().unwrap();
-    Turn(file)
+    file
 }
 
 fn up(out: &Path, extra: &[&str]) -> Child {
@@ -82,7 +76,7 @@ fn the_books_balance_to_the_sample() {
     let total = assert_balanced(&report);
     assert!(ok, "{report}");
     let rate = report["samples_per_s"].as_f64().expect("samples_per_s");
-    // How many there are at most in 20 s is the machine's; far fewer would be a source that stands.
+    // The rate depends on the machine, but far fewer samples would mean a stalled source.
     assert!(total > 10_000, "the sources run: {total} samples, {rate}/s");
     assert!(report["bytes_per_sample"].as_f64().expect("bytes_per_sample") > 0.0);
     for key in ["injected", "found", "missed", "false"] {
@@ -164,14 +158,9 @@ fn a_killed_recorder_comes_back_and_loses_nothing_it_acknowledged() {
     let before = samples(&dir);
     rustix::process::kill_process(victim, rustix::process::Signal::KILL).unwrap();
     let (report, _) = report(run, Duration::from_secs(120));
-    let verify = tidewire(&["verify", dir.to_str().unwrap()]).output().unwrap();
-    assert!(
-        verify.status.success(),
-        "verify after the kill: {}",
-        String::from_utf8_lossy(&verify.stderr)
-    );
+    say(&["verify", text(&dir)]).succeeds();
     let after = samples(&dir);
-    assert!(after > before + 5_000, "recording went on: {before} before, {after} at the end");
+    assert!(after > before + 5_000, "recording continued: {before} before, {after} at the end");
     // What was seen on disk before the kill is still there: the recording only grew, and what the
     // summary counted by SQL is what lies there.
     let site = dir.file_name().unwrap().to_str().unwrap();

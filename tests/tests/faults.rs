@@ -1,7 +1,6 @@
-//! What a hostile network, a full disk and sudden death do to a recorder: no damage, no lie.
+//! A recorder under malformed datagrams, a full disk and SIGKILL: no corruption, and no acknowledged sample is lost.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::net::UdpSocket;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,7 +11,8 @@ use tidewire_bus::{Guid, Participant, Transports};
 use tidewire_qos::Qos;
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Datagrams, Launched, SmallDisk, TIMEOUT, rtps_ports, say, text, tidewire, until,
+    Child, Datagrams, Launched, SmallDisk, TIMEOUT, memory_kib, rtps_ports, say, text, tidewire,
+    until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -34,33 +34,44 @@ fn await_samples(dir: &Path, topic: &str, count: u64) {
     }
 }
 
-/// Starts a command whose standard error goes to a file.
-fn start(args: &[&str], log: &Path) -> Child {
-    Child::spawn(tidewire(args).stderr(File::create(log).unwrap()))
+/// A command whose standard error goes to a file.
+struct Logged {
+    child: Child,
+    log: tempfile::NamedTempFile,
 }
 
-fn log(path: &Path) -> String {
-    std::fs::read_to_string(path).unwrap_or_default()
+impl Logged {
+    fn start(args: &[&str], domain: u16) -> Self {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let mut command = tidewire(args);
+        command.args(["--domain", &domain.to_string()]).stderr(log.reopen().unwrap());
+        Self { child: Child::spawn(&mut command), log }
+    }
+
+    fn pump(domain: u16) -> Self {
+        Self::start(&["sim", "pump", "--faults", "none"], domain)
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    /// Sends SIGINT, and returns the exit code.
+    fn interrupt(&mut self) -> Option<i32> {
+        self.child.signal(libc::SIGINT);
+        self.child.wait(TIMEOUT).code()
+    }
+
+    /// Asserts that it exits cleanly on SIGINT, and returns its output.
+    fn finish(mut self) -> String {
+        let (code, log) = (self.interrupt(), self.log());
+        assert_eq!(code, Some(0), "{log}");
+        assert!(!log.contains("panicked"), "{log}");
+        self.child.rest(TIMEOUT).concat()
+    }
 }
 
-fn interrupt(mut child: Child, log_file: &Path) -> Vec<String> {
-    child.signal(libc::SIGINT);
-    let lines = child.rest(TIMEOUT);
-    let status = child.wait(TIMEOUT);
-    let told = log(log_file);
-    assert!(status.success(), "ended with {status}: {told}");
-    assert!(!told.contains("panicked"), "{told}");
-    lines
-}
-
-/// The most memory a process ever had, in MiB (`VmHWM` of `/proc/PID/status`).
-fn most_memory(pid: i32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
-    line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() >> 10
-}
-
-/// Throws datagrams at every port the domain's participants listen on.
+/// Sends datagrams to every port the domain's participants listen on.
 struct Flood {
     socket: UdpSocket,
     ports: Vec<u16>,
@@ -100,17 +111,16 @@ fn fragments_of_absurd_samples_disturb_nobody() {
     shell_a_recorder(Datagrams::fragments(2026));
 }
 
-/// Records while datagrams rain on everybody in the domain.
+/// Records while every participant of the domain is flooded with datagrams.
 fn shell_a_recorder(datagrams: Datagrams) {
     const ROUNDS: u32 = 40;
     let scratch = tempfile::tempdir().unwrap();
-    let (dir, errors) = (scratch.path().join("recording"), scratch.path().join("recorder.log"));
+    let dir = scratch.path().join("recording");
     let domain = free_domain();
     let number = domain.to_string();
-    let recorder = start(&["record", "-o", text(&dir), "--json", "--domain", &number], &errors);
-    let pump_errors = scratch.path().join("pump.log");
-    let pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
-    // Its samples come over DDS alone, through the sockets that are being shelled.
+    let recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
+    let pump = Logged::pump(domain);
+    // Its samples come over DDS alone, through the flooded sockets.
     let transports = Transports { dds: true, shm: false };
     let outsider =
         Participant::builder().domain(domain).name("elsewhere/boiler").transports(transports);
@@ -131,18 +141,17 @@ fn shell_a_recorder(datagrams: Datagrams) {
     let seen = samples(&dir, "vibration");
     await_samples(&dir, "vibration", seen + 500);
     await_samples(&dir, "outside", u64::from(ROUNDS));
-    // Who comes now finds everything as well, if not in the first second.
-    until("a newcomer finds both topics", || {
+    // A late joiner discovers everything too, though perhaps not in the first second.
+    until("a late joiner finds both topics", || {
         let list = say(&["topic", "list", "--json", "--domain", &number]).succeeds().json();
         let topics = list.as_array().unwrap();
         let there = |name: &str| topics.iter().any(|t| t["topic"] == name && t["writers"] == 1);
         there("vibration") && there("outside")
     });
-    let memory = most_memory(recorder.pid());
+    let memory = memory_kib(recorder.child.pid(), "VmHWM").unwrap() >> 10;
     assert!(memory < 1024, "the recorder took {memory} MiB");
-    interrupt(pump, &pump_errors);
-    let books = interrupt(recorder, &errors).concat();
-    let books: Value = serde_json::from_str(&books).unwrap();
+    pump.finish();
+    let books: Value = serde_json::from_str(&recorder.finish()).unwrap();
     assert_eq!(books["topics"]["outside"]["recorded"], ROUNDS);
     assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
     assert!(books["topics"]["vibration"]["lost"].is_null(), "{books}");
@@ -152,27 +161,23 @@ fn shell_a_recorder(datagrams: Datagrams) {
 #[test]
 fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
     let Some(disk) = SmallDisk::mount(160) else { return };
-    let scratch = tempfile::tempdir().unwrap();
-    let (dir, errors) = (disk.path().join("recording"), scratch.path().join("recorder.log"));
-    let number = free_domain().to_string();
-    let recorder = start(&["record", "-o", text(&dir), "--json", "--domain", &number], &errors);
-    let pump_errors = scratch.path().join("pump.log");
-    let pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
+    let (dir, domain) = (disk.path().join("recording"), free_domain());
+    let recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
+    let pump = Logged::pump(domain);
     await_samples(&dir, "vibration", 500);
 
     let ballast = disk.fill();
-    until("the full disk is told", || log(&errors).contains("disk is full"));
-    let told = log(&errors);
-    assert!(told.contains(text(&dir)) && told.contains("free some space"), "{told}");
+    until("the full disk is reported", || recorder.log().contains("disk is full"));
+    let log = recorder.log();
+    assert!(log.contains(text(&dir)) && log.contains("free some space"), "{log}");
     let safe = samples(&dir, "vibration");
     say(&["verify", text(&dir)]).succeeds();
     say(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).succeeds();
 
     std::fs::remove_file(ballast).unwrap();
     await_samples(&dir, "vibration", safe + 1_000);
-    interrupt(pump, &pump_errors);
-    let books = interrupt(recorder, &errors).concat();
-    let books: Value = serde_json::from_str(&books).unwrap();
+    pump.finish();
+    let books: Value = serde_json::from_str(&recorder.finish()).unwrap();
     assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
     assert_eq!(books["topics"]["vibration"]["received"], samples(&dir, "vibration"));
     say(&["verify", text(&dir)]).succeeds();
@@ -181,30 +186,25 @@ fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
 #[test]
 fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
     let Some(disk) = SmallDisk::mount(160) else { return };
-    let scratch = tempfile::tempdir().unwrap();
-    let (dir, errors) = (disk.path().join("recording"), scratch.path().join("recorder.log"));
-    let number = free_domain().to_string();
-    let mut recorder = start(&["record", "-o", text(&dir), "--domain", &number], &errors);
-    let pump_errors = scratch.path().join("pump.log");
-    let mut pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
+    let (dir, domain) = (disk.path().join("recording"), free_domain());
+    let mut recorder = Logged::start(&["record", "-o", text(&dir)], domain);
+    let mut pump = Logged::pump(domain);
     await_samples(&dir, "vibration", 500);
     let ballast = disk.fill();
-    until("the full disk is told", || log(&errors).contains("disk is full"));
+    until("the full disk is reported", || recorder.log().contains("disk is full"));
     let safe = samples(&dir, "vibration");
-    recorder.signal(libc::SIGINT);
-    let status = recorder.wait(TIMEOUT);
-    let told = log(&errors);
-    assert_eq!(status.code(), Some(1), "{told}");
-    let last = told.rsplit("error: ").next().unwrap_or_default();
-    assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{told}");
-    assert!(last.contains("free some space"), "no remedy: {told}");
-    pump.signal(libc::SIGINT);
-    pump.wait(TIMEOUT);
+    let (code, log) = (recorder.interrupt(), recorder.log());
+    assert_eq!(code, Some(1), "{log}");
+    let last = log.rsplit("error: ").next().unwrap_or_default();
+    assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{log}");
+    assert!(last.contains("free some space"), "no remedy: {log}");
+    pump.interrupt();
     say(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe, "{} of {safe}", samples(&dir, "vibration"));
-    // With room again the recording is taken up where it was.
+    // With free space again, the recording continues.
     std::fs::remove_file(ballast).unwrap();
-    say(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &number]).succeeds();
+    say(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &domain.to_string()])
+        .succeeds();
     say(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe);
 }
@@ -212,19 +212,14 @@ fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
 #[test]
 fn a_disk_that_is_too_small_from_the_start_is_told_at_once() {
     let Some(disk) = SmallDisk::mount(24) else { return };
-    let scratch = tempfile::tempdir().unwrap();
-    let (dir, errors) = (disk.path().join("recording"), scratch.path().join("recorder.log"));
-    let number = free_domain().to_string();
-    let mut recorder = start(&["record", "-o", text(&dir), "--domain", &number], &errors);
-    let pump_errors = scratch.path().join("pump.log");
-    let mut pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
-    until("the full disk is told", || log(&errors).contains("disk is full"));
-    assert!(log(&errors).contains(text(&dir)), "{}", log(&errors));
-    until("samples wait", || log(&errors).contains("recording waits"));
-    recorder.signal(libc::SIGINT);
-    assert_eq!(recorder.wait(TIMEOUT).code(), Some(1), "{}", log(&errors));
-    pump.signal(libc::SIGINT);
-    pump.wait(TIMEOUT);
+    let (dir, domain) = (disk.path().join("recording"), free_domain());
+    let mut recorder = Logged::start(&["record", "-o", text(&dir)], domain);
+    let mut pump = Logged::pump(domain);
+    until("the full disk is reported", || recorder.log().contains("disk is full"));
+    assert!(recorder.log().contains(text(&dir)), "{}", recorder.log());
+    until("samples wait", || recorder.log().contains("recording waits"));
+    assert_eq!(recorder.interrupt(), Some(1), "{}", recorder.log());
+    pump.interrupt();
     say(&["verify", text(&dir)]).succeeds();
 }
 
@@ -233,9 +228,7 @@ fn killed_recorders_leave_everything_they_acknowledged() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let domain = free_domain();
-    let pump_errors = scratch.path().join("pump.log");
-    let number = domain.to_string();
-    let pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
+    let pump = Logged::pump(domain);
     let mut promised = BTreeMap::<String, u64>::new();
     for round in 0..3u64 {
         let mut recorder = Launched::start(
@@ -259,12 +252,12 @@ fn killed_recorders_leave_everything_they_acknowledged() {
             );
         }
     }
-    interrupt(pump, &pump_errors);
+    pump.finish();
     assert!(promised.contains_key("temperature"), "{promised:?}");
     assert_runs(&dir, "vibration", 3);
 }
 
-/// Each writer's samples: none twice, and no hole but where a recorder was away.
+/// Checks each writer's samples: no duplicates, and gaps only where no recorder ran.
 fn assert_runs(dir: &Path, topic: &str, runs: usize) {
     let reader = StoreReader::open(dir).unwrap();
     let mut sequences = BTreeMap::<Guid, Vec<u64>>::new();

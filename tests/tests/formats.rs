@@ -1,6 +1,5 @@
-//! Recordings of every released format open whole: the same rows, the same counts, and the same
-//! samples when they are played. Each lies in `tests/formats/<version>` with the answers that the
-//! release which wrote it gave.
+//! Compatibility with recordings of every released format: the same rows, counts and replayed samples. Each is in
+//! `tests/formats/<version>`, with the query results of the release that wrote it.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,9 +8,9 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, TIMEOUT, Web, root, say, text, tidewire, until};
+use tidewire_tests::{Child, Web, query, root, say, text, tidewire, until};
 
-/// Statement and answer for each topic of the recording of format 1.
+/// Query and result file for each topic of the recording of format 1.
 const FORMAT_1: [(&str, &str); 3] = [
     (r#"SELECT * FROM "depot/wagon" ORDER BY time, plate, trips"#, "wagon.json"),
     ("SELECT * FROM seal ORDER BY id", "seal.json"),
@@ -34,9 +33,9 @@ fn json(path: PathBuf) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-/// The rows as they were answered, less the columns that are new since and those in `but`.
+/// Compares a query's rows with the stored result, except for columns added since and those in `but`.
 fn same_rows(dir: &Path, sql: &str, answer: &Value, but: &[&str]) {
-    let found = say(&["query", "-d", text(dir), "--format", "json", sql]).succeeds().json();
+    let found = query(dir, sql);
     let (found, answer) = (found.as_array().unwrap(), answer.as_array().unwrap());
     assert_eq!(found.len(), answer.len(), "{sql}");
     for (row, (found, answer)) in found.iter().zip(answer).enumerate() {
@@ -77,12 +76,11 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
     let written = samples(&dir);
     assert_eq!(say(&play).succeeds().json()["samples"], written.len());
     until("all is recorded again", || again.exists() && samples(&again).len() >= written.len());
-    recorder.signal(libc::SIGINT);
-    assert!(recorder.wait(TIMEOUT).success());
+    recorder.stop(libc::SIGINT);
     assert!(samples(&again) == written, "the bytes, keys and times that were played");
 }
 
-/// Topic, time, state, key and payload. The end of an instance has the time at which it is told.
+/// Topic, time, state, key and payload. A dispose or unregister is stamped when it is replayed, so its time is left out.
 type Played = (String, i64, u8, [u8; 16], Vec<u8>);
 
 /// Every sample of a recording.
@@ -114,7 +112,7 @@ fn a_recording_of_format_1_is_continued() {
     }
 }
 
-/// Statement and answer for the recording of format 2.
+/// Query and result file for the recording of format 2.
 const FORMAT_2: [(&str, &str); 4] = [
     ("SELECT * FROM mill ORDER BY time, line", "mill.json"),
     ("SELECT * FROM late ORDER BY time", "late.json"),
@@ -139,7 +137,7 @@ fn a_recording_of_format_2_is_read_and_continued() {
     same();
     let mut info = say(&["info", text(&dir), "--json"]).succeeds().json();
     for table in info["tables"].as_array_mut().unwrap() {
-        // A later release tells it, too.
+        // Later releases added this field.
         table.as_object_mut().unwrap().remove("name").unwrap();
     }
     let told = json(answers.join("info.json"));
@@ -150,7 +148,7 @@ fn a_recording_of_format_2_is_read_and_continued() {
     same();
 }
 
-/// Statement and answer for the recordings of format 3.
+/// Query and result file for the recordings of format 3.
 const FORMAT_3: [(&str, &str); 2] = [
     ("SELECT * FROM mill ORDER BY time, line", "mill.json"),
     (
@@ -171,7 +169,7 @@ fn recordings_of_format_3_are_read_and_continued() {
     }
     for (sql, answer) in FORMAT_3 {
         same_rows(&of("kept"), sql, &json(of("answers").join(answer)), &[]);
-        // What others keep is named, and the rest is there.
+        // The error names the volumes that are on other recorders.
         let lent = say(&["query", "-d", text(&of("lent")), "--format", "json", sql]).fails(1);
         lent.stderr_contains(&["2023-11-14T22:13:20Z", "on other recorders of the cluster"]);
     }
@@ -182,9 +180,7 @@ fn recordings_of_format_3_are_read_and_continued() {
     let volumes = of("lent").join("volumes.json");
     let known = std::fs::read_to_string(&volumes).unwrap();
     std::fs::write(&volumes, known.replace("\"rows\":600", "\"rows\":0")).unwrap();
-    say(&["info", text(&of("lent"))])
-        .fails(1)
-        .stderr_contains(&["on other recorders of the cluster"]);
+    say(&["info", text(&of("lent"))]).fails_with(1, &["on other recorders of the cluster"]);
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Commands that only read a recording need no more than to read it: somebody else's, and on a
-//! read-only file system.
+//! Commands that only read a recording need only read permission: as another user, and on a read-only file system.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! Programs that link nothing of ours: the clients of docs/reference/ingress.md, lines, UDP, recorded and found.
+//! Ingress from programs without a Tidewire library: the clients of docs/reference/ingress.md, line protocol and UDP.
 
 use std::io::Write;
 use std::net::UdpSocket;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{Child, CommandOutput, TIMEOUT, free_port, root, say, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, free_port, root, say, text, tidewire, until};
 
 /// A recorder and an ingress, as two processes on a domain of their own.
 struct Site {
@@ -34,20 +34,12 @@ impl Site {
         ingress.args(["--listen", &format!("line+unix://{}", at("lines").display())]);
         ingress.args(["--listen", &format!("udp://127.0.0.1:{udp}")]);
         let site = Self { recorder, ingress: Child::spawn(&mut ingress), udp, dir };
-        site.wait("its sockets", || UnixStream::connect(site.at("lines")).is_ok());
+        until("the ingress listens", || UnixStream::connect(site.at("lines")).is_ok());
         site
     }
 
     fn at(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
-    }
-
-    fn wait(&self, what: &str, done: impl Fn() -> bool) {
-        let start = Instant::now();
-        while !done() {
-            assert!(start.elapsed() < TIMEOUT, "waiting for {what}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
     }
 
     fn count(&self, sql: &str) -> Option<u64> {
@@ -58,14 +50,8 @@ impl Site {
 
     /// Stops both; what the ingress counted.
     fn finish(mut self) -> (Value, TempDir) {
-        let end = |child: &mut Child| {
-            child.signal(libc::SIGINT);
-            let lines = child.rest(TIMEOUT).join("\n");
-            assert!(child.wait(TIMEOUT).success(), "{lines}");
-            serde_json::from_str(&lines).unwrap_or_else(|error| panic!("{error}: {lines}"))
-        };
-        let report = end(&mut self.ingress);
-        let _: Value = end(&mut self.recorder);
+        let report = self.ingress.finish(libc::SIGINT);
+        self.recorder.finish(libc::SIGINT);
         (report, self.dir)
     }
 }
@@ -125,8 +111,8 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     socket.send_to(b"noise", ("127.0.0.1", site.udp)).unwrap();
 
     let all = "SELECT count(*) AS n FROM temperature";
-    site.wait("30 temperatures", || site.count(all) == Some(30));
-    site.wait("20 rows", || site.count("SELECT count(*) AS n FROM oven") == Some(20));
+    until("30 temperatures are recorded", || site.count(all) == Some(30));
+    until("20 rows are recorded", || site.count("SELECT count(*) AS n FROM oven") == Some(20));
     let hot = "SELECT count(*) AS n FROM oven WHERE heat > 9 AND \"on\" AND host = 'a'";
     assert_eq!(site.count(hot), Some(11));
     let oven = "SELECT count(*) AS n FROM temperature WHERE point = 'oven' AND celsius >= 185";
@@ -145,7 +131,7 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     );
 }
 
-/// Under the launcher: the books balance from the very first sample on.
+/// Under the launcher, the sample counts match from the first sample on.
 #[test]
 fn a_launched_ingress_balances_its_books() {
     let dir = tempfile::tempdir().unwrap();
@@ -196,16 +182,14 @@ fn wrong_usage_is_told_before_anything_starts() {
         (&["--listen", "udp://127.0.0.1:0", "--source", "lan"], &["sources", "10.1.0.0/16"]),
         (&[], &["--listen"]),
     ] {
-        say(&[&["ingress"], args].concat()).fails(2).stderr_contains(words);
+        say(&[&["ingress"], args].concat()).fails_with(2, words);
     }
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let at = format!("udp://{}", taken.local_addr().unwrap());
     let domain = tidewire_bus::testing::free_domain().to_string();
-    say(&["ingress", "--domain", &domain, "--listen", &at])
-        .fails(1)
-        .stderr_contains(&[&at[6..], "port free"]);
+    say(&["ingress", "--domain", &domain, "--listen", &at]).fails_with(1, &[&at[6..], "port free"]);
     let args = ["ingress", "--domain", &domain, "--listen", "unix:///no/such/folder/in.sock"];
-    say(&args).fails(1).stderr_contains(&["/no/such/folder/in.sock", "does the folder exist"]);
+    say(&args).fails_with(1, &["/no/such/folder/in.sock", "does the folder exist"]);
 }
 
 #[test]
@@ -215,23 +199,18 @@ fn every_way_of_udp_is_measured_beside_blocking_recv() {
         tidewire_skip::skip!("{}", said.err);
         return;
     }
-    let said = said.succeeds();
-    let names: Vec<_> = said
-        .out
-        .lines()
-        .map(|line| {
-            let figure: Value = serde_json::from_str(line).unwrap();
-            assert_eq!(figure["peer"], "blocking recv", "{line}");
-            assert!(figure["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{line}");
-            figure["name"].as_str().unwrap().to_owned()
-        })
-        .collect();
+    let mut names = Vec::new();
+    for figure in said.succeeds().json_lines() {
+        assert_eq!(figure["peer"], "blocking recv", "{figure}");
+        assert!(figure["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{figure}");
+        names.push(figure["name"].as_str().unwrap().to_owned());
+    }
     // AF_XDP may not work here; ordinary sockets do.
     let busy = names.iter().filter(|name| name.ends_with("busy-poll recvmmsg")).count();
     assert_eq!(busy, 4, "{names:?}");
 }
 
-/// The program on the interface goes with the process that put it there, whatever ends it.
+/// The XDP program is detached when the process that attached it ends, even by SIGKILL.
 #[test]
 fn a_killed_ingress_leaves_nothing_on_its_interface() {
     let pair = match tidewire_ingress::testing::Pair::new() {
@@ -255,9 +234,5 @@ fn a_killed_ingress_leaves_nothing_on_its_interface() {
         std::thread::sleep(Duration::from_millis(20));
     }
     ingress.signal(libc::SIGKILL);
-    let start = Instant::now();
-    while link().contains("xdp") {
-        assert!(start.elapsed() < TIMEOUT, "{}", link());
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the XDP program is detached", || !link().contains("xdp"));
 }

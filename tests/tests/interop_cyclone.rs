@@ -1,12 +1,11 @@
-//! Beside Cyclone DDS: its topics are listed, echoed, recorded and replayed, with and without
+//! Interoperability with Cyclone DDS: its topics are listed, echoed, recorded and replayed, with and without
 //! knowing their types, and our types reach its readers, sample by sample.
 
 use std::path::Path;
 
-use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::interop::tools::{self, interrupt, record, run};
-use tidewire_tests::{Child, Peer, TIMEOUT, root, text, tidewire, until};
+use tidewire_tests::interop::tools::{self, record};
+use tidewire_tests::{Child, Peer, TIMEOUT, query, root, say, text, tidewire, until};
 
 const COUNT: usize = 200;
 
@@ -19,19 +18,23 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Publishes from Cyclone while we record; gives what the peer says it sent.
+/// The payloads in the peer's next `COUNT` events of a kind, in hex.
+fn payloads(peer: &Child, event: &str) -> Vec<String> {
+    let next = |_| peer.event(event, TIMEOUT)["bytes"].as_str().expect("hex").to_owned();
+    (0..COUNT).map(next).collect()
+}
+
+/// Records what Cyclone publishes, and returns the payloads that the peer reports as sent.
 fn record_from_cyclone(ty: &str, topic: &str, dir: &Path, types: Option<&Path>) -> Vec<String> {
     let number = free_domain();
-    let recorder = record(number, topic, dir, types);
+    let mut recorder = record(number, topic, dir, types);
     let mut publisher = Peer::cyclone("pub", number, topic, ty, COUNT);
-    let sent: Vec<String> = (0..COUNT)
-        .map(|_| publisher.event("sent", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
-        .collect();
+    let sent = payloads(&publisher, "sent");
     publisher.event("done", TIMEOUT);
     until("all samples are recorded", || recorded(dir, topic).len() >= COUNT);
     publisher.close_stdin();
     publisher.wait(TIMEOUT);
-    interrupt(recorder);
+    recorder.stop(libc::SIGINT);
     sent
 }
 
@@ -40,10 +43,9 @@ fn replay_to_cyclone(ty: &str, topic: &str, dir: &Path) -> Vec<String> {
     let number = free_domain();
     let subscriber = Peer::cyclone("sub", number, topic, ty, COUNT);
     subscriber.event("ready", TIMEOUT);
-    run(&["replay", text(dir), "--domain", &number.to_string(), "--rate", "10", "--wait", "20"]);
-    (0..COUNT)
-        .map(|_| subscriber.event("received", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
-        .collect()
+    let domain = number.to_string();
+    say(&["replay", text(dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
+    payloads(&subscriber, "received")
 }
 
 /// RTPS aligns a payload to 4 bytes (RTPS 2.5, 9.4.5.4): what Cyclone puts on the wire.
@@ -72,7 +74,7 @@ fn round_trip(ty: &str, topic: &str, types: Option<&Path>, key: impl Fn(&str) ->
     let kept: Vec<String> = recorded(&dir, topic).into_iter().take(COUNT).collect();
     let wire: Vec<String> = sent.iter().map(|sample| padded(sample)).collect();
     assert_eq!(by_instance(&kept, &key), by_instance(&wire, &key), "recorded bytes differ");
-    run(&["verify", text(&dir)]);
+    say(&["verify", text(&dir)]).succeeds();
     let played = replay_to_cyclone(ty, topic, &dir);
     assert_eq!(by_instance(&played, &key), by_instance(&sent, &key), "replayed bytes differ");
 }
@@ -101,8 +103,7 @@ fn sql_sees_the_fields_of_a_type_given_as_idl() {
     record_from_cyclone("Valve", "works/valve", &dir, Some(&types));
     let sql = "SELECT line, count(*) AS n, max(position) AS top FROM \"works/valve\" \
                WHERE position IS NOT NULL GROUP BY line ORDER BY line";
-    let output = run(&["query", "-d", text(&dir), "--format", "json", sql]);
-    let rows: Value = serde_json::from_slice(&output.stdout).expect("JSON on standard output");
+    let rows = query(&dir, sql);
     assert_eq!(rows.as_array().map(Vec::len), Some(3), "{rows}");
     assert_eq!(rows[0]["line"], "line-0");
     assert_eq!(rows[0]["n"], 67);
@@ -114,26 +115,15 @@ fn topic_tools_see_a_foreign_topic() {
     let domain = free_domain();
     let number = domain.to_string();
     let types = root().join("tests/interop/works.idl");
-    let echo = Child::spawn(&mut tidewire(&[
-        "topic",
-        "echo",
-        "works/valve",
-        "-n",
-        "3",
-        "--json",
-        "--domain",
-        &number,
-        "--types",
-        text(&types),
-    ]));
+    let echo = ["topic", "echo", "works/valve", "-n", "3", "--json", "--domain", &number];
+    let echo = Child::spawn(tidewire(&echo).args(["--types", text(&types)]));
     let publisher = Peer::cyclone("pub", domain, "works/valve", "Valve", COUNT);
     publisher.event("matched", TIMEOUT);
-    let first: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
+    let first = echo.json_line();
     let data = &first["value"];
     assert!(data["line"].as_str().is_some_and(|line| line.starts_with("line-")), "{first}");
 
-    let list = run(&["topic", "list", "--json", "--domain", &number]);
-    let listed = String::from_utf8_lossy(&list.stdout).into_owned();
+    let listed = say(&["topic", "list", "--json", "--domain", &number]).succeeds().out;
     assert!(listed.contains("works/valve"), "{listed}");
     assert!(listed.contains("works::Valve"), "{listed}");
 }
@@ -146,21 +136,12 @@ fn our_types_reach_a_cyclone_reader_with_the_bytes_we_record() {
     let number = domain.to_string();
     let subscriber = Peer::cyclone("sub", domain, "vibration", "Vibration", COUNT);
     subscriber.event("ready", TIMEOUT);
-    let recorder = record(domain, "vibration", &dir, None);
-    let mut pump = Child::spawn(&mut tidewire(&[
-        "sim",
-        "pump",
-        "--domain",
-        &number,
-        "--point",
-        "plant/pump1",
-    ]));
-    let received: Vec<String> = (0..COUNT)
-        .map(|_| subscriber.event("received", TIMEOUT)["bytes"].as_str().expect("hex").to_owned())
-        .collect();
-    pump.signal(libc::SIGINT);
-    assert!(pump.wait(TIMEOUT).success());
-    interrupt(recorder);
+    let mut recorder = record(domain, "vibration", &dir, None);
+    let pump = ["sim", "pump", "--domain", &number, "--point", "plant/pump1"];
+    let mut pump = Child::spawn(&mut tidewire(&pump));
+    let received = payloads(&subscriber, "received");
+    pump.stop(libc::SIGINT);
+    recorder.stop(libc::SIGINT);
     // Both sides joined a running writer, each at its own time: the runs must overlap exactly.
     let kept = recorded(&dir, "vibration");
     let start = kept.iter().position(|bytes| *bytes == received[0]);

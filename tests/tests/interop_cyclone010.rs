@@ -1,4 +1,4 @@
-//! Beside Cyclone DDS 0.10 (0.10.2 in Debian 12), which knows XCDR1 and XCDR2, appendable and mutable
+//! Interoperability with Cyclone DDS 0.10 (0.10.2 in Debian 12), which knows XCDR1 and XCDR2, appendable and mutable
 //! types: its samples and ours, its topics in our tools, ROS 2 over it.
 
 use tidewire_tests::interop::Vendor::Cyclone010;
@@ -47,24 +47,24 @@ fn disposes_go_both_ways() {
     interop::disposes_go_both_ways(Cyclone010, "View");
 }
 
+/// Exchanges the newer version of a type, then each version with the other in both directions.
+fn versions_interoperate(old: &'static str, new: &'static str) {
+    let load = Load::small(20).xcdr2();
+    interop::both_ways(Cyclone010, new, load);
+    for (written, read) in [(new, old), (old, new)] {
+        interop::we_read_another_version(Cyclone010, written, read, load);
+        interop::they_read_another_version(Cyclone010, written, read, load);
+    }
+}
+
 #[test]
 fn appendable_types_grow_on_either_side() {
-    let load = Load::small(20).xcdr2();
-    interop::both_ways(Cyclone010, "OrderV2", load);
-    interop::we_read_another_version(Cyclone010, "OrderV2", "OrderV1", load);
-    interop::we_read_another_version(Cyclone010, "OrderV1", "OrderV2", load);
-    interop::they_read_another_version(Cyclone010, "OrderV2", "OrderV1", load);
-    interop::they_read_another_version(Cyclone010, "OrderV1", "OrderV2", load);
+    versions_interoperate("OrderV1", "OrderV2");
 }
 
 #[test]
 fn mutable_types_change_on_either_side() {
-    let load = Load::small(20).xcdr2();
-    interop::both_ways(Cyclone010, "RecipeV2", load);
-    interop::we_read_another_version(Cyclone010, "RecipeV2", "RecipeV1", load);
-    interop::we_read_another_version(Cyclone010, "RecipeV1", "RecipeV2", load);
-    interop::they_read_another_version(Cyclone010, "RecipeV2", "RecipeV1", load);
-    interop::they_read_another_version(Cyclone010, "RecipeV1", "RecipeV2", load);
+    versions_interoperate("RecipeV1", "RecipeV2");
 }
 
 #[test]

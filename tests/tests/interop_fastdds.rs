@@ -1,4 +1,4 @@
-//! Beside Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our tools, ROS 2 over it.
+//! Interoperability with Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our tools, ROS 2 over it.
 //! Fast DDS 2.9 knows XCDR1 alone, and no mutable types.
 
 use tidewire_tests::interop::Vendor::FastDds;

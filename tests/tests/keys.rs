@@ -1,4 +1,4 @@
-//! A replay in a terminal: its keys do what they say, and whatever ends it leaves the terminal in order.
+//! Keyboard control of a replay, and the terminal settings that it restores however it ends.
 
 use std::fs::read_to_string;
 use std::io::{Read, Write};
@@ -66,7 +66,7 @@ impl Terminal {
         self.keys.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Waits until the terminal shows what fits.
+    /// Waits until the terminal's output matches a regular expression.
     fn shows(&self, pattern: &str) {
         let pattern = regex::Regex::new(pattern).unwrap();
         let fits = || pattern.is_match(&self.shown.lock().unwrap());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
-use tidewire_tests::{CommandOutput, End, Web, say, text};
+use tidewire_tests::{CommandOutput, End, Web, env_number, memory_kib, say, text};
 
 /// The server is killed when it has more.
 const MAX_RESIDENT_KIB: u64 = 1 << 20;
@@ -22,12 +22,9 @@ fn capped(work: impl FnOnce(&Web)) {
 fn capped_with(options: &[&str], work: impl FnOnce(&Web)) {
     let dir = tempfile::tempdir().unwrap();
     let web = Web::serve_with(dir.path(), options);
-    assert_eq!(web.call("POST /write", &[], "m,host=h9999 v=1 1").0, 204);
+    web.write_lines("m,host=h9999 v=1 1");
     let (pid, done) = (web.server.pid(), AtomicBool::new(false));
-    let peak = || -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        status.split("VmHWM:").nth(1)?.split_whitespace().next()?.parse().ok()
-    };
+    let peak = || memory_kib(pid, "VmHWM");
     std::thread::scope(|scope| {
         let _end = End(&done);
         scope.spawn(|| {
@@ -44,6 +41,9 @@ fn capped_with(options: &[&str], work: impl FnOnce(&Web)) {
     assert_eq!(web.sql("SELECT count(*) FROM m"), "1");
     assert!(peak().unwrap() <= MAX_RESIDENT_KIB);
 }
+
+/// Sends a query in one language, and returns the status and body of the response.
+type Language = fn(&Web, &str) -> (u16, String);
 
 fn sql(web: &Web, query: &str) -> (u16, String) {
     web.call("POST /api/v1/sql", &[], query)
@@ -86,7 +86,7 @@ fn ten_thousand_ors_are_answered_in_every_language() {
     });
     let dir = tempfile::tempdir().unwrap();
     let web = Web::serve(dir.path());
-    assert_eq!(web.call("POST /write", &[], "m,host=h999 v=1 1").0, 204);
+    web.write_lines("m,host=h999 v=1 1");
     let query =
         format!("SELECT * FROM m WHERE {}", joined(5_000, " OR ", |at| format!("host = 'h{at}'")));
     assert!(say(&["query", "-d", text(dir.path()), &query]).succeeds().out.contains("h999"));
@@ -95,8 +95,7 @@ fn ten_thousand_ors_are_answered_in_every_language() {
 #[test]
 fn past_each_limit_of_a_query_comes_an_error() {
     let long = " ".repeat(1 << 20);
-    type Ask = fn(&Web, &str) -> (u16, String);
-    let cases: Vec<(Ask, String)> = vec![
+    let cases: Vec<(Language, String)> = vec![
         (sql, format!("SELECT{long}1")),
         (sql, format!("SELECT {}", nested(5_000, "(", "1", ")"))),
         (sql, format!("SELECT v{} FROM m", " - v".repeat(5_000))),
@@ -200,10 +199,7 @@ fn past_each_limit_of_a_query_comes_an_error() {
         ),
     ];
     capped(|web| {
-        assert_eq!(
-            web.call("POST /write", &[], joined(5_000, "\n", |at| format!("long v=1 {at}"))).0,
-            204
-        );
+        web.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
         for (ask, query) in &cases {
             println!("{query:.80}");
             let (status, answer) = ask(web, query);
@@ -256,7 +252,7 @@ fn past_each_limit_of_a_request_comes_an_error() {
 fn write_long_and_big(web: &Web) {
     let long = joined(20_000, "\n", |at| format!("long,k=a v={at} {at}"));
     let big = format!("big,k=a s=\"{}\" 0", "x".repeat(200_000));
-    assert_eq!(web.call("POST /write", &[], format!("{long}\n{big}")).0, 204);
+    web.write_lines(format!("{long}\n{big}"));
 }
 
 #[test]
@@ -329,15 +325,12 @@ fn past_each_limit_of_a_script_the_row_fails() {
     let file = dir.path().join("rules.yaml");
     std::fs::write(&file, format!("rules:\n{rules}\n")).unwrap();
     capped_with(&["--rules", text(&file)], |web| {
-        assert_eq!(
-            web.call("POST /write", &[], joined(4, "\n", |at| format!("t{at} v=1i"))).0,
-            204
-        );
+        web.write_lines(joined(4, "\n", |at| format!("t{at} v=1i")));
         assert_eq!(web.sql("SELECT count(*) FROM quarantine"), "4");
     });
 }
 
-/// Sends the beginning of a request.
+/// Sends the start of a request.
 fn begin(web: &Web, request: &str) -> TcpStream {
     let mut stream = TcpStream::connect(&web.http).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
@@ -364,7 +357,7 @@ fn subscribers_that_read_nothing_and_stalled_uploads_are_bounded() {
         assert_eq!(status_of(&mut begin(web, subscribe)), "503");
         for round in 0..10 {
             let rows = joined(30_000, "\n", |at| format!("busy v={at} {}", round * 30_000 + at));
-            assert_eq!(web.call("POST /write", &[], rows).0, 204);
+            web.write_lines(rows);
         }
         // A masked frame that announces 1 GiB closes the connection.
         open[0].write_all(&[0x82, 0xff, 0, 0, 0, 0, 0x40, 0, 0, 0, 0, 0, 0, 0]).unwrap();
@@ -376,10 +369,7 @@ fn subscribers_that_read_nothing_and_stalled_uploads_are_bounded() {
 #[test]
 fn the_statements_of_a_request_share_one_limit_on_their_results() {
     capped(|web| {
-        assert_eq!(
-            web.call("POST /write", &[], joined(5_000, "\n", |at| format!("long v=1 {at}"))).0,
-            204
-        );
+        web.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
         let select = format!("SELECT v{} FROM long;", ",v".repeat(1_000));
         let (_, answer) = influxql(web, &select.repeat(50));
         assert!(answer.contains("would take more than"), "{}", &answer[answer.len() - 300..]);
@@ -398,7 +388,7 @@ fn idle_connections_do_not_shut_out_health() {
             stream
         };
         let _idle: Vec<TcpStream> = (0..1150).map(idle).collect();
-        tidewire_tests::until("/health answers", || {
+        tidewire_tests::until("/health responds", || {
             Web::client(&web.http)
                 .get("/health", &[("", "")])
                 .is_ok_and(|(status, _)| status == 200)
@@ -406,7 +396,7 @@ fn idle_connections_do_not_shut_out_health() {
     });
 }
 
-/// It takes five minutes, in which nothing runs.
+/// Takes five minutes, all of them idle.
 #[test]
 fn silent_connections_are_closed() {
     let dir = tempfile::tempdir().unwrap();
@@ -432,7 +422,7 @@ fn silent_connections_are_closed() {
     });
 }
 
-/// What is put before and behind an expression, again and again.
+/// Prefixes and suffixes that are wrapped around an expression many times.
 type Wrappers = &'static [(&'static str, &'static str)];
 
 const SQL: Wrappers = &[
@@ -496,9 +486,8 @@ const FLUX: Wrappers = &[
 /// `TIDEWIRE_FUZZ_STATEMENTS` makes it last longer, and `TIDEWIRE_FUZZ_SEED` makes other statements.
 #[test]
 fn deep_and_long_statements_leave_the_server_up() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let mut random = StdRng::seed_from_u64(number("TIDEWIRE_FUZZ_SEED").unwrap_or(1));
-    let rounds = number("TIDEWIRE_FUZZ_STATEMENTS").unwrap_or(300) / 3;
+    let mut random = StdRng::seed_from_u64(env_number("TIDEWIRE_FUZZ_SEED").unwrap_or(1));
+    let rounds = env_number("TIDEWIRE_FUZZ_STATEMENTS").unwrap_or(300) / 3;
     let mut expression = |wrappers: Wrappers, core: &str| {
         let mut text = core.to_owned();
         for _ in 0..random.random_range(1..4) {
@@ -517,8 +506,7 @@ fn deep_and_long_statements_leave_the_server_up() {
                 true => format!("{FROM} |> filter(fn: (r) => {text})"),
                 false => format!("{FROM} |> map(fn: (r) => ({{r with _value: {text}}}))"),
             };
-            type Ask = fn(&Web, &str) -> (u16, String);
-            let queries: [(Ask, String); 3] = [
+            let queries: [(Language, String); 3] = [
                 (sql, select(expression(SQL, "v"))),
                 (influxql, select(expression(INFLUXQL, "v"))),
                 (flux, pipe(expression(FLUX, "r._value"))),

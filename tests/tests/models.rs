@@ -1,11 +1,11 @@
-//! `tidewire model`, and training with the model of a sister machine.
+//! `tidewire model`, and training that starts from the model of a similar machine.
 
 use std::path::Path;
 
 use tidewire_tests::{Recording, root, say, text};
 use tidewire_types::sensor::Temperature;
 
-/// A temperature that swings a little, and another time around.
+/// Records a slightly oscillating temperature with an offset of `plus`.
 fn record(dir: &Path, plus: f64) {
     let store = Recording::open(dir);
     let value = |at: u64| Temperature {
@@ -25,20 +25,8 @@ fn a_model_is_swapped_and_taken_back() {
     let model = |name: &str| dir.path().join(name);
     let (old, new) = (model("old.twm"), model("new.twm"));
     let train = |run: &Path, id: &str, file: &Path, more: &[&str]| {
-        let args = [
-            "train",
-            "-d",
-            text(run),
-            "--topic",
-            "temperature",
-            "--id",
-            id,
-            "--epochs",
-            "2",
-            "-o",
-            text(file),
-        ];
-        say(&[&args[..], more].concat()).succeeds().out
+        let args = ["train", "-d", text(run), "--topic", "temperature", "--id", id];
+        say(&[&args[..], &["--epochs", "2", "-o", text(file)], more].concat()).succeeds().out
     };
     train(&one, "first", &old, &[]);
     let said = train(&other, "second", &new, &["--from", text(&old)]);
@@ -53,7 +41,7 @@ fn a_model_is_swapped_and_taken_back() {
     let id = || {
         say(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
     };
-    say(&["model", "back", text(&old)]).fails(1).stderr_contains(&["has had no other model"]);
+    say(&["model", "back", text(&old)]).fails_with(1, &["has had no other model"]);
     say(&["model", "swap", text(&old), text(&new)]).succeeds();
     assert_eq!(id(), "second");
     say(&["model", "back", text(&old)]).succeeds();
@@ -61,8 +49,6 @@ fn a_model_is_swapped_and_taken_back() {
     say(&["model", "back", text(&old)]).succeeds();
     assert_eq!(id(), "second");
     let quotes = root().join("launch/models/quotes.twm");
-    say(&["model", "swap", text(&old), text(&quotes)])
-        .fails(1)
-        .stderr_contains(&["cannot replace"]);
+    say(&["model", "swap", text(&old), text(&quotes)]).fails_with(1, &["cannot replace"]);
     assert_eq!(id(), "second");
 }

@@ -1,9 +1,8 @@
-//! Programs that users write on `rustdds` and `cyclonedds-rs`, as `examples/` shows them: they take
-//! typed samples of ours, and we take theirs.
+//! The programs on `rustdds` and `cyclonedds-rs` in `examples/` exchange typed samples with Tidewire.
 
 use std::process::Command;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, TIMEOUT, root, text, tidewire};
 
@@ -15,7 +14,7 @@ fn build(example: &str) -> Command {
     Command::new(String::from_utf8(built.stdout).unwrap().trim_end())
 }
 
-/// A pump takes each order whole, and answers it with a sample that we decode.
+/// The example's pump decodes each order, and replies with a sample that Tidewire decodes.
 fn takes_orders_and_answers(example: &str) {
     let domain = free_domain().to_string();
     let types = root().join("examples/pump.idl");
@@ -30,7 +29,7 @@ fn takes_orders_and_answers(example: &str) {
     for (count, (speed, reason)) in (1..).zip(given) {
         orders.say(&json!({"pump": "north", "speed": speed, "reason": reason}).to_string());
         assert_eq!(pump.line(TIMEOUT), format!("north is to run at {speed}/min: {reason}"));
-        let answer: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
+        let answer = echo.json_line();
         let wanted = json!({
             "pump": "north", "count": count, "speed": speed, "reason": reason, "bearings": [20.5, 21.25],
         });

@@ -1,5 +1,4 @@
-//! Between hosts: two network namespaces and a cable that loses, delays and reorders frames. RELIABLE
-//! loses nothing, counted sample by sample.
+//! DDS between two network namespaces, over a link that loses, delays and reorders frames. RELIABLE loses no sample.
 
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
@@ -7,7 +6,7 @@ use tidewire_qos::Qos;
 use tidewire_tests::interop::{self, Load, Meeting, NativePeer, Vendor, Work};
 use tidewire_tests::{Impairment, Namespace, TIMEOUT, TwoHosts};
 
-/// How a host joins a domain: the same stories hold for every backend and every way of discovery.
+/// How a host joins a domain. The same scenarios run on every backend and kind of discovery.
 type Join = fn(u16) -> Participant;
 
 /// A participant and the host it is on: endpoints announce the addresses of the thread that makes them.
@@ -49,7 +48,7 @@ fn both_ways(weather: Impairment, join: Join, loads: &[Load]) -> Option<(u64, u6
     Some(hosts.part())
 }
 
-/// The first tell how large the others will be: RustDDS keeps by number what nobody has taken yet.
+/// The first samples let RustDDS size its cache, which bounds untaken samples by number.
 const LOADS: [Load; 3] = [Load::small(300), Load::small(2000), Load::large(20, 200_000)];
 
 fn weather(loss: f64, delay: f64, reorder: f64) -> Impairment {

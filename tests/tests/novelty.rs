@@ -1,8 +1,7 @@
-//! What is unusual and what comes next, without a model: in CSV files, on live topics and in recordings.
+//! Anomaly detection and forecasts without a trained model: in CSV files, on live topics and in recordings.
 
 use std::fmt::Write;
 use std::path::Path;
-use std::time::Duration;
 
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, CommandOutput, TIMEOUT, say, text, tidewire};
@@ -50,18 +49,12 @@ fn a_table_is_looked_through_without_a_model() {
     let page = std::fs::read_to_string(page).unwrap();
     assert!(page.contains("<svg") && page.contains("what was most like it"), "{page}");
 
-    say(&["detect"]).fails(2).stderr_contains(&["--live TOPIC"]);
-    say(&["detect", text(&file), "--sensitivity", "often"])
-        .fails(2)
-        .stderr_contains(&["such as 1 or 0.1"]);
-    say(&["detect", text(&file), "--field", "levl"])
-        .fails(1)
-        .stderr_contains(&["choose from: level, pump"]);
-    say(&["detect", text(&file), "model.twm"])
-        .fails(1)
-        .stderr_contains(&["one CSV file at a time"]);
+    say(&["detect"]).fails_with(2, &["--live TOPIC"]);
+    say(&["detect", text(&file), "--sensitivity", "often"]).fails_with(2, &["such as 1 or 0.1"]);
+    say(&["detect", text(&file), "--field", "levl"]).fails_with(1, &["choose from: level, pump"]);
+    say(&["detect", text(&file), "model.twm"]).fails_with(1, &["one CSV file at a time"]);
     std::fs::write(&file, "time;note\n2026-03-01;a\n2026-03-02;b\n").unwrap();
-    say(&["detect", text(&file)]).fails(1).stderr_contains(&["no column of numbers"]);
+    say(&["detect", text(&file)]).fails_with(1, &["no column of numbers"]);
 }
 
 #[test]
@@ -84,8 +77,8 @@ fn a_table_goes_on() {
     let said = say(&["forecast", text(&file), "--field", "pump", "--plot", "--html", text(&page)]);
     assert!(said.succeeds().out.contains("2026-03-02T01:00:00.000Z"));
     assert!(std::fs::read_to_string(page).unwrap().contains("class=\"ahead\""));
-    say(&["forecast"]).fails(2).stderr_contains(&["--live TOPIC"]);
-    say(&["forecast", text(&file), "--steps", "0"]).fails(2).stderr_contains(&["1..=1000"]);
+    say(&["forecast"]).fails_with(2, &["--live TOPIC"]);
+    say(&["forecast", text(&file), "--steps", "0"]).fails_with(2, &["1..=1000"]);
 }
 
 #[test]
@@ -127,8 +120,7 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
         (Some(60_000_000_000), 5)
     );
     for node in [&mut detect, &mut forecast, &mut record] {
-        node.signal(libc::SIGINT);
-        assert!(node.wait(Duration::from_secs(20)).success());
+        node.stop(libc::SIGINT);
     }
 
     let found = say(&["detect", "-d", text(&run), "--json"]).succeeds().json();
@@ -141,8 +133,7 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
             .json();
     assert!((next[0]["values"][0].as_f64().unwrap() - 12.0).abs() < 2.0, "{next}");
     say(&["detect", "-d", text(&run), "--topic", "tnk"])
-        .fails(1)
-        .stderr_contains(&["no topic or table tnk", "tank"]);
+        .fails_with(1, &["no topic or table tnk", "tank"]);
 }
 
 #[test]
@@ -187,7 +178,7 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     );
     assert!(found.iter().any(|it| it["kind"] == "stuck" && it["fields"][0] == "dead"), "{found:?}");
 
-    say(&["detect", text(&ovens), "--point", "c"]).fails(1).stderr_contains(&["choose from: a, b"]);
+    say(&["detect", text(&ovens), "--point", "c"]).fails_with(1, &["choose from: a, b"]);
     let gap = write("gap.csv", &|at| match at {
         u64::MAX => "time,celsius".into(),
         at => format!("{},{}", 1_772_377_200 + at + if at >= 500 { 300 } else { 0 }, at % 9),
@@ -197,9 +188,7 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     assert_eq!(silent["start_ns"], 1_772_377_699_000_000_000_i64);
 
     for command in ["detect", "forecast"] {
-        say(&[command, text(&ovens), "--html", text(&ovens)])
-            .fails(1)
-            .stderr_contains(&["give another file"]);
+        say(&[command, text(&ovens), "--html", text(&ovens)]).fails_with(1, &["give another file"]);
     }
     assert!(std::fs::read_to_string(&ovens).unwrap().starts_with("time,point"));
     let other = dir.path().join("ovens.dat");

@@ -1,4 +1,4 @@
-//! What a cluster does for its members: it repairs their logs and files, and shares tokens and settings.
+//! Replica repair and shared state in a cluster: damaged Raft logs and files, tokens, settings, and restoring from a backup.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -28,24 +28,23 @@ fn members(node: &Node<'_>) -> Vec<Value> {
 
 fn await_members(node: &Node<'_>, count: usize) {
     let is_in = |member: &&Value| member["votes"] == true && member["answers"] == true;
-    until("all vote", || members(node).iter().filter(is_in).count() == count);
+    until("all members are voters", || members(node).iter().filter(is_in).count() == count);
 }
 
 fn write(node: &Node<'_>, rows: std::ops::Range<i64>) {
     let lines: String =
         rows.map(|row| format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + row)).collect();
-    until("rows are taken", || node.place().write(&format!("{}", rand::random::<u64>()), &lines));
+    until("the write is acknowledged", || {
+        node.place().write(&format!("{}", rand::random::<u64>()), &lines)
+    });
 }
 
 fn await_rows(nodes: &[Node<'_>], rows: u64) {
     let sql = "SELECT count(*) FROM pump WHERE v * v < 2";
     for node in nodes {
         until(&format!("{} has {rows} rows", node.http), || {
-            let answer =
-                Web::client(&node.http).get("/api/v1/sql", &[("q", sql), ("format", "csv")]);
-            answer.is_ok_and(|(_, csv)| {
-                String::from_utf8_lossy(&csv).lines().nth(1) == Some(&rows.to_string())
-            })
+            let response = Web::get_csv(&node.http, sql);
+            response.is_ok_and(|(_, csv)| csv.lines().nth(1) == Some(&rows.to_string()))
         });
     }
 }
@@ -71,8 +70,7 @@ fn a_damaged_file_is_replaced_from_a_replica() {
     let (_dirs, mut nodes) = start(&[]);
     write(&nodes[0], 0..5000);
     await_rows(&nodes, 5000);
-    nodes[2].signal(libc::SIGTERM);
-    assert!(nodes[2].web.as_mut().unwrap().server.wait(TIMEOUT).success());
+    nodes[2].web.take().unwrap().stop();
     flip(&files(&nodes[2].dir.join("parts"))[0]);
     say(&["verify", text(&nodes[2].dir)]).fails(1);
     nodes[2].start();
@@ -85,7 +83,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     let add = ["token", "add", "plc", "--write", "*", "-d", text(&nodes[1].dir), "--json"];
     let header =
         format!("authorization: Bearer {}", say(&add).succeeds().json()["token"].as_str().unwrap());
-    // A member that takes over settings is away for a moment.
+    // A member restarts briefly when it adopts the cluster's settings.
     let status = |node: &Node<'_>| {
         let url = format!("http://{}/write", node.http);
         let curl = ["-so", "/dev/null", "-w", "%{http_code}", "-H", &header, "-d", "cpu v=1", &url];
@@ -116,7 +114,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
 fn a_cluster_with_tls_is_restored_from_one_backup() {
     let (dirs, nodes) = start(&["--cluster-tls"]);
     write(&nodes[0], 0..1000);
-    // It speaks TLS: the answer to the beginning of a handshake that makes no sense is an alert.
+    // It speaks TLS: the response to an invalid handshake is an alert.
     let address = &nodes[0].options[3];
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     stream.write_all(&[22, 3, 1, 0, 4, 1, 0, 0, 0]).unwrap();

@@ -1,4 +1,4 @@
-//! Rules in front of a real server: lines in over HTTP, answers out in SQL.
+//! Validation rules in a real server: line protocol in over HTTP, results out in SQL.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -6,11 +6,10 @@ use std::os::unix::net::UnixStream;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::{TypeSupport, decode};
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, Peer, TIMEOUT, Web, say, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, Web, participant, query, say, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const RULES: &str = "
@@ -31,21 +30,20 @@ fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
     std::fs::write(dir.path().join("pumps.csv"), PUMPS).unwrap();
     std::fs::write(&rules, RULES.replace("range", "rnage")).unwrap();
     let serve = ["serve", "-d", text(&run), "--http", "127.0.0.1:0", "--rules", text(&rules)];
-    say(&serve).fails(1).stderr_contains(&["rules.yaml:4:", "did you mean `range`?"]);
-    assert!(!run.exists(), "nothing is made for rules that are wrong");
+    say(&serve).fails_with(1, &["rules.yaml:4:", "did you mean `range`?"]);
+    assert!(!run.exists(), "invalid rules create no directory");
     std::fs::write(&rules, RULES).unwrap();
 
     let start = || Web::serve_with(&run, &["--http", "127.0.0.1:0", "--rules", text(&rules)]);
     let ask = |web: &Web, sql: &str| {
-        let question = [("q", sql), ("format", "csv")];
-        let (status, body) = Web::client(&web.http).get("/api/v1/sql", &question).unwrap();
-        assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));
-        String::from_utf8(body).unwrap()
+        let (status, body) = Web::get_csv(&web.http, sql).unwrap();
+        assert_eq!(status, 200, "{body}");
+        body
     };
     let web = start();
     let lines = "pump,pump=7 temperature=212 1000000000\npump,pump=7 temperature=500 2000000000\n\
                  pump,pump=8 temperature=\"hot\" 2000000000\nfan speed=3 1000000000";
-    assert!(Web::write(&mut Web::client(&web.http), lines));
+    web.write_lines(lines);
     let stored = "SELECT site, pump, temperature FROM pump ORDER BY time";
     assert_eq!(ask(&web, stored), "site,pump,temperature\nMalmö,7,100\n");
     let failed = "SELECT \"table\", rule, reason, row FROM quarantine ORDER BY time";
@@ -67,7 +65,7 @@ fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
     drop(web);
     let web = start();
     let lines = "pump,pump=7 temperature=284 3000000000\npump,pump=7 temperature=221 4000000000";
-    assert!(Web::write(&mut Web::client(&web.http), lines));
+    web.write_lines(lines);
     assert_eq!(ask(&web, stored), "site,pump,temperature\nMalmö,7,100\nMalmö,7,105\n");
     let found = ask(&web, failed);
     assert!(found.contains("went from 100 to 140 in 2s"), "{found}");
@@ -101,22 +99,20 @@ fn rules_are_tried_before_they_are_put_to_work() {
 fn imports_have_the_same_rules() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
-    std::fs::write(
-        at("rules.yaml"),
+    let write = |name: &str, content: &str| std::fs::write(at(name), content).unwrap();
+    write(
+        "rules.yaml",
         "rules:\n- {table: tank, field: level, range: {max: 9}}\n- {topic: rt/place, field: position.x, range: {max: 7}}\n",
-    )
-    .unwrap();
-    std::fs::write(
-        at("a.csv"),
-        "time,way,level\n2026-01-02T00:00:00Z,csv,5\n2026-01-02T00:00:01Z,csv,50\n",
-    )
-    .unwrap();
-    std::fs::write(at("b.jsonl"), "{\"time\": \"2026-01-02T00:00:00Z\", \"way\": \"json\", \"level\": 5}\n{\"time\": \"2026-01-02T00:00:01Z\", \"way\": \"json\", \"level\": 50}\n").unwrap();
-    std::fs::write(
-        at("c.lp"),
+    );
+    write("a.csv", "time,way,level\n2026-01-02T00:00:00Z,csv,5\n2026-01-02T00:00:01Z,csv,50\n");
+    write(
+        "b.jsonl",
+        "{\"time\": \"2026-01-02T00:00:00Z\", \"way\": \"json\", \"level\": 5}\n{\"time\": \"2026-01-02T00:00:01Z\", \"way\": \"json\", \"level\": 50}\n",
+    );
+    write(
+        "c.lp",
         "tank,way=lines level=5 1767312000000000000\ntank,way=lines level=50 1767312001000000000\n",
-    )
-    .unwrap();
+    );
     let written = Peer::python("mcap_peer.py").args(["write", text(&at("d.mcap"))]).status();
     assert!(written.unwrap().success());
     let plain = at("plain");
@@ -125,24 +121,16 @@ fn imports_have_the_same_rules() {
     say(&["export", "-d", text(&plain), "--table", "tank", "-o", text(&parquet)]).succeeds();
     let (run, rules) = (at("run"), at("rules.yaml"));
     let lines = at("c.lp");
-    let lines = ["import", "-d", text(&run), "--rules", text(&rules), text(&lines)];
-    say(&lines).succeeds().stderr_contains(&["the rules found 1 error"]);
+    let mut import = vec!["import", "-d", text(&run), "--rules", text(&rules)];
+    say(&[&import[..], &[text(&lines)]].concat())
+        .succeeds()
+        .stderr_contains(&["the rules found 1 error"]);
     let files = ["a.csv", "b.jsonl", "d.mcap", "e.parquet"].map(at);
-    let mut import = vec![
-        "import",
-        "-d",
-        text(&run),
-        "--rules",
-        text(&rules),
-        "--table",
-        "tank",
-        "--tag",
-        "way",
-    ];
+    import.extend(["--table", "tank", "--tag", "way"]);
     import.extend(files.iter().map(|file| text(file)));
     say(&import).succeeds().stderr_contains(&["the rules found 5 errors", "FROM quarantine"]);
 
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
+    let ask = |sql: &str| query(&run, sql);
     let answer = ask("SELECT DISTINCT CAST(level AS DOUBLE) AS level FROM tank");
     assert_eq!(answer, json!([{"level": 5.0}]));
     let answer = ask(r#"SELECT max("position.x") AS x, count(*) AS n FROM "rt/place""#);
@@ -151,11 +139,10 @@ fn imports_have_the_same_rules() {
     assert_eq!(answer, json!([{"table": "rt/place", "n": 2}, {"table": "tank", "n": 4}]));
 
     // The rules can be tried on a recording, too.
-    std::fs::write(
-        &rules,
+    write(
+        "rules.yaml",
         "rules: [{topic: rt/place, script: 'if position.x < 3 { fail(\"slow\"); }'}]",
-    )
-    .unwrap();
+    );
     let said = say(&["rules", "test", text(&rules), text(&run), "--json"]).succeeds().json();
     assert_eq!((&said["read"], &said["touched"]), (&json!(8), &json!(3)), "{said}");
     assert_eq!(said["rows"][0]["failures"], json!([{"rule": "script", "reason": "slow"}]));
@@ -190,7 +177,7 @@ rules:
     let args =
         ["ingress", "--json", "--wait-for", "keeper", "--domain", &number, "--listen", &listen];
     let mut ingress = Child::spawn(&mut tidewire(&args));
-    let bus = Participant::builder().domain(domain).name("test").build().unwrap();
+    let bus = participant(domain, "test");
     let writer = bus.writer::<Temperature>("oven", &Qos::event()).unwrap();
     until("a reader", || writer.matched_readers() > 0);
     let sample = |celsius| Temperature { point: "kiln".into(), celsius };
@@ -208,11 +195,8 @@ rules:
         let said = ask(all);
         said.code == Some(0) && said.json()[0]["n"] == 3
     });
-    for child in [&mut ingress, &mut recorder] {
-        child.signal(libc::SIGINT);
-        let lines = child.rest(TIMEOUT).join("\n");
-        assert!(child.wait(TIMEOUT).success(), "{lines}");
-    }
+    ingress.stop(libc::SIGINT);
+    recorder.stop(libc::SIGINT);
     let answer = ask("SELECT celsius FROM oven ORDER BY time").succeeds().json();
     assert_eq!(
         answer,
@@ -225,7 +209,7 @@ rules:
     let told = |at: usize| ["reason", "row", "point"].map(|column| failed[at][column].clone());
     let hot = ["celsius is 900, above 300", r#"{"point":"kiln","celsius":900.0}"#, "kiln"];
     assert_eq!(told(0), hot.map(Value::from));
-    // Nothing is lost of it.
+    // The quarantine keeps the whole payload.
     let payload = STANDARD.decode(failed[0]["payload"].as_str().unwrap()).unwrap();
     let sample = decode(&Temperature::descriptor(), &payload).unwrap();
     assert_eq!(sample.get("celsius").and_then(|celsius| celsius.as_f64()), Some(900.0));

@@ -1,4 +1,4 @@
-//! DDS Security beside other vendors: the Cyclone backend and a secured Fast DDS or Cyclone DDS 0.10
+//! DDS Security with other vendors: the Cyclone backend and a secured Fast DDS or Cyclone DDS 0.10
 //! exchange samples, and those vendors' programs without a certificate are kept out.
 
 #[path = "../../middleware/cyclone/tests/common/keys.rs"]
@@ -6,7 +6,6 @@ mod keys;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use keys::Keys;
 use parking_lot::Mutex;
@@ -16,7 +15,7 @@ use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsSample, Sink};
 use tidewire_idl::{Encoding, KeyReader};
 use tidewire_qos::{Durability, Qos};
 use tidewire_tests::interop::{NativePeer, Vendor, Work, by_instance};
-use tidewire_tests::{TIMEOUT, text, tidewire};
+use tidewire_tests::{text, tidewire, until};
 use tidewire_transport::EndpointSpec;
 
 const COUNT: u32 = 100;
@@ -38,14 +37,6 @@ impl Sink for Collect {
         self.samples.lock().push(sample);
     }
     fn flush(&self) {}
-}
-
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 /// Where the system keeps the plugins of its Cyclone DDS.
@@ -108,10 +99,10 @@ fn both_ways(vendor: Vendor, rtps: &str) {
     stranger.tell("write w 1000 3", "written");
     peer.tell("await w 1", "matched");
     peer.tell("await r 1", "matched");
-    wait("their endpoints", || !reader.matched().is_empty() && !writer.matched().is_empty());
+    until("their endpoints match", || !reader.matched().is_empty() && !writer.matched().is_empty());
 
     peer.tell(&format!("write w 0 {COUNT}"), "written");
-    wait("their samples", || got.samples.lock().len() >= COUNT as usize);
+    until("their samples arrive", || got.samples.lock().len() >= COUNT as usize);
     for i in 0..COUNT {
         let payload = work.payload(i, 64, Encoding::XCDR1);
         let key = keys_of().key_hash(&payload).unwrap();
@@ -122,13 +113,13 @@ fn both_ways(vendor: Vendor, rtps: &str) {
     assert_eq!(by_instance(&work, told), wanted);
     stranger.tell("write w 1000 3", "written");
     peer.tell("write w 100 1", "written");
-    wait("one more", || got.samples.lock().len() > COUNT as usize);
+    until("one more arrives", || got.samples.lock().len() > COUNT as usize);
     let samples = got.samples.lock();
     for (i, sample) in samples.iter().enumerate() {
         assert_eq!(sample.sequence, i as u64 + 1);
         assert_eq!(work.decode(&sample.payload), work.json(i as u32, 64));
     }
-    // Who has no certificate has heard nothing, and was not heard.
+    // The peer without a certificate has received nothing, and none of its samples was delivered.
     assert_eq!(samples.len(), COUNT as usize + 1);
     let heard = stranger.said();
     assert!(heard.iter().all(|line| line["event"] != "received"), "{heard:?}");

@@ -5,15 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, TIMEOUT, Web, free_port, say, text, tidewire, until};
+use tidewire_tests::{
+    Child, CommandOutput, TIMEOUT, Web, free_port, say, scratch, text, tidewire, until,
+};
 
-fn scratch() -> TempDir {
-    tempfile::tempdir().unwrap()
-}
-
-/// What `info` says of the tables in a folder.
+/// The tables that `info` lists for a recording.
 fn tables(dir: &std::path::Path) -> Vec<Value> {
     let info = say(&["info", text(dir), "--json"]).succeeds().json();
     info["tables"].as_array().unwrap().clone()
@@ -22,7 +19,7 @@ fn tables(dir: &std::path::Path) -> Vec<Value> {
 /// The lines that a command has written to a file, once one of them has `word`.
 fn told(log: &std::path::Path, word: &str) -> String {
     let read = || std::fs::read_to_string(log).unwrap_or_default();
-    until(&format!("{word} is told"), || read().contains(word));
+    until(&format!("{word} is logged"), || read().contains(word));
     read()
 }
 
@@ -64,23 +61,21 @@ fn killed_and_started_again_it_has_every_row_that_was_answered_for() {
                 }
             });
         }
-        until("rows are taken", || taken.load(Ordering::Relaxed) > 300);
+        until("writes are acknowledged", || taken.load(Ordering::Relaxed) > 300);
         web.server.signal(libc::SIGKILL);
-        // Whoever writes now is refused by the system.
+        // From now on the kernel refuses the clients' connections.
         std::thread::sleep(Duration::from_millis(100));
         stop.store(true, Ordering::Relaxed);
     });
     let taken = taken.into_inner();
     let rows = |dir| tables(dir)[0]["rows"].as_u64().unwrap();
-    // At most one of each writer was on its way.
+    // Each client had at most one write in flight.
     assert!((taken..=taken + 4).contains(&rows(dir.path())), "{taken} {}", rows(dir.path()));
 
     let mut again = Web::serve(dir.path());
     let before = rows(dir.path());
-    assert!(Web::write(&mut Web::client(&again.http), "load,host=h0 value=1 4000000000000000000"));
-    again.server.signal(libc::SIGTERM);
-    let end: Value = serde_json::from_str(&again.server.rest(TIMEOUT).concat()).unwrap();
-    assert!(again.server.wait(TIMEOUT).success());
+    again.write_lines("load,host=h0 value=1 4000000000000000000");
+    let end = again.server.finish(libc::SIGTERM);
     assert_eq!((&end["rows"], &end["tables"]), (&json!(before + 1), &json!(1)), "{end}");
     let verify = say(&["verify", text(dir.path()), "--json"]).succeeds().json();
     assert_eq!((&verify["ok"], &verify["rows"]), (&json!(true), &json!(before + 1)), "{verify}");
@@ -92,27 +87,29 @@ fn a_folder_has_one_server() {
     let first = Web::serve(dir.path());
     let holder = format!("process {} is recording", first.server.pid());
     let second = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0"];
-    say(&second).fails(1).stderr_contains(&[&holder, "stop that one first"]);
+    say(&second).fails_with(1, &[&holder, "stop that one first"]);
     let elsewhere = scratch();
     let new = elsewhere.path().join("run");
     for command in [["serve", "-d"], ["record", "-o"]] {
         let same_port = [&command[..], &[text(&new), "--http", &first.http]].concat();
-        say(&same_port).fails(1).stderr_contains(&[&first.http]);
+        say(&same_port).fails_with(1, &[&first.http]);
         assert!(!new.exists(), "nothing is made for a server that does not start");
     }
-    assert!(Web::write(&mut Web::client(&first.http), "load value=1"), "the first one goes on");
+    assert!(
+        Web::write(&mut Web::client(&first.http), "load value=1"),
+        "the first server keeps running"
+    );
 }
 
 #[test]
 fn info_lists_tables_with_what_they_hold() {
     let dir = scratch();
     let web = Web::serve(dir.path());
-    assert!(Web::write(
-        &mut Web::client(&web.http),
+    web.write_lines(
         "cpu,host=a,rack=1 usage=0.5,cores=4i 1000000000\n\
          cpu,host=b usage=0.7,busy=true 3000000000\n\
-         disk,host=a free=\"much\" 2000000000"
-    ));
+         disk,host=a free=\"much\" 2000000000",
+    );
     let tables = tables(dir.path());
     assert_eq!(tables.len(), 2, "{tables:?}");
     assert_eq!(
@@ -142,9 +139,7 @@ fn a_recorder_may_have_the_same_door() {
     let lines = told(&log, "listening on http://");
     let http = lines.split("listening on http://").nth(1).and_then(|rest| rest.lines().next());
     assert!(Web::write(&mut Web::client(http.unwrap()), "cpu usage=0.5"));
-    record.signal(libc::SIGINT);
-    let end: Value = serde_json::from_str(&record.rest(TIMEOUT).concat()).unwrap();
-    assert!(record.wait(TIMEOUT).success());
+    let end = record.finish(libc::SIGINT);
     let recorded = end["topics"]["vibration"]["recorded"].as_u64();
     assert!(recorded > Some(0), "{end}");
     let info = say(&["info", text(&run), "--json"]).succeeds().json();
@@ -175,7 +170,7 @@ fn a_launch_file_may_have_a_server() {
 
     let wrong = "nodes:\n  store: {kind: serve, params: {keep: 30}}\n";
     std::fs::write(&file, wrong).unwrap();
-    say(&["check", text(&file)]).fails(1).stderr_contains(&["web.yaml:2:", "write 30d"]);
+    say(&["check", text(&file)]).fails_with(1, &["web.yaml:2:", "write 30d"]);
 }
 
 #[test]
@@ -191,7 +186,7 @@ fn what_to_keep_is_checked_before_anything_is_opened() {
     ] {
         for command in [&["serve", "-d"][..], &["record", "-o"]] {
             let args = [command, &[text(&run), option, value]].concat();
-            say(&args).fails(2).stderr_contains(&[option, word]);
+            say(&args).fails_with(2, &[option, word]);
         }
     }
     assert!(!run.exists());
@@ -203,8 +198,7 @@ fn a_bench_of_databases_says_whether_they_agree() {
     let load = ["--hosts", "3", "--hours", "0.5", "--step", "30", "--batch", "20"];
     let few = ["--questions", "1", "--rest", "1s", "--json", "--dir", text(dir.path())];
     let said = say(&[&["bench", "tsdb"][..], &load, &few].concat()).succeeds();
-    let lines: Vec<Value> =
-        said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let lines = said.json_lines();
     assert!(lines.iter().all(|line| line["ours"].as_f64() > Some(0.0)), "{said}");
     let asked: Vec<&Value> = lines.iter().filter(|line| line["unit"] == "ms").collect();
     assert!(asked.len() == 17 && asked.iter().all(|line| line["agree"] == true), "{said}");
@@ -215,7 +209,7 @@ fn a_bench_of_databases_says_whether_they_agree() {
         assert_eq!(lines[0]["peers"][peer].is_f64(), there, "{said}");
         assert_eq!(said.err.contains(&format!("{peer} is left out")), !there, "{said}");
     }
-    assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "it tidies up");
+    assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "it removes its files");
 }
 
 #[test]

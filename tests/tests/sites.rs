@@ -1,4 +1,4 @@
-//! Durable bridges as programs: outages, kills, chains, limits, TLS.
+//! Durable (store-and-forward) bridges as processes: outages, kills, chains, limits, TLS.
 //!
 //! `TIDEWIRE_SITES_KILLS=200` kills them more often.
 
@@ -12,13 +12,13 @@ use rand::Rng;
 use serde_json::{Value, json};
 use tidewire_bridge::Tls;
 use tidewire_bus::testing::free_domain;
-use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_ns};
+use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, now_ns};
 use tidewire_idl::{InstanceState, Sample, TypeSupport};
 use tidewire_qos::{Durability, History, Qos, ResourceLimits};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, free_port, say, text,
-    until,
+    Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, free_port, poll,
+    retry_write, say, text, until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -87,7 +87,7 @@ impl<'a> Site<'a> {
             .unwrap_or_default()
     }
 
-    /// What it says of its first neighbour.
+    /// Its status of its first neighbour.
     fn neighbour(&self) -> Value {
         self.status()["sites"][0].clone()
     }
@@ -117,7 +117,7 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// Until its log has so many samples of a topic.
+    /// Waits until its log has this many samples of a topic.
     fn has_logged(&self, topic: &str, samples: u32) {
         until("the log has them", || self.flow(topic)["samples"] == samples);
     }
@@ -132,17 +132,7 @@ fn write(writer: &RawWriter, numbers: impl IntoIterator<Item = u32>, size: usize
     for number in numbers {
         let mut payload = [[0, 1, 0, 0], number.to_le_bytes()].concat();
         payload.resize(size, 7);
-        insist(|| writer.write(&payload, now_ns(), None));
-    }
-}
-
-fn insist(write: impl Fn() -> Result<(), WriteError>) {
-    let begun = Instant::now();
-    while let Err(error) = write() {
-        assert!(
-            matches!(error, WriteError::Timeout { .. }) && begun.elapsed() < TIMEOUT,
-            "{error}"
-        );
+        retry_write(TIMEOUT, || writer.write(&payload, now_ns(), None));
     }
 }
 
@@ -154,7 +144,7 @@ fn take(reader: &RawReader) -> Sample {
     reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses")
 }
 
-/// So many, and no more.
+/// The numbers of the next `count` samples. Asserts that no more follow.
 fn numbers(reader: &RawReader, count: usize) -> Vec<u32> {
     let all = (0..count).map(|_| number(&take(reader))).collect();
     assert_eq!(reader.recv_timeout(Duration::from_millis(500)).unwrap(), None, "one too many");
@@ -208,7 +198,7 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
                 let value =
                     Temperature { point: format!("pump{}", count % 3), celsius: *count as f64 };
                 for writer in &writers {
-                    insist(|| {
+                    retry_write(TIMEOUT, || {
                         if count % 10 == 9 { writer.dispose(&value) } else { writer.write(&value) }
                     });
                 }
@@ -258,19 +248,15 @@ fn recordings_are_equal_after_an_outage_and_kills_over_a_bad_link() {
         Site::on(Some(&mesh.hosts[1]), "office", &format!("--listen {office}")),
     ];
     equal_after(sites, Duration::from_millis(40), |[mine, office]| {
-        let wait = |what: &str, is_so: &dyn Fn() -> bool| {
-            let begun = Instant::now();
-            while !is_so() {
-                assert!(begun.elapsed() < 6 * TIMEOUT, "gave up waiting until {what}");
-                sleep(Duration::from_millis(200));
-            }
+        let wait = |what: &str, done: &dyn Fn() -> bool| {
+            poll(6 * TIMEOUT, Duration::from_millis(200), what, || done().then_some(()));
         };
         let arrived = |office: &Site<'_>| office.flow("mine")["samples"].as_u64().unwrap_or(0);
         wait("samples cross", &|| arrived(office) > 0);
-        // Nobody is told of it.
+        // Packets are dropped silently.
         let cut = |is_cut| [(0, 1), (1, 0)].map(|(from, to)| mesh.cut(from, to, is_cut));
         cut(true);
-        wait("the link is missed", &|| mine.neighbour()["joined"] == false);
+        wait("the outage is detected", &|| mine.neighbour()["joined"] == false);
         for (site, signal) in [(&mut *mine, libc::SIGKILL), (&mut *office, libc::SIGTERM)] {
             site.end(signal);
             sleep(Duration::from_secs(1));
@@ -317,7 +303,7 @@ fn after_an_outage_live_samples_go_first_and_old_ones_follow_in_their_order() {
     cut(&link, &mine);
     let begun = now_ns();
     writers.iter().for_each(|writer| write(writer, 0..300, 1000));
-    until("all is told", || mine.neighbour()["behind"]["samples"] == 600);
+    until("the backlog is reported", || mine.neighbour()["behind"]["samples"] == 600);
     let (told, why) = (mine.neighbour(), "the link is down, or its bridge is not running");
     assert!(told["behind"]["since"].as_i64() > Some(begun) && told["why"] == why, "{told}");
     assert!((600_000..700_000).contains(&told["behind"]["bytes"].as_u64().unwrap()), "{told}");
@@ -362,7 +348,7 @@ fn under_a_limit_the_higher_priority_goes_first_and_compressed_topics_take_littl
     link.cut(false);
     until("all has crossed", || {
         let [bulk, level, alarm] = office.logged(topics);
-        // A parcel of each may be on its way when a count is read.
+        // A batch of each topic may be in flight when a count is read.
         assert!(
             (level < 50 || alarm > 150) && (bulk < 50 || level > 150),
             "{bulk} {level} {alarm}"
@@ -447,7 +433,7 @@ fn a_reader_that_takes_nothing_holds_up_neither_another_topic_nor_the_writers() 
         office.flow("held")["why"].as_str().is_some_and(|why| why.contains("reader"))
     });
     assert!(numbers(&held, 6000).into_iter().eq(0..6000));
-    until("the logs let go", || {
+    until("the logs shrink", || {
         [&mine, &office].iter().all(|it| it.status()["log_bytes"].as_u64() < Some(9 << 20))
     });
 }
@@ -460,7 +446,7 @@ fn a_rate_thins_each_instance_and_keeps_its_last_value() {
     let writer = mine.bus.writer::<Temperature>("heat", &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     for count in 0..1000 {
-        insist(|| {
+        retry_write(TIMEOUT, || {
             writer
                 .write(&Temperature { point: format!("pump{}", count % 2), celsius: count.into() })
         });
@@ -495,10 +481,8 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
     assert!(numbers(&readers[1], 5000 - dropped as usize).into_iter().eq(dropped..5000));
 
     let log = mine.path("log");
-    say(&["bridge", "forget", "office", text(&log)]).fails(1).stderr_contains(&["is joined"]);
-    say(&["bridge", "forget", "boat", text(&log)])
-        .fails(1)
-        .stderr_contains(&["no site `boat`", "`ship`"]);
+    say(&["bridge", "forget", "office", text(&log)]).fails_with(1, &["is joined"]);
+    say(&["bridge", "forget", "boat", text(&log)]).fails_with(1, &["no site `boat`", "`ship`"]);
     say(&["bridge", "forget", "ship", text(&log)]).succeeds();
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
 }
@@ -516,7 +500,7 @@ fn on_a_disk_that_others_have_filled_a_bridge_starts_and_makes_room() {
     mine.end(libc::SIGKILL);
     disk.fill();
     mine.start();
-    until("the loss is told", || mine.flow("level")["dropped"][0]["samples"] == 3000);
+    until("the loss is reported", || mine.flow("level")["dropped"][0]["samples"] == 3000);
     let mut office = Site::on(None, "office", &format!("--listen tcp/127.0.0.1:{port}"));
     let reader = office.reader("level");
     office.start();
@@ -568,7 +552,7 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
         Site::started(name, &format!("--{side} tls/127.0.0.1:{port} {files}"))
     };
     let office = start("office", "listen", "ca");
-    // It believes the office, which does not believe it.
+    // It trusts the office's certificate, but the office does not trust its own.
     let stranger = start("stranger", "connect", "ca");
     let plain = Site::started("plain", &format!("--connect tcp/127.0.0.1:{port}"));
     let mine = start("mine", "connect", "ca");
@@ -583,15 +567,12 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     };
     let files = format!("--tls-ca {at}/ca.pem --tls-cert {at}/mine.pem --tls-key {at}/mine");
     bridge(format!("--connect tcp/127.0.0.1:{port} {files}.key"))
-        .fails(1)
-        .stderr_contains(&["not be encrypted"]);
+        .fails_with(1, &["not be encrypted"]);
     bridge(format!("--connect tls/127.0.0.1:{port} {files}.pem"))
-        .fails(1)
-        .stderr_contains(&["mine.pem", "no private key"]);
+        .fails_with(1, &["mine.pem", "no private key"]);
     let other = files.replace("mine.pem", "office.pem");
     bridge(format!("--connect tls/127.0.0.1:{port} {other}.key"))
-        .fails(1)
-        .stderr_contains(&["not the key of", "office.pem"]);
+        .fails_with(1, &["not the key of", "office.pem"]);
     let why_not = |ca: &str, name: &str| {
         let [ca, cert, key] = [format!("{ca}.pem"), format!("{name}.pem"), format!("{name}.key")]
             .map(|it| keys.path().join(it));
@@ -600,7 +581,5 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     assert!(why_not("ca", "stranger").contains("refuses the certificate in"));
     assert!(why_not("other", "mine").contains("not signed by the authority"));
     assert_eq!(why_not("ca", "mine"), "");
-    bridge(format!("--connect tls/127.0.0.1:{port}"))
-        .fails(1)
-        .stderr_contains(&["needs certificates"]);
+    bridge(format!("--connect tls/127.0.0.1:{port}")).fails_with(1, &["needs certificates"]);
 }

@@ -1,17 +1,15 @@
-//! A recorded experiment of a water circuit: played, watched, recorded and asked about.
+//! An experiment of the SKAB water circuit: replayed, monitored for anomalies, recorded and queried.
 
 use std::time::Duration;
 
 use serde_json::Value;
-use tidewire_tests::{Child, data, text, tidewire};
+use tidewire_tests::{Child, data, query, text, tidewire};
 
 /// Rows of the shipped launch file's experiment, without the header.
 const EXPERIMENT: &str = "valve1/0.csv";
 
-fn query(dir: &str, sql: &str) -> Vec<Value> {
-    let output = tidewire(&["query", "-d", dir, "--json", sql]).output().unwrap();
-    assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice(&output.stdout).unwrap()
+fn rows_of(dir: &std::path::Path, sql: &str) -> Vec<Value> {
+    query(dir, sql).as_array().unwrap().clone()
 }
 
 #[test]
@@ -39,16 +37,15 @@ fn a_fault_of_a_real_test_bed_is_noticed_and_shown_beside_its_sensors() {
     }
 
     let bench = scratch.path().join("bench");
-    let bench = text(&bench);
-    let hits = query(
-        bench,
+    let hits = rows_of(
+        &bench,
         "SELECT a.point, count(*) AS n FROM anomaly a JOIN skab_label l \
          ON l.time BETWEEN to_timestamp_nanos(a.start_ns) AND to_timestamp_nanos(a.end_ns) \
          WHERE l.channel = 'anomaly' AND l.value = 1 GROUP BY a.point",
     );
     assert!(!hits.is_empty(), "no anomaly meets the labelled fault");
-    let beside = query(
-        bench,
+    let beside = rows_of(
+        &bench,
         "SELECT s.time, s.pressure, s.volume_flow_rate_rms, a.score FROM skab s JOIN anomaly a \
          ON s.time BETWEEN to_timestamp_nanos(a.start_ns) AND to_timestamp_nanos(a.end_ns) \
          ORDER BY s.time LIMIT 10",

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidewire_tests::{Child, CommandOutput, Peer, Recording, TIMEOUT, Web, binary, text, until};
 use tidewire_types::sensor::Temperature;
 
-/// Sorts more than it may keep in memory, and writes for as long as somebody reads.
+/// Spills to disk while it sorts, and has a long result.
 const LARGE: &str =
     "SELECT a.value, repeat('x', 200) FROM generate_series(1, 3000000) a ORDER BY 1 DESC";
 
@@ -52,7 +52,7 @@ fn a_statement_that_is_stopped_leaves_no_files() {
     };
     for signal in [libc::SIGINT, libc::SIGTERM] {
         let mut query = Child::spawn(&mut sort());
-        until("it sorts in files", || {
+        until("the sort spills", || {
             let own = std::fs::read_dir(&files).unwrap().flatten().map(|entry| entry.path());
             let inner = own.flat_map(|dir| std::fs::read_dir(dir).into_iter().flatten().flatten());
             inner.map(|entry| entry.path()).any(|dir| dir.is_dir() && entries(&dir) > 0)
@@ -61,7 +61,7 @@ fn a_statement_that_is_stopped_leaves_no_files() {
         assert_eq!(query.wait(TIMEOUT).code(), Some(128 + signal));
         assert_eq!(entries(&files), 0);
     }
-    // One that nobody reads on ends quietly.
+    // A query whose standard output is closed exits quietly.
     let mut query = sort().stdout(Stdio::piped()).spawn().unwrap();
     let mut out = std::io::BufReader::new(query.stdout.take().unwrap());
     let mut line = String::new();
@@ -71,10 +71,10 @@ fn a_statement_that_is_stopped_leaves_no_files() {
     assert_eq!(entries(&files), 0);
 }
 
-/// Says nothing for as long as somebody waits.
+/// A query that runs until it is cancelled.
 const ENDLESS: &str = "SELECT count(a.value * b.value) FROM generate_series(1, 10000000) a, generate_series(1, 10000000) b;\n";
 
-/// What `tidewire sql` shows in a terminal to somebody who waits for texts and types others.
+/// Runs `tidewire sql` in a terminal. Each step waits for one string and types another.
 fn typed(dir: &Path, home: &Path, steps: &Value) -> String {
     let mut terminal = Peer::python("terminal.py");
     terminal.arg(steps.to_string()).arg(binary()).args(["sql", "-d", text(dir)]);
@@ -124,7 +124,7 @@ fn at_a_terminal_statements_are_typed_stopped_completed_and_remembered() {
 fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
     let scratch = tempfile::tempdir().unwrap();
     let web = Web::serve(scratch.path());
-    assert!(Web::write(&mut Web::client(&web.http), "pump,site=oslo flow=1.5 1000000000"));
+    web.write_lines("pump,site=oslo flow=1.5 1000000000");
     let say = |whom: [&str; 2], statements: &str| {
         let script = r#"printf '%s' "$1" | "$0" sql --format csv "$2" "$3""#;
         let mut shell = Command::new("sh");
@@ -135,7 +135,7 @@ fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
     for whom in [["-d", text(scratch.path())], ["--server", &server]] {
         let said = say(whom, some).succeeds();
         assert_eq!((&*said.out, &*said.err), ("flow\n1.5\nsite\noslo\n", ""));
-        // What is wrong costs itself.
+        // An invalid statement does not affect the others.
         let said = say(whom, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
         assert_eq!(said.out, "one\n1\n");
         said.stderr_contains(&["no column \"flo\"", "\\nothing"]);

@@ -1,19 +1,18 @@
-//! `tidewire stream`: what it tells as time goes on are the rows that the same SQL gives afterwards.
+//! Continuous queries (`tidewire stream`) emit the rows that the same SQL returns from the recording afterwards.
 
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use rand::{SeedableRng, rngs::StdRng};
-use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, TIMEOUT, say, text, tidewire, until};
+use tidewire_tests::{Child, TIMEOUT, participant, query, say, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const SECOND: i64 = 1_000_000_000;
 const START: i64 = 1_772_377_200 * SECOND;
 
-/// A window that a row can be in twice, and one that it is in once.
+/// A tumbling window, and a hopping window that has each row twice.
 const SQL: [&str; 2] = [
     "SELECT date_bin(INTERVAL '2 seconds', time) AS time, point, round(avg(celsius), 6) AS mean, count(*) AS n FROM temperature GROUP BY 1, 2",
     "SELECT s AS time, point, max(celsius) AS most FROM (SELECT *, unnest(hop(time, INTERVAL '5 seconds', INTERVAL '10 seconds')) AS s FROM temperature) GROUP BY s, point",
@@ -32,7 +31,7 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
     };
     let mut streams = [stream(0), stream(1)];
 
-    let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
+    let bus = participant(domain, "writer");
     let writer = bus.writer::<Temperature>("temperature", &Qos::reliable()).unwrap();
     until("the recorder reads", || writer.matched_readers() > 0);
     let mut rng = StdRng::seed_from_u64(5);
@@ -68,24 +67,18 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
         writer.write_at(&sample, START + at * SECOND / 10).unwrap();
     }
 
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
+    let ask = |sql: &str| query(&run, sql);
     let tables = [("tumbling", "time, point, mean, n"), ("hopping", "time, point, most")];
     for (sql, (table, columns)) in SQL.into_iter().zip(tables) {
         until("the rows are the same", || {
-            let told = say(&[
-                "query",
-                "-d",
-                text(&run),
-                "--json",
-                &format!("SELECT {columns} FROM {table} ORDER BY time, point"),
-            ]);
+            let select = format!("SELECT {columns} FROM {table} ORDER BY time, point");
+            let told = say(&["query", "-d", text(&run), "--json", &select]);
             told.code == Some(0) && told.json() == ask(&format!("{sql} ORDER BY 1, 2"))
         });
         assert!(ask(&format!("SELECT * FROM {table}")).as_array().unwrap().len() > 40);
     }
     for node in streams.iter_mut().chain([&mut recorder]) {
-        node.signal(libc::SIGINT);
-        assert!(node.wait(TIMEOUT).success());
+        node.stop(libc::SIGINT);
     }
 }
 
@@ -95,7 +88,7 @@ fn a_late_row_before_the_first_one_is_told() {
     let web = tidewire_tests::Web::serve(dir.path());
     let write = |second: i64| {
         let line = format!("level v={second} {}", START + second * SECOND);
-        assert_eq!(web.call("POST /write", &[], line).0, 204);
+        web.write_lines(line);
     };
     write(50);
     write(60);
@@ -114,18 +107,18 @@ fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
     let sql = "SELECT time, point, celsius FROM temperature WHERE celsius > 40";
     let domain_text = domain.to_string();
     let stream = Child::spawn(&mut tidewire(&["stream", sql, "--domain", &domain_text, "--json"]));
-    let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
+    let bus = participant(domain, "writer");
     let writer = bus.writer::<Temperature>("temperature", &Qos::reliable()).unwrap();
     until("it reads", || writer.matched_readers() > 0);
     for (at, celsius) in [(0, 20.0), (1, 50.0), (2, 30.0)] {
         writer.write_at(&Temperature { point: "a".into(), celsius }, START + at * SECOND).unwrap();
     }
-    let row: serde_json::Value = serde_json::from_str(&stream.line(TIMEOUT)).unwrap();
+    let row = stream.json_line();
     let expected = serde_json::json!({ "time_ns": START + SECOND, "again": false, "row": { "point": "a", "celsius": 50.0 } });
     assert_eq!(row, expected);
 
     let dir = tempfile::tempdir().unwrap();
     tidewire_tests::Recording::open(dir.path()).close().unwrap();
-    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["SELEC"]);
-    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["date_bin"]);
+    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails_with(1, &["SELEC"]);
+    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails_with(1, &["date_bin"]);
 }

@@ -1,25 +1,18 @@
-//! Tables of other programs into recordings and out again.
+//! Import and export of tables: CSV, JSON, line protocol, Parquet, Arrow, MDF and Rerun files.
 
 use std::fmt::Write;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tidewire_tests::{CommandOutput, Peer, say, text, tidewire, until};
+use tidewire_tests::{CommandOutput, Peer, query, say, text, tidewire, until};
 
 /// What a Python program of `tests/interop` prints, a JSON value in each line.
 fn printed(script: &str, how: &str, path: &Path) -> Vec<Value> {
-    let output = Peer::python(script).arg(how).arg(path).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).unwrap();
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    Peer::run_python(script, &[how, text(path)])
 }
 
 fn peer(how: &str, path: &Path) -> Vec<Value> {
     printed("table_peer.py", how, path)
-}
-
-fn query(run: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(run), sql, "--json"]).succeeds().json()
 }
 
 #[test]
@@ -155,22 +148,13 @@ fn what_goes_out_comes_back_as_it_was() {
         }
         say(&command).succeeds();
         assert_eq!(query(&copy, sql), right, "{ending}");
-        let tags = say(&[
-            "query",
-            "-d",
-            text(&copy),
-            "--influxql",
-            "SHOW TAG KEYS FROM pump",
-            "--format",
-            "csv",
-        ]);
+        let show = "SHOW TAG KEYS FROM pump";
+        let tags = say(&["query", "-d", text(&copy), "--influxql", show, "--format", "csv"]);
         assert_eq!(tags.succeeds().out, "tagKey\nsite\nunit\n", "{ending}");
     }
     // One file takes one table, a folder takes all.
     let (one, all) = (dir.path().join("one.csv"), dir.path().join("all"));
-    say(&["export", "-d", text(&run), "-o", text(&one)])
-        .fails(1)
-        .stderr_contains(&["--table", "other, pump"]);
+    say(&["export", "-d", text(&run), "-o", text(&one)]).fails_with(1, &["--table", "other, pump"]);
     say(&["export", "-d", text(&run), "-o", text(&all), "--format", "csv"]).succeeds();
     assert_eq!(std::fs::read_dir(&all).unwrap().count(), 2);
     say(&["export", "-d", text(&run), "-o", text(&one), "--sql", "SELECT v FROM other"]).succeeds();
@@ -210,14 +194,14 @@ fn one_bad_file_or_row_costs_only_itself() {
     let (run, files) = (path("run"), ["a.csv", "b.csv", "c.csv"].map(path));
     let files = files.each_ref().map(|file| text(file));
     let told = say(&[&["import", "-d", text(&run), "--json"], &files[..]].concat());
-    let told = told.fails(1).stderr_contains(&["b.csv", "the file is empty"]).json();
+    let told = told.fails_with(1, &["b.csv", "the file is empty"]).json();
     assert_eq!((&told[0]["rows"], &told[2]["rows"]), (&json!(60), &json!(59)), "{told}");
     assert!(told[1]["error"].as_str().unwrap().contains("the file is empty"), "{told}");
 
     let wrong = "`high` in column `level` is no number";
     say(&["detect", files[2]]).succeeds().stderr_contains(&["1 row rejected", wrong]);
     let next = say(&["forecast", files[2], "--json"]).succeeds().stderr_contains(&[wrong]).json();
-    assert_eq!(next.as_array().unwrap().len(), 1, "a label is not foretold: {next}");
+    assert_eq!(next.as_array().unwrap().len(), 1, "a label is not forecast: {next}");
     let model = path("a.twm");
     let train = ["train", "-d", text(&run), "--topic", "a", "--kind", "pca", "-o", text(&model)];
     let trained = say(&[&train[..], &["--json"]].concat()).succeeds().json();
@@ -227,9 +211,7 @@ fn one_bad_file_or_row_costs_only_itself() {
     std::fs::write(&rules, "rules: [{table: c, field: level, range: {max: 9}}]").unwrap();
     std::fs::write(path("c.csv"), "time,level\n2026-05-01,1\n2026-05-02,1,2\n").unwrap();
     let test = ["rules", "test", text(&rules), files[2]];
-    say(&[&test[..], &["--time", "nothing"]].concat())
-        .fails(1)
-        .stderr_contains(&["cannot be read"]);
+    say(&[&test[..], &["--time", "nothing"]].concat()).fails_with(1, &["cannot be read"]);
 }
 
 #[test]
@@ -245,8 +227,7 @@ fn an_exported_file_is_as_its_name_says() {
     for name in ["tank.txt", "tank.xlsx"] {
         let file = path(name);
         say(&["export", "-d", text(&run), "-o", text(&file)])
-            .fails(1)
-            .stderr_contains(&[".mcap", ".json", ".lp"]);
+            .fails_with(1, &[".mcap", ".json", ".lp"]);
         assert!(!file.exists());
     }
     // As the folder's other files, and as before if it was there.
@@ -307,13 +288,13 @@ fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
     bytes.truncate(bytes.len() - 2);
     std::fs::write(&file, &bytes).unwrap();
     assert!(import(&[]).succeeds().stderr_contains(&["did not finish"]).out.contains("79 rows"));
-    import(&["--time-format", "ms"]).fails(1).stderr_contains(&["there twice"]);
-    import(&["--tag", "colour"]).fails(1).stderr_contains(&["no column `colour`", "`tilt`"]);
+    import(&["--time-format", "ms"]).fails_with(1, &["there twice"]);
+    import(&["--tag", "colour"]).fails_with(1, &["no column `colour`", "`tilt`"]);
     // Its first group leads to itself.
     let group = bytes.windows(4).position(|bytes| bytes == b"##DG").unwrap();
     bytes[group + 24..group + 32].copy_from_slice(&(group as u64).to_le_bytes());
     std::fs::write(&file, &bytes).unwrap();
-    import(&[]).fails(1).stderr_contains(&["logger.mf4", &format!("byte {group}")]);
+    import(&[]).fails_with(1, &["logger.mf4", &format!("byte {group}")]);
 }
 
 #[test]
@@ -348,7 +329,7 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
 
     let bytes = std::fs::read(&file).unwrap();
     std::fs::write(&file, &bytes[..bytes.len() / 2]).unwrap();
-    import(&file).fails(1).stderr_contains(&["it ends within a chunk"]);
+    import(&file).fails_with(1, &["it ends within a chunk"]);
 
     // More points in a second than a viewer gets.
     let lines =

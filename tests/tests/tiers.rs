@@ -1,4 +1,4 @@
-//! Old rows and samples in a folder or a bucket: the same answers wherever they are.
+//! Tiering of old rows and samples to a directory or an object store: query results stay the same.
 
 use std::path::Path;
 use std::process::Command;
@@ -70,6 +70,11 @@ fn answers(dir: &Path, bucket: Option<&str>) -> Vec<Value> {
     QUESTIONS.iter().map(ask).collect()
 }
 
+/// The number of Parquet files in a tier.
+fn objects(archive: &Path) -> usize {
+    files(archive).iter().filter(|file| file.extension().is_some_and(|it| it == "parquet")).count()
+}
+
 #[test]
 fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -92,7 +97,7 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     };
     let place = "s3://archive/plant/line1";
     let send = ["tier", "-d", text(&plant), "--to", place, "--older", "1d", "--json"];
-    run(&send, None).fails(1).stderr_contains(&[place, "AWS_ACCESS_KEY_ID"]);
+    run(&send, None).fails_with(1, &[place, "AWS_ACCESS_KEY_ID"]);
     let moved = run(&send, Some(&url)).succeeds().json();
     // Four days of each; the second one is a rest.
     assert_eq!(
@@ -107,7 +112,7 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     );
     assert_eq!(sent.len(), 13, "and a list of them: {sent:?}");
 
-    // What there is, is known without the bucket; the rest is fetched once.
+    // The catalog is available without the bucket; objects are fetched once.
     let told = run(&["info", text(&plant), "--json"], None).succeeds().json();
     assert_eq!((&told["topics"], &told["tables"]), (&info["topics"], &info["tables"]));
     assert_eq!(told["moved"][0]["place"], place);
@@ -155,22 +160,11 @@ fn a_killed_move_loses_and_doubles_nothing() {
     assert_eq!(answers(&plant, None), before);
     // Nothing is there that the recording does not know.
     let held = run(&["tier", "-d", text(&plant), "--json"], None).succeeds().json();
-    let objects = files(&archive)
-        .iter()
-        .filter(|file| file.extension().is_some_and(|it| it == "parquet"))
-        .count();
-    assert_eq!(held["places"][0]["objects"], objects);
+    assert_eq!(held["places"][0]["objects"], objects(&archive));
 
-    let output = Peer::python("object_peer.py").args(["read", text(&archive)]).output().unwrap();
-    let told = String::from_utf8(output.stdout).unwrap();
-    let tables: Vec<Value> = told.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let tables = Peer::run_python("object_peer.py", &["read", text(&archive)]);
     let names: Vec<&str> = tables.iter().filter_map(|table| table["table"].as_str()).collect();
-    assert_eq!(
-        names,
-        ["table=plant%2Fvibration", "table=tide", "table=weather"],
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert_eq!(names, ["table=plant%2Fvibration", "table=tide", "table=weather"]);
     let weather = &tables[2];
     assert_eq!(
         (&weather["rows"], &weather["first"], &weather["compression"]),
@@ -200,36 +194,27 @@ fn a_server_moves_what_is_old_and_lets_go_of_what_is_older_than_it_is_kept() {
             .map(|at| format!("pump,site=oslo bar={at} {}\n", EPOCH + 24 * HOUR * day + at))
             .collect()
     };
-    let sql = [("q", "SELECT count(*) AS n, sum(bar) AS bar FROM pump"), ("format", "csv")];
-    let ask = |web: &Web| {
-        let (_, body) = Web::client(&web.http).get("/api/v1/sql", &sql).unwrap();
-        String::from_utf8(body).unwrap()
-    };
-    assert!(Web::write(&mut Web::client(&web.http), &lines(0)));
-    let moved = |count: usize| {
-        let objects = files(&archive)
-            .into_iter()
-            .filter(|file| file.extension().is_some_and(|it| it == "parquet"));
-        objects.count() == count
-    };
+    let sql = "SELECT count(*) AS n, sum(bar) AS bar FROM pump";
+    let ask = |web: &Web| Web::get_csv(&web.http, sql).unwrap().1;
+    web.write_lines(lines(0));
     // Rows go to files when there are enough, or when the server ends.
     web.server.signal(libc::SIGINT);
     web.server.wait(TIMEOUT);
     drop(web);
     let web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
-    until("old rows are moved", || moved(1));
-    until("the recording lets go of them", || plant.join("tiers/1.json").exists());
-    assert!(Web::write(&mut Web::client(&web.http), &lines(2)));
+    until("old rows are moved", || objects(&archive) == 1);
+    until("the local files are evicted", || plant.join("tiers/1.json").exists());
+    web.write_lines(lines(2));
     assert_eq!(ask(&web), "n,bar\n100,2450\n");
     drop(web);
 
     let web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--keep", "30d"]);
-    until("objects older than that go", || moved(0));
-    until("answers are without them", || !ask(&web).contains("100"));
+    until("expired objects are deleted", || objects(&archive) == 0);
+    until("results leave them out", || !ask(&web).contains("100"));
     drop(web);
     let cluster =
         ["serve", "-d", text(&plant), "--cluster", "127.0.0.1:0", "--tier", &tier, "--for", "1s"];
-    run(&cluster, None).fails(1).stderr_contains(&["leave out --tier"]);
+    run(&cluster, None).fails_with(1, &["leave out --tier"]);
 }
 
 #[test]
@@ -248,9 +233,7 @@ fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
     };
     for moved in [30, 0] {
         run(&["import", file, "-d", at]).succeeds();
-        run(&["tier", "-d", at, "--to", file, "--older", "1d"])
-            .fails(1)
-            .stderr_contains(&["it is a file"]);
+        run(&["tier", "-d", at, "--to", file, "--older", "1d"]).fails_with(1, &["it is a file"]);
         let told = run(&["tier", "-d", at, "--to", text(&archive), "--older", "30d", "--json"]);
         assert_eq!(told.succeeds().json()["rows"], moved);
     }
@@ -263,7 +246,7 @@ fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
     assert!(run(&["repair", at]).fails(1).out.contains("--give-up"));
     let away = dir.path().join("away");
     std::fs::rename(&archive, &away).unwrap();
-    run(&["tier", "-d", at, "--give-up"]).fails(1).stderr_contains(&["does not answer"]);
+    run(&["tier", "-d", at, "--give-up"]).fails_with(1, &["does not answer"]);
     std::fs::rename(&away, &archive).unwrap();
     assert!(run(&["tier", "-d", at, "--give-up"]).succeeds().out.contains("10 rows"));
     run(&["tier", "-d", at, "--back"]).succeeds();

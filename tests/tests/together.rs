@@ -1,7 +1,7 @@
-//! Recorders of a cluster on two hosts record the same topics, while one after the other is killed or stopped: each sample
-//! is there once.
+//! Three recorders of a cluster on two hosts record the same topics, while one after the other is killed or paused. Each sample
+//! is recorded exactly once.
 //!
-//! `TIDEWIRE_CLUSTER_SECONDS=600` makes it last longer, and `TIDEWIRE_CLUSTER_SEED` makes the same plan again.
+//! `TIDEWIRE_CLUSTER_SECONDS=600` makes the run longer, and `TIDEWIRE_CLUSTER_SEED` repeats a fault schedule.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,11 +13,10 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-use tidewire_bus::{Participant, WriteError};
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, End, HOSTS, Impairment, Namespace, TIMEOUT, TwoHosts, binary, free_port, say, text,
-    tidewire, until,
+    Child, End, HOSTS, Impairment, Namespace, SECRET, TIMEOUT, TwoHosts, binary, env_number,
+    free_address, participant, retry_write, say, text, tidewire, until,
 };
 use tidewire_types::line::{Cell, Row, Scalar};
 use tidewire_types::sensor::Temperature;
@@ -37,7 +36,7 @@ impl Recorder<'_> {
             None => tidewire(&[]),
         };
         command.args(["record", "--json", "-o", text(&self.dir)]).args(&self.options);
-        self.child = Some(Child::spawn(command.env("TIDEWIRE_CLUSTER_SECRET", "of the tests")));
+        self.child = Some(Child::spawn(command.env("TIDEWIRE_CLUSTER_SECRET", SECRET)));
     }
 
     fn signal(&self, signal: i32) {
@@ -56,23 +55,13 @@ impl Recorder<'_> {
     }
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
-}
-
-/// Writes until it is written: a recorder that was just killed or stopped holds its writers up.
-fn insist(write: impl Fn() -> Result<(), WriteError>) {
-    let begun = Instant::now();
-    while let Err(error) = write() {
-        assert!(matches!(error, WriteError::Timeout { .. }), "{error}");
-        assert!(begun.elapsed() < TIMEOUT / 4, "nobody says that it is dead");
-    }
-}
+/// A recorder that was just killed or stopped blocks its writers until the cluster declares it dead.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(TIMEOUT.as_secs() / 4);
 
 #[test]
 fn each_sample_is_recorded_once_whoever_dies() {
-    let seed = number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
-    let last = Duration::from_secs(number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(15));
+    let seed = env_number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
+    let last = Duration::from_secs(env_number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(15));
     println!("TIDEWIRE_CLUSTER_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let weather = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
@@ -81,14 +70,14 @@ fn each_sample_is_recorded_once_whoever_dies() {
     // One beside the writer, and two elsewhere.
     let place = |at: usize| match &hosts {
         Some(_) => format!("{}:{}", HOSTS[usize::from(at > 0)], 9001 + at),
-        None => format!("127.0.0.1:{}", free_port()),
+        None => free_address(),
     };
     let places = [0, 1, 2].map(place);
     let mut recorders: Vec<Recorder> = (0..3)
         .map(|at| {
             let mut options = vec!["--domain".into(), domain.to_string()];
             options.extend(["--cluster".into(), places[at].clone()]);
-            // Whoever was away for long gets all files.
+            // A recorder that was down for long needs a snapshot.
             options.extend(["--keep-log".into(), "1MB".into()]);
             if at > 0 {
                 options.extend(["--join".into(), places[0].clone()]);
@@ -97,12 +86,12 @@ fn each_sample_is_recorded_once_whoever_dies() {
             Recorder { host, dir: dir.path().join(format!("n{at}")), options, child: None }
         })
         .collect();
-    // The others come while it writes already.
+    // The others join while the writer is running.
     recorders[0].start();
 
     let stop = AtomicBool::new(false);
     let write = || {
-        let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
+        let bus = participant(domain, "writer");
         let numbers = bus.writer::<Temperature>("numbers", &Qos::reliable()).unwrap();
         let lines = bus.writer::<Row>("lines", &Qos::reliable()).unwrap();
         numbers.wait_for_readers(1, TIMEOUT).unwrap();
@@ -112,16 +101,16 @@ fn each_sample_is_recorded_once_whoever_dies() {
             for _ in 0..10 {
                 let point = format!("p{}", count % 3);
                 let sample = Temperature { point, celsius: count as f64 };
-                insist(|| numbers.write(&sample));
+                retry_write(WRITE_TIMEOUT, || numbers.write(&sample));
                 count += 1;
             }
             let value = Scalar::Number((count / 10 - 1) as f64);
             let fields = vec![Cell { name: "value".into(), value }];
             let row = Row { point: "gw".into(), tags: String::new(), fields };
-            insist(|| lines.write(&row));
+            retry_write(WRITE_TIMEOUT, || lines.write(&row));
             sleep(Duration::from_millis(5));
         }
-        // Whoever was away may still lack something.
+        // A recorder that was down may still be catching up.
         sleep(Duration::from_secs(2));
         count
     };
@@ -143,7 +132,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
             let at = random.random_range(0..3);
             let time = begun.elapsed().as_secs_f64();
             if random.random_bool(0.3) {
-                println!("{time:5.1} s: recorder {at} is stopped");
+                println!("{time:5.1} s: recorder {at} is paused");
                 recorders[at].signal(libc::SIGSTOP);
                 sleep(length);
                 recorders[at].signal(libc::SIGCONT);
@@ -153,7 +142,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
                 sleep(length);
                 recorders[at].start();
             }
-            // It has to hear the writer before another one dies.
+            // It must match the writer again before another recorder fails.
             sleep(Duration::from_secs(3));
         }
         drop(end);
@@ -171,7 +160,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
                 last = recorder.has(topic, field);
                 assert!(
                     last.is_none_or(|[n, d, _]| n == d),
-                    "doubled: {topic} {last:?} of {count}"
+                    "duplicates: {topic} {last:?} of {count}"
                 );
                 last == Some([count, count, count - 1]) || {
                     println!("{topic}: {last:?} of {count}");
@@ -182,8 +171,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
         }
     }
     for mut recorder in recorders {
-        recorder.signal(libc::SIGTERM);
-        assert!(recorder.child.take().unwrap().wait(TIMEOUT).success());
+        recorder.child.take().unwrap().stop(libc::SIGTERM);
         say(&["verify", text(&recorder.dir)]).succeeds();
     }
 }

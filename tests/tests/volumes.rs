@@ -1,4 +1,4 @@
-//! Old rows that only some recorders of a cluster keep, and all answer for.
+//! Volumes: shards of old rows that only some recorders of a cluster store, and all can query.
 
 use std::fmt::Write;
 use std::ops::Range;
@@ -9,7 +9,7 @@ use tidewire_tests::{Node, Web, cluster, say, text, until};
 /// Rows of each part, one a second.
 const ROWS: u64 = 60_000;
 
-/// What does not pack to nothing.
+/// A value that does not compress well.
 fn value(row: u64) -> u64 {
     let mixed = (row + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 44
@@ -17,11 +17,20 @@ fn value(row: u64) -> u64 {
 
 struct Group<'a> {
     nodes: Vec<Node<'a>>,
-    /// Where the others reach each.
+    /// The Raft address of each.
     places: Vec<String>,
 }
 
 impl Group<'_> {
+    /// Starts four recorders in `dir`, and waits until they accept writes.
+    fn start(dir: &std::path::Path, keep_log: &str) -> Self {
+        let dirs = ["n0", "n1", "n2", "n3"].map(|name| dir.join(name));
+        let nodes = cluster(None, &dirs, &["--keep-log", keep_log]);
+        until("the cluster accepts writes", || nodes[3].place().write("first", "other value=1"));
+        let places = nodes.iter().map(|node| node.options[3].clone()).collect();
+        Self { nodes, places }
+    }
+
     fn say(&self, at: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
         let server = format!("http://{}", self.nodes[at].http);
         say(&[&["cluster"], args, &["--server", &server]].concat())
@@ -49,12 +58,12 @@ impl Group<'_> {
         said["volumes"].as_array().unwrap().clone()
     }
 
-    /// Waits until each volume is where it belongs, on so many recorders.
+    /// Waits until rebalancing has ended, and each volume has `copies` replicas.
     fn settle(&self, at: usize, copies: usize) -> Vec<Value> {
         let mut volumes = Vec::new();
         // Files are written ten seconds after the last row.
-        until("a volume begins", || !self.volumes(at).is_empty());
-        until("all is where it belongs", || {
+        until("a volume is created", || !self.volumes(at).is_empty());
+        until("rebalancing ends", || {
             volumes = self.volumes(at);
             let status = self.say(at, &["status", "--json"]).json();
             let recorders = status["recorders"].as_array().unwrap();
@@ -66,15 +75,12 @@ impl Group<'_> {
         volumes
     }
 
-    /// Each recorder that runs answers both languages with all rows.
+    /// Checks that each running recorder returns all rows, in SQL and InfluxQL.
     fn check(&self, rows: &[u64], what: &str) {
         let (count, sum) = (rows.len() as u64, rows.iter().map(|row| value(*row)).sum::<u64>());
         for node in self.nodes.iter().filter(|node| node.web.is_some()) {
             let sql = "SELECT count(*) AS n, sum(value) AS s FROM load";
-            let answer =
-                Web::client(&node.http).get("/api/v1/sql", &[("q", sql), ("format", "csv")]);
-            let (status, body) = answer.unwrap();
-            let body = String::from_utf8_lossy(&body).into_owned();
+            let (status, body) = Web::get_csv(&node.http, sql).unwrap();
             assert_eq!((status, &*body), (200, &*format!("n,s\n{count},{sum}\n")), "{what}");
             let answer = node.ask("SELECT count(value), sum(value) FROM load");
             let values = &answer[0]["values"][0];
@@ -86,11 +92,7 @@ impl Group<'_> {
 #[test]
 fn old_rows_are_kept_by_some_and_answered_by_all() {
     let dir = tempfile::tempdir().unwrap();
-    let dirs = ["n0", "n1", "n2", "n3"].map(|name| dir.path().join(name));
-    let nodes = cluster(None, &dirs, &["--keep-log", "1MB"]);
-    let places = nodes.iter().map(|node| node.options[3].clone()).collect();
-    let mut group = Group { nodes, places };
-    until("the cluster takes rows", || group.nodes[3].place().write("first", "other value=1"));
+    let mut group = Group::start(dir.path(), "1MB");
     group.say(0, &["copies", "0"]).fails(2);
     group.say(0, &["copies", "2", "--after", "1s"]).succeeds();
     group.write_old(0..3 * ROWS);
@@ -101,10 +103,10 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     let table = group.say(1, &["volumes"]).succeeds().out;
     assert!(table.contains("KEPT BY") && table.contains("2020-09-13"), "{table}");
 
-    // What is deleted is gone for those, too, who had it from others.
+    // A delete also applies on recorders that had fetched the rows from others.
     group.nodes[2].ask("DELETE FROM load WHERE host = 'h1' AND time < 1600030000s");
     rows.retain(|row| row % 3 != 1 || *row >= 30_000);
-    until("all know it", || {
+    until("all have applied the delete", || {
         group.nodes.iter().all(|node| {
             let counted = node.ask("SELECT count(value) FROM load");
             counted[0]["values"][0][1] == rows.len()
@@ -112,12 +114,10 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     });
     group.check(&rows, "after a deletion");
 
-    // One that has lent its files dies while others have read a part of them.
+    // A replica dies after others have fetched a part of its files.
     let others = |http: &str| {
-        let question = [("q", "SELECT sum(other) AS s FROM load"), ("format", "csv")];
-        let (status, body) = Web::client(http).get("/api/v1/sql", &question).unwrap();
+        let (status, body) = Web::get_csv(http, "SELECT sum(other) AS s FROM load").unwrap();
         let sum: u64 = rows.iter().map(|row| value(row + 7)).sum();
-        let body = String::from_utf8_lossy(&body).into_owned();
         assert_eq!((status, &*body), (200, &*format!("s\n{sum}\n")));
     };
     for at in 0..4 {
@@ -125,19 +125,19 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
         let living = group.nodes.iter().filter(|node| node.web.is_some());
         living.for_each(|node| others(&node.http));
         group.nodes[at].start();
-        // What was read is known: only a change has it read again.
+        // What was fetched is cached until the next change.
         group.nodes[at].ask("DELETE FROM other");
         group.settle(at, 2);
         group.check(&rows, "one is back");
         group.nodes[at].kill();
         group.check(&rows, &format!("without recorder {at}"));
         group.nodes[at].start();
-        until("it answers again", || group.nodes[at].place().ask("SHOW DATABASES").is_ok());
+        until("it serves queries again", || group.nodes[at].place().ask("SHOW DATABASES").is_ok());
     }
     group.settle(0, 2);
     group.check(&rows, "after all have died once");
 
-    // By hand, and wrong.
+    // Manual moves, valid and invalid.
     let keepers = |share: &Value| -> Vec<String> {
         let keepers = share["keepers"].as_array().unwrap().iter();
         keepers.map(|it| it.as_str().unwrap().to_owned()).collect()
@@ -146,12 +146,9 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     let (id, from) = (volume["volume"].to_string(), keepers(volume)[0].clone());
     let to = group.places.iter().find(|place| !keepers(volume).contains(place)).unwrap();
     group.say(0, &["move", &id, &from, to]).succeeds();
-    group.say(0, &["move", &id, &from, to]).fails(1).stderr_contains(&["does not keep volume"]);
-    group.say(0, &["move", "1", &from, to]).fails(1).stderr_contains(&["no volume 1"]);
-    group
-        .say(0, &["drain", "127.0.0.1:1"])
-        .fails(1)
-        .stderr_contains(&["no recorder at 127.0.0.1:1"]);
+    group.say(0, &["move", &id, &from, to]).fails_with(1, &["does not keep volume"]);
+    group.say(0, &["move", "1", &from, to]).fails_with(1, &["no volume 1"]);
+    group.say(0, &["drain", "127.0.0.1:1"]).fails_with(1, &["no recorder at 127.0.0.1:1"]);
     group.settle(0, 2);
     group.check(&rows, "after a move");
 
@@ -164,34 +161,27 @@ fn old_rows_are_kept_by_some_and_answered_by_all() {
     });
     assert!(group.say(0, &["status"]).succeeds().out.contains("none left: it may go"));
     group.nodes[3].kill();
-    until("they go on without it", || group.say(0, &["remove", &gone]).code == Some(0));
+    until("the removal is committed", || group.say(0, &["remove", &gone]).code == Some(0));
     group.check(&rows, "without one for good");
 
-    // Its folder alone says what it lacks.
+    // A query on its directory alone reports what is missing.
     let alone = say(&["query", "-d", text(&group.nodes[3].dir), "SELECT count(*) FROM load"]);
-    alone.fails(1).stderr_contains(&[
-        "on other recorders of the cluster",
-        "2020-09-13",
-        "/api/v1/sql",
-    ]);
+    alone.fails_with(1, &["on other recorders of the cluster", "2020-09-13", "/api/v1/sql"]);
     say(&["verify", text(&group.nodes[3].dir)]).succeeds();
 }
 
 #[test]
 fn the_only_copy_outlives_files_from_others() {
     let dir = tempfile::tempdir().unwrap();
-    let dirs = ["n0", "n1", "n2", "n3"].map(|name| dir.path().join(name));
-    let nodes = cluster(None, &dirs, &["--keep-log", "1KB"]);
-    let places: Vec<String> = nodes.iter().map(|node| node.options[3].clone()).collect();
-    let mut group = Group { nodes, places };
-    until("the cluster takes rows", || group.nodes[3].place().write("first", "other value=1"));
+    let mut group = Group::start(dir.path(), "1KB");
+    let dirs: Vec<_> = group.nodes.iter().map(|node| node.dir.join("cluster")).collect();
     group.say(0, &["copies", "1", "--after", "1s"]).succeeds();
     group.write_old(0..ROWS * 3);
     let volume = &group.settle(0, 1)[0];
     let keeper = volume["keepers"][0].as_str().unwrap();
     let keeper = group.places.iter().position(|place| place == keeper).unwrap();
     let index = |file: &str| {
-        let text = std::fs::read(dirs[(keeper + 1) % 4].join("recording/cluster").join(file));
+        let text = std::fs::read(dirs[(keeper + 1) % 4].join(file));
         let json = serde_json::from_slice::<Value>(&text.unwrap_or_default()).unwrap_or_default();
         json["index"].as_u64().or_else(|| json["applied"]["index"].as_u64()).unwrap_or(0)
     };
@@ -199,8 +189,8 @@ fn the_only_copy_outlives_files_from_others() {
     group.check(&rows, "one has it");
     group.nodes[keeper].kill();
     let asked = (keeper + 1) % 4;
-    // From now on files count that others lend after it.
-    until("two of three are enough", || {
+    // After this change, only files that are fetched anew are valid.
+    until("a quorum commits the delete", || {
         group.nodes[asked].place().ask("DELETE FROM other").is_ok()
     });
     let answer = Web::client(&group.nodes[asked].http)
@@ -211,19 +201,19 @@ fn the_only_copy_outlives_files_from_others() {
 
     // It misses more of the log than is kept.
     let (known, mut row) = (index("applied.json"), 0);
-    until("the log that it needs is gone", || {
+    until("the log is purged", || {
         row += 1;
         group.nodes[asked].place().write(&format!("k{row}"), "other value=1");
         index("purged.json") > known + 100
     });
     group.nodes[keeper].start();
-    let (before, mut was_there) = (dirs[keeper].join("recording/cluster/before"), false);
+    let (before, mut was_there) = (dirs[keeper].join("before"), false);
     until("the volume is back", || {
         was_there |= before.exists();
         let counted = group.nodes[asked].place().ask("SELECT count(value) FROM load");
         counted.is_ok_and(|counted| counted[0]["values"][0][1] == rows.len())
     });
     group.settle(0, 1);
-    group.check(&rows, "after it has got all files anew");
-    assert!(was_there && !before.exists(), "it got all files, and had its own beside them");
+    group.check(&rows, "after it has installed a snapshot");
+    assert!(was_there && !before.exists(), "it kept its own files while it installed the snapshot");
 }

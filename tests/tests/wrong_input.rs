@@ -1,21 +1,17 @@
-//! Wrong input of every kind through the command line: an exit code that says whose fault it was
-//! (1 the work failed, 2 wrong usage), the place, and what to do.
+//! Invalid input of every kind through the command line: the exit code (1 for a failure, 2 for a usage error), the location,
+//! and the remedy.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, CommandOutput, Recording, TIMEOUT, files, say, text, tidewire};
+use tidewire_tests::{
+    Child, CommandOutput, Recording, files, participant, say, scratch, text, tidewire, until,
+};
 use tidewire_types::sensor::{Temperature, Vibration};
-
-fn scratch() -> TempDir {
-    tempfile::tempdir().unwrap()
-}
 
 /// Writes a file and returns its path.
 fn file(dir: &TempDir, name: &str, content: &str) -> String {
@@ -30,7 +26,7 @@ fn path(dir: &TempDir, name: &str) -> String {
 
 // --- types -------------------------------------------------------------------------------------
 
-/// IDL that is wrong, where, and words of the message.
+/// Invalid IDL, the error's location, and words of the message.
 const IDL: [(&str, &str, &[&str]); 7] = [
     ("module m {\n  struct S {\n    flaot x;\n  };\n};\n", "3:5", &["flaot", "float", "^^^^^"]),
     ("struct S {\n  long a\n  long b;\n};\n", "2:9", &["`;`"]),
@@ -48,10 +44,7 @@ fn bad_idl_is_pointed_at_by_check() {
         let name = format!("bad{i}.idl");
         let file = file(&dir, &name, idl);
         let place = format!("{name}:{place}");
-        let said = say(&["idl", "check", &file])
-            .fails(1)
-            .stderr_contains(&[&place])
-            .stderr_contains(words);
+        let said = say(&["idl", "check", &file]).fails_with(1, &[&place]).stderr_contains(words);
         assert!(said.err.contains("= help: "), "no remedy: {said}");
         let json = say(&["idl", "check", &file, "--json"]).fails(1).json();
         assert_eq!(json[0]["ok"], false);
@@ -74,10 +67,10 @@ fn bad_idl_is_pointed_at_by_every_command_that_takes_types() {
         &["sim", "csv", &out],
         &["view", "--save", &out],
     ] {
-        say(&[command, &bus].concat()).fails(1).stderr_contains(&["bad.idl:3:5", "did you mean"]);
+        say(&[command, &bus].concat()).fails_with(1, &["bad.idl:3:5", "did you mean"]);
     }
-    say(&["idl", "print", "--types", types]).fails(1).stderr_contains(&["bad.idl:3:5"]);
-    say(&["idl", "print", "--types", &path(&dir, "none")]).fails(1).stderr_contains(&["none"]);
+    say(&["idl", "print", "--types", types]).fails_with(1, &["bad.idl:3:5"]);
+    say(&["idl", "print", "--types", &path(&dir, "none")]).fails_with(1, &["none"]);
 }
 
 // --- QoS ---------------------------------------------------------------------------------------
@@ -85,7 +78,7 @@ fn bad_idl_is_pointed_at_by_every_command_that_takes_types() {
 const XML_HEAD: &str =
     "<dds xmlns=\"http://www.omg.org/spec/DDS-XML\">\n<qos_library name=\"L\">\n";
 
-/// The inside of a library that is wrong, where (the library's inside begins on line 3), words.
+/// Invalid content of a library (which begins on line 3), the error's location, and words of the message.
 const XML: [(&str, &str, &[&str]); 5] = [
     (
         "<qos_profile name=\"P\"><datawriter_qos>\n<relaibility/>\n</datawriter_qos></qos_profile>",
@@ -117,10 +110,8 @@ fn bad_qos_xml_is_pointed_at() {
         let name = format!("bad{i}.xml");
         let file = file(&dir, &name, &format!("{XML_HEAD}{inside}\n</qos_library>\n</dds>\n"));
         let place = format!("{name}:{place}");
-        let said = say(&["qos", "check", &file, "Event"])
-            .fails(1)
-            .stderr_contains(&[&place])
-            .stderr_contains(words);
+        let said =
+            say(&["qos", "check", &file, "Event"]).fails_with(1, &[&place]).stderr_contains(words);
         assert!(said.err.contains(" = "), "no remedy: {said}");
     }
 }
@@ -142,17 +133,15 @@ fn bad_qos_is_pointed_at_by_every_command_that_takes_it() {
         &["bridge", "--site", "plant"],
     ] {
         say(&[command, &["--qos", &xml, "--domain", &domain]].concat())
-            .fails(1)
-            .stderr_contains(&["bad.xml:4:"]);
+            .fails_with(1, &["bad.xml:4:"]);
         say(&[command, &["--qos", "Evetn", "--domain", &domain]].concat())
-            .fails(1)
-            .stderr_contains(&["Evetn", "Event"]);
+            .fails_with(1, &["Evetn", "Event"]);
     }
 }
 
 // --- launch files ------------------------------------------------------------------------------
 
-/// A launch file that is wrong, where, words.
+/// Invalid launch files, the error's location, and words of the message.
 const LAUNCH: [(&str, &str, &[&str]); 11] = [
     (
         "nodes:\n  pump1:\n    kind: pump\n    respwan: always\n",
@@ -190,13 +179,12 @@ fn a_wrong_launch_file_is_pointed_at() {
         let name = format!("bad{i}.yaml");
         let file = file(&dir, &name, yaml);
         let place = format!("{name}:{place}");
-        let said =
-            say(&["check", &file]).fails(1).stderr_contains(&[&place]).stderr_contains(words);
+        let said = say(&["check", &file]).fails_with(1, &[&place]).stderr_contains(words);
         assert!(said.err.contains(" = "), "no remedy: {said}");
         let json = say(&["check", &file, "--json"]).fails(1).json();
         assert!(json["problems"][0].as_str().is_some_and(|p| p.contains(&place)), "{json}");
-        say(&["graph", &file]).fails(1).stderr_contains(&[&place]);
-        say(&["up", &file, "-o", &path(&dir, "run")]).fails(1).stderr_contains(&[&place]);
+        say(&["graph", &file]).fails_with(1, &[&place]);
+        say(&["up", &file, "-o", &path(&dir, "run")]).fails_with(1, &[&place]);
         assert!(!dir.path().join("run").exists(), "`up` began a run of a wrong file");
     }
 }
@@ -209,12 +197,10 @@ fn wrong_arguments_of_a_launch_file_are_named() {
         "a.yaml",
         "args: {rate: 5}\nnodes: {g: {kind: gateway, params: {rate: \"${rate}\"}}}\n",
     );
-    say(&["check", &file, "raet:=7"]).fails(1).stderr_contains(&["raet", "did you mean `rate`?"]);
-    say(&["check", &file, "rate:=fast"]).fails(1).stderr_contains(&["rate", "fast"]);
-    say(&["check", &file, "rate=7"]).fails(1).stderr_contains(&["rate=7", ":="]);
-    say(&["check", &path(&dir, "none.yaml")])
-        .fails(1)
-        .stderr_contains(&["none.yaml", "cannot read"]);
+    say(&["check", &file, "raet:=7"]).fails_with(1, &["raet", "did you mean `rate`?"]);
+    say(&["check", &file, "rate:=fast"]).fails_with(1, &["rate", "fast"]);
+    say(&["check", &file, "rate=7"]).fails_with(1, &["rate=7", ":="]);
+    say(&["check", &path(&dir, "none.yaml")]).fails_with(1, &["none.yaml", "cannot read"]);
 }
 
 #[test]
@@ -223,14 +209,9 @@ fn a_program_that_does_not_exist_is_named() {
     let yaml = "nodes:\n  camera:\n    run: /no/such/program --fast\n    respawn: never\n";
     let file = file(&dir, "run.yaml", yaml);
     for command in [&["check", &file][..], &["up", &file, "-o", &path(&dir, "run")]] {
-        say(command).fails(1).stderr_contains(&[
-            "run.yaml:2:3",
-            "camera",
-            "/no/such/program",
-            "PATH",
-        ]);
+        say(command).fails_with(1, &["run.yaml:2:3", "camera", "/no/such/program", "PATH"]);
     }
-    // Where the file is there but cannot be run, only starting it tells.
+    // A file that exists but cannot be run is detected only when it is started.
     let script = self::file(&dir, "script", "#!/no/such/interpreter\n");
     let yaml = format!("nodes:\n  camera:\n    run: [\"{script}\"]\n    respawn: never\n");
     std::fs::write(&file, yaml).unwrap();
@@ -245,28 +226,22 @@ fn a_program_that_does_not_exist_is_named() {
 fn an_unknown_topic_is_told_with_what_there_is() {
     let domain = free_domain();
     let number = domain.to_string();
-    let bus = Participant::builder().domain(domain).name("plant/boiler").build().unwrap();
+    let bus = participant(domain, "plant/boiler");
     let writer = bus.writer::<Temperature>("temperature", &Qos::event()).unwrap();
     writer.write(&Temperature { point: "plant/boiler".into(), celsius: 90.0 }).unwrap();
     for command in [&["topic", "echo"][..], &["topic", "hz"], &["topic", "info"]] {
         let args = [command, &["temprature", "--timeout", "3s", "--domain", &number]].concat();
-        say(&args).fails(1).stderr_contains(&[
-            "`temprature`",
-            "domain",
-            "did you mean `temperature`?",
-        ]);
+        say(&args).fails_with(1, &["`temprature`", "domain", "did you mean `temperature`?"]);
     }
     let nobody = free_domain().to_string();
     say(&["topic", "echo", "t", "--timeout", "1s", "--domain", &nobody])
-        .fails(1)
-        .stderr_contains(&["`t`", "--domain"]);
+        .fails_with(1, &["`t`", "--domain"]);
 }
 
 #[test]
 fn a_wrong_filter_is_told_with_its_place() {
     let number = free_domain().to_string();
-    let bus =
-        Participant::builder().domain(number.parse().unwrap()).name("boiler").build().unwrap();
+    let bus = participant(number.parse().unwrap(), "boiler");
     let writer = bus.writer::<Temperature>("temperature", &Qos::event()).unwrap();
     writer.write(&Temperature { point: "boiler".into(), celsius: 90.0 }).unwrap();
     let raw = tidewire_bus::RawTopic::new("blob", "vendor::Blob", false);
@@ -274,20 +249,13 @@ fn a_wrong_filter_is_told_with_its_place() {
     let echo = |topic: &str, filter: &str| {
         say(&["topic", "echo", topic, "--filter", filter, "--timeout", "5s", "--domain", &number])
     };
-    echo("temperature", "celsius == 3").fails(2).stderr_contains(&[
-        "--filter",
-        "filter:1:9",
-        "write `=`",
-    ]);
-    echo("temperature", "celcius > 3")
-        .fails(2)
-        .stderr_contains(&["filter:1:1", "did you mean `celsius`?"]);
-    echo("blob", "x > 3").fails(1).stderr_contains(&["type is not known", "--types"]);
+    echo("temperature", "celsius == 3").fails_with(2, &["--filter", "filter:1:9", "write `=`"]);
+    echo("temperature", "celcius > 3").fails_with(2, &["filter:1:1", "did you mean `celsius`?"]);
+    echo("blob", "x > 3").fails_with(1, &["type is not known", "--types"]);
     let dir = scratch();
     for (filter, told) in [("temperature:=celsius >", "filter:1:10"), ("celsius > 3", ":=")] {
         say(&["record", "-o", &path(&dir, "run"), "--filter", filter, "--domain", &number])
-            .fails(2)
-            .stderr_contains(&["--filter", told]);
+            .fails_with(2, &["--filter", told]);
     }
 }
 
@@ -318,32 +286,22 @@ fn wrong_sql_is_told_with_the_remedy() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     let ask = |sql: &str| say(&["query", "-d", text(&recording), sql]);
-    ask("SELECT * FROM vibraton").fails(1).stderr_contains(&[
-        "vibraton",
-        "did you mean \"vibration\"?",
-        "plant/temperature",
-    ]);
-    ask("SELECT xx FROM vibration").fails(1).stderr_contains(&[
-        "\"xx\"",
-        "did you mean \"x\"?",
-        "point",
-    ]);
-    ask("SELECT *\nFORM vibration").fails(1).stderr_contains(&["line 2, column 1", "FORM"]);
-    ask("SELECT * FROM plant/temperature")
-        .fails(1)
-        .stderr_contains(&["quote", "\"plant/temperature\""]);
-    ask("DROP TABLE vibration").fails(1).stderr_contains(&["only read", "SELECT"]);
+    ask("SELECT * FROM vibraton")
+        .fails_with(1, &["vibraton", "did you mean \"vibration\"?", "plant/temperature"]);
+    ask("SELECT xx FROM vibration").fails_with(1, &["\"xx\"", "did you mean \"x\"?", "point"]);
+    ask("SELECT *\nFORM vibration").fails_with(1, &["line 2, column 1", "FORM"]);
+    ask("SELECT * FROM plant/temperature").fails_with(1, &["quote", "\"plant/temperature\""]);
+    ask("DROP TABLE vibration").fails_with(1, &["only read", "SELECT"]);
     ask("SELECT x + 'a' FROM vibration").fails(1);
-    ask("SELECT nosuch(x) FROM vibration").fails(1).stderr_contains(&["nosuch"]);
-    ask("").fails(2).stderr_contains(&["empty"]);
+    ask("SELECT nosuch(x) FROM vibration").fails_with(1, &["nosuch"]);
+    ask("").fails_with(2, &["empty"]);
     let ask = |influxql: &str| say(&["query", "-d", text(&recording), "--influxql", influxql]);
     ask("SELECT x FROM vibration LIMIT 1").succeeds();
-    ask("SELECT xx FROM vibration").fails(1).stderr_contains(&["`xx`", "did you mean `x`?"]);
-    ask("DROP MEASUREMENT vibration").fails(1).stderr_contains(&["only read", "SELECT"]);
+    ask("SELECT xx FROM vibration").fails_with(1, &["`xx`", "did you mean `x`?"]);
+    ask("DROP MEASUREMENT vibration").fails_with(1, &["only read", "SELECT"]);
     say(&["query", "-d", text(&recording), "-f", "xml", "SELECT 1"])
-        .fails(2)
-        .stderr_contains(&["csv", "json"]);
-    say(&["query", "SELECT 1"]).fails(2).stderr_contains(&["--dir"]);
+        .fails_with(2, &["csv", "json"]);
+    say(&["query", "SELECT 1"]).fails_with(2, &["--dir"]);
 }
 
 // --- ports -------------------------------------------------------------------------------------
@@ -355,17 +313,14 @@ fn a_busy_port_is_named() {
     let domain = free_domain().to_string();
     for option in ["--web-port", "--port"] {
         say(&["view", "--web", option, &port, "--domain", &domain])
-            .fails(1)
-            .stderr_contains(&[&port, "busy", option]);
+            .fails_with(1, &[&port, "busy", option]);
     }
     let listen = format!("tcp/127.0.0.1:{port}");
     say(&["bridge", "--site", "plant", "--listen", &listen, "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&[&listen, "port"]);
+        .fails_with(1, &[&listen, "port"]);
     let wrong = "tpc/127.0.0.1:7447";
     say(&["bridge", "--site", "plant", "--listen", wrong, "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&[wrong, "tcp/"]);
+        .fails_with(1, &[wrong, "tcp/"]);
 }
 
 // --- recordings --------------------------------------------------------------------------------
@@ -396,19 +351,17 @@ fn a_folder_that_is_no_recording_is_told() {
     let nowhere = path(&dir, "nowhere");
     for folder in [text(dir.path()), &nowhere] {
         for args in readers(folder) {
-            run(&args).fails(1).stderr_contains(&[folder, "not a recording", "tidewire record"]);
+            run(&args).fails_with(1, &[folder, "not a recording", "tidewire record"]);
         }
     }
     for args in readers(&inside) {
-        run(&args).fails(1).stderr_contains(&[&inside]);
+        run(&args).fails_with(1, &[&inside]);
     }
     let domain = free_domain().to_string();
     say(&["record", "-o", text(dir.path()), "--for", "1s", "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&[text(dir.path()), "not a recording", "new folder"]);
+        .fails_with(1, &[text(dir.path()), "not a recording", "new folder"]);
     say(&["record", "-o", &format!("{inside}/run"), "--for", "1s", "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&[&inside]);
+        .fails_with(1, &[&inside]);
 }
 
 #[test]
@@ -423,17 +376,16 @@ fn a_recording_from_a_newer_version_is_left_alone() {
     std::fs::write(&manifest, json.to_string()).unwrap();
     let out = text(&recording);
     for args in readers(out) {
-        run(&args).fails(1).stderr_contains(&[out, "format version 99", "newer"]);
+        run(&args).fails_with(1, &[out, "format version 99", "newer"]);
     }
     let domain = free_domain().to_string();
     let before = std::fs::read(&manifest).unwrap();
     say(&["record", "-o", out, "--for", "1s", "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&["format version 99"]);
+        .fails_with(1, &["format version 99"]);
     assert_eq!(std::fs::read(&manifest).unwrap(), before);
     std::fs::write(&manifest, "{\"kind\": ").unwrap();
     for args in readers(out) {
-        run(&args).fails(1).stderr_contains(&["tidewire.json", "not JSON", "restore"]);
+        run(&args).fails_with(1, &["tidewire.json", "not JSON", "restore"]);
     }
 }
 
@@ -451,7 +403,7 @@ fn problems(dir: &Path) -> Vec<Value> {
     problems
 }
 
-/// A reader of a damaged recording answers or fails with a message; it never crashes.
+/// A command on a damaged recording succeeds or fails with a message; it never crashes.
 fn read_without_crash(dir: &Path) -> [CommandOutput; 2] {
     let sql = "SELECT count(*), sum(x), max(z) FROM vibration";
     let said = [say(&["query", "-d", text(dir), sql]), say(&["info", text(dir)])];
@@ -462,15 +414,17 @@ fn read_without_crash(dir: &Path) -> [CommandOutput; 2] {
     said
 }
 
+/// The largest file of samples in a recording.
+fn sample_file(dir: &Path) -> PathBuf {
+    files(dir).into_iter().find(|file| file.extension().is_some_and(|kind| kind == "tws")).unwrap()
+}
+
 #[test]
 fn a_truncated_file_is_found_and_crashes_nobody() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     assert_eq!(problems(&recording), Vec::<Value>::new());
-    let data = files(&recording)
-        .into_iter()
-        .find(|file| file.extension().is_some_and(|kind| kind == "tws"))
-        .unwrap();
+    let data = sample_file(&recording);
     let whole = std::fs::read(&data).unwrap();
     let sizes = [whole.len() / 2, whole.len() - 4096, whole.len() - 1, 10_000, 4096, 100, 0];
     for size in sizes {
@@ -479,13 +433,13 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
         assert!(!problems.is_empty(), "{size} of {} bytes and no problem", whole.len());
         assert_eq!(problems[0]["file"], text(&data));
         for said in read_without_crash(&recording) {
-            let said = said.fails(1).stderr_contains(&[text(data.parent().unwrap())]);
-            assert_eq!(said.err.matches(text(&data)).count(), 1, "told once: {said}");
+            let said = said.fails_with(1, &[text(data.parent().unwrap())]);
+            assert_eq!(said.err.matches(text(&data)).count(), 1, "reported once: {said}");
         }
     }
     std::fs::write(&data, &whole).unwrap();
     let [right, _] = read_without_crash(&recording);
-    // The index can be made again from the files, so answers stay the same without it.
+    // The index can be rebuilt from the files, so results stay the same without it.
     let index = recording.join("index/data.mdb");
     let whole = std::fs::read(&index).unwrap();
     for size in [whole.len() - 4096, 4096, 100, 0] {
@@ -493,7 +447,7 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
         assert_eq!(problems(&recording)[0]["file"], text(&index), "{size} of {}", whole.len());
         let [query, info] = read_without_crash(&recording);
         assert_eq!(query.succeeds().out, right.out);
-        info.fails(1).stderr_contains(&[text(&index)]);
+        info.fails_with(1, &[text(&index)]);
     }
 }
 
@@ -501,10 +455,7 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
 fn flipped_bytes_in_a_file_are_found_and_crash_nobody() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
-    let data = files(&recording)
-        .into_iter()
-        .find(|file| file.extension().is_some_and(|kind| kind == "tws"))
-        .unwrap();
+    let data = sample_file(&recording);
     let whole = std::fs::read(&data).unwrap();
     let (mut found, mut silent) = (0, Vec::new());
     // Odd steps: the head, blocks and the directory are all hit.
@@ -515,7 +466,7 @@ fn flipped_bytes_in_a_file_are_found_and_crash_nobody() {
         std::fs::write(&data, &bytes).unwrap();
         let [query, _] = read_without_crash(&recording);
         if problems(&recording).is_empty() {
-            // A byte that stands for nothing: then the answer must be the right one.
+            // An unused byte: then the query must succeed.
             query.succeeds();
             silent.push(place);
         } else {
@@ -546,7 +497,7 @@ fn flipped_bytes_in_a_journal_are_found_and_cost_nothing_else() {
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert_eq!(problems[0]["file"], text(&journal));
         let offset = problems[0]["offset"].as_u64().unwrap() as usize;
-        assert!(offset <= place && place - offset < 1000, "{place} told as {offset}");
+        assert!(offset <= place && place - offset < 1000, "{place} reported as {offset}");
         read_without_crash(&recording);
     }
 }
@@ -558,17 +509,12 @@ fn two_recorders_do_not_share_a_folder() {
     let domain = free_domain().to_string();
     let first = Child::spawn(&mut tidewire(&["record", "-o", &out, "--domain", &domain]));
     let lock = dir.path().join("recording/lock");
-    let deadline = std::time::Instant::now() + TIMEOUT;
     let holder = first.pid().to_string();
-    while !std::fs::read_to_string(&lock).is_ok_and(|pid| pid.trim() == holder) {
-        assert!(std::time::Instant::now() < deadline, "the first recorder takes the lock");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    say(&["record", "-o", &out, "--domain", &domain, "--for", "1s"]).fails(1).stderr_contains(&[
-        &out,
-        &format!("process {holder} is recording"),
-        "another folder",
-    ]);
+    until("the first recorder takes the lock", || {
+        std::fs::read_to_string(&lock).is_ok_and(|pid| pid.trim() == holder)
+    });
+    say(&["record", "-o", &out, "--domain", &domain, "--for", "1s"])
+        .fails_with(1, &[&out, &format!("process {holder} is recording"), "another folder"]);
 }
 
 #[test]
@@ -578,13 +524,11 @@ fn an_empty_recording_has_nothing_to_replay() {
     Recording::open(&recording).close().unwrap();
     let out = text(&recording);
     let domain = free_domain().to_string();
-    say(&["replay", out, "--domain", &domain]).fails(1).stderr_contains(&["no", "topic"]);
+    say(&["replay", out, "--domain", &domain]).fails_with(1, &["no", "topic"]);
     say(&["info", out]).succeeds();
     say(&["verify", out]).succeeds();
     say(&["query", "-d", out, "SELECT 1 AS one"]).succeeds();
-    say(&["query", "-d", out, "SELECT * FROM vibration"])
-        .fails(1)
-        .stderr_contains(&["vibration", "none"]);
+    say(&["query", "-d", out, "SELECT * FROM vibration"]).fails_with(1, &["vibration", "none"]);
 }
 
 // --- arguments ---------------------------------------------------------------------------------
@@ -615,11 +559,11 @@ fn wrong_arguments_are_wrong_usage() {
         (&["bench", "fastest"], &["bus", "store"]),
         (&["topic", "list", "--dds", "fastdds"], &["`fastdds`", "rustdds", "cyclone"]),
     ] {
-        say(args).fails(2).stderr_contains(words);
+        say(args).fails_with(2, words);
     }
     assert!(!Path::new(&out).exists(), "wrong usage leaves nothing behind");
     let mut command = tidewire(&["topic", "list"]);
-    CommandOutput::of(command.env("TIDEWIRE_DOMAIN", "300")).fails(2).stderr_contains(&["300"]);
+    CommandOutput::of(command.env("TIDEWIRE_DOMAIN", "300")).fails_with(2, &["300"]);
 }
 
 #[test]
@@ -629,12 +573,10 @@ fn names_that_are_not_in_a_recording_are_told_with_those_that_are() {
     let domain = free_domain().to_string();
     let replay =
         |more: &[&str]| say(&[&["replay", text(&recording), "--domain", &domain], more].concat());
-    replay(&["--topics", "vibraton"]).fails(1).stderr_contains(&["vibraton", "vibration"]);
-    replay(&["--remap", "vibraton:=v"]).fails(1).stderr_contains(&["vibraton", "vibration"]);
-    replay(&["--regex", "^nothing$"]).fails(1).stderr_contains(&["vibration"]);
-    say(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain])
-        .fails(1)
-        .stderr_contains(&["none.csv"]);
+    replay(&["--topics", "vibraton"]).fails_with(1, &["vibraton", "vibration"]);
+    replay(&["--remap", "vibraton:=v"]).fails_with(1, &["vibraton", "vibration"]);
+    replay(&["--regex", "^nothing$"]).fails_with(1, &["vibration"]);
+    say(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain]).fails_with(1, &["none.csv"]);
     say(&[
         "record",
         "-o",
@@ -646,6 +588,5 @@ fn names_that_are_not_in_a_recording_are_told_with_those_that_are() {
         "--domain",
         &domain,
     ])
-    .fails(1)
-    .stderr_contains(&["nope0"]);
+    .fails_with(1, &["nope0"]);
 }

@@ -1,11 +1,13 @@
-//! Test support for all crates: skipping a test that cannot run on this machine, and free ports for servers.
+//! Test support for all crates: skipping a test that cannot run on this machine, free ports for servers, and polling.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/skip/allowed.txt` lists it.
 
 mod port;
+mod wait;
 
 pub use port::free_port;
+pub use wait::{poll, until, until_within};
 
 const ALLOWED: &str = include_str!("../allowed.txt");
 

@@ -1,12 +1,12 @@
-use serde_json::{Value, json};
+use serde_json::json;
 use tidewire_bus::RawTopic;
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::Encoding;
 use tidewire_qos::Qos;
 
-use super::tools::{interrupt, recorded, run, run_json};
+use super::tools::recorded;
 use super::{Vendor, participant};
-use crate::{Child, TIMEOUT, text, tidewire, until};
+use crate::{Child, TIMEOUT, say, text, tidewire, until};
 
 impl Vendor {
     /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
@@ -42,6 +42,8 @@ fn talker(vendor: Vendor) {
     let Some(peer) = vendor.start_ros(domain) else { return };
     let number = domain.to_string();
     let on = ["--domain", &number];
+    let tool = |args: &[&str]| say(&[args, &on].concat()).succeeds();
+    let json = |args: &[&str]| tool(&[args, &["--json"]].concat()).json();
     peer.tell("writer chatter rt/chatter String keep_last=20", "created");
     peer.tell("writer imu rt/imu Imu best_effort keep_last=5", "created");
     peer.tell("reader cmd rt/cmd String keep_last=10", "created");
@@ -60,32 +62,29 @@ fn talker(vendor: Vendor) {
     ];
     // Discovery may take longer than the tool waits.
     until("all topics are listed by their ROS names", || {
-        let list = run_json(&[&["topic", "list", "--ros"][..], &on].concat());
+        let list = json(&["topic", "list", "--ros"]);
         let topics = list.as_array().into_iter().flatten();
         let printed = topics
             .map(|t| json!({ "topic": t["topic"], "type": t["type"], "known": t["type_known"] }));
         printed.eq(wanted.iter().cloned())
     });
 
-    let info = run_json(&[&["topic", "info", "rt/chatter"][..], &on].concat());
+    let info = json(&["topic", "info", "rt/chatter"]);
     assert_eq!(info["writers"][0]["ros_node"], "/talker", "{info}");
-    let info = run_json(&[&["topic", "info", "--ros", "/imu"][..], &on].concat());
+    let info = json(&["topic", "info", "--ros", "/imu"]);
     assert_eq!(info["writers"][0]["ros_node"], "/arm/driver", "{info}");
     assert_eq!((&info["topic"], &info["type"]), (&json!("/imu"), &imu), "{info}");
     // One tool less for Fast DDS: see above.
     if vendor != Vendor::FastDds {
-        let hz = ["topic", "hz", "--ros", "chatter", "--for", "100ms"];
-        let hz = run_json(&[&hz[..], &on].concat());
+        let hz = json(&["topic", "hz", "--ros", "chatter", "--for", "100ms"]);
         assert_eq!(hz["topic"], "/chatter", "{hz}");
     }
-    let shown = run(&[&["topic", "info", "--ros", "chatter"][..], &on].concat());
-    let shown = String::from_utf8_lossy(&shown.stdout).into_owned();
+    let shown = tool(&["topic", "info", "--ros", "chatter"]).out;
     assert!(shown.contains("topic: /chatter") && shown.contains("  /talker"), "{shown}");
 
-    let nodes = run_json(&[&["node", "list"][..], &on].concat());
+    let nodes = json(&["node", "list"]);
     assert_eq!(nodes[0]["ros_nodes"], json!(["/talker", "/arm/driver"]), "{nodes}");
-    let node = run(&[&["node", "info", "/arm/driver"][..], &on].concat());
-    let node = String::from_utf8_lossy(&node.stdout).into_owned();
+    let node = tool(&["node", "info", "/arm/driver"]).out;
     assert!(
         node.contains("rt/imu") && node.contains("ROS 2 nodes: /talker, /arm/driver"),
         "{node}"
@@ -93,32 +92,25 @@ fn talker(vendor: Vendor) {
 
     let scratch = tempfile::tempdir().expect("the temporary directory can be written");
     let dir = scratch.path().join("recording");
-    let recorder = Child::spawn(&mut tidewire(
-        &[&["record", "--ros", "/chatter", "-o", text(&dir)][..], &on].concat(),
-    ));
-    let echo = Child::spawn(&mut tidewire(
-        &[&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"][..], &on].concat(),
-    ));
+    let start = |args: &[&str]| Child::spawn(tidewire(args).args(on));
+    let mut recorder = start(&["record", "--ros", "/chatter", "-o", text(&dir)]);
+    let echo = start(&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"]);
     peer.tell("await chatter 2", "matched");
     std::thread::sleep(std::time::Duration::from_millis(500));
     peer.tell("write chatter 0 20 gap_us=1000", "written");
     for i in 0..20 {
-        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
+        let line = echo.json_line();
         assert_eq!(line["value"], json!({ "data": format!("Hello World: {i}") }));
     }
     until("all samples are recorded", || recorded(&dir, "rt/chatter").len() >= 20);
-    interrupt(recorder);
+    recorder.stop(libc::SIGINT);
     let sql = "SELECT count(*) AS n, max(data) AS last FROM \"rt/chatter\"";
-    let output = run(&["query", "-d", text(&dir), "--format", "json", sql]);
-    let rows: Value = serde_json::from_slice(&output.stdout).expect("JSON on standard output");
-    assert_eq!(rows, json!([{ "n": 20, "last": "Hello World: 9" }]));
+    assert_eq!(crate::query(&dir, sql), json!([{ "n": 20, "last": "Hello World: 9" }]));
 
-    let echo = Child::spawn(&mut tidewire(
-        &[&["topic", "echo", "rt/imu", "-n", "1", "--json"][..], &on].concat(),
-    ));
+    let echo = start(&["topic", "echo", "rt/imu", "-n", "1", "--json"]);
     peer.tell("await imu 1", "matched");
     peer.tell("write imu 0 300 gap_us=5000", "written");
-    let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
+    let line = echo.json_line();
     let imu = &line["value"];
     let i = imu["header"]["stamp"]["sec"].as_i64().unwrap_or(-1);
     assert!(i >= 0, "{line}");

@@ -1,5 +1,4 @@
 use std::path::Path;
-use std::process::Output;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -8,32 +7,8 @@ use tidewire_store::StoreReader;
 
 use super::exchange::assert_bytes;
 use super::{Vendor, Work, assert_same, by_instance};
-use crate::{Child, TIMEOUT, root, text, tidewire, until};
+use crate::{Child, root, say, text, tidewire, until};
 use tidewire_bus::testing::free_domain;
-
-/// Runs the binary to its end.
-///
-/// # Panics
-/// It fails.
-pub fn run(args: &[&str]) -> Output {
-    let output = tidewire(args).output().expect("the binary runs");
-    assert!(
-        output.status.success(),
-        "tidewire {args:?}: {}\n{}",
-        output.status,
-        String::from_utf8_lossy(&output.stderr)
-    );
-    output
-}
-
-/// As [`run`], with `--json`: what it prints.
-///
-/// # Panics
-/// It fails, or prints no JSON.
-pub fn run_json(args: &[&str]) -> Value {
-    let output = run(&[args, &["--json"]].concat());
-    serde_json::from_slice(&output.stdout).expect("JSON on standard output")
-}
 
 /// The payload of every recorded sample of a topic, in time order.
 ///
@@ -55,16 +30,6 @@ pub fn record(domain: u16, topic: &str, dir: &Path, types: Option<&Path>) -> Chi
     Child::spawn(&mut tidewire(&args))
 }
 
-/// Stops a recorder with SIGINT.
-///
-/// # Panics
-/// It fails.
-pub fn interrupt(mut recorder: Child) {
-    recorder.signal(libc::SIGINT);
-    let status = recorder.wait(TIMEOUT);
-    assert!(status.success(), "record ended with {status}");
-}
-
 /// Lists, describes and prints a topic that only the vendor's program uses, given its IDL.
 ///
 /// # Panics
@@ -76,12 +41,13 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
     let number = domain.to_string();
     let types = root().join("tests/interop/works.idl");
     let on = ["--domain", &number, "--types", text(&types)];
+    let json = |args: &[&str]| say(&[args, &on, &["--json"]].concat()).succeeds().json();
     peer.tell("writer w works/valve Valve transient_local", "created");
 
     // Discovery may take longer than the tools wait.
     let mut listed = Value::Null;
     until("the topic is listed", || {
-        let list = run_json(&[&["topic", "list"][..], &on].concat());
+        let list = json(&["topic", "list"]);
         let mut topics = list.as_array().into_iter().flatten();
         listed = topics.find(|t| t["topic"] == "works/valve").cloned().unwrap_or_default();
         !listed.is_null()
@@ -93,7 +59,7 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
 
     let mut info = Value::Null;
     until("its writer is listed", || {
-        info = run_json(&[&["topic", "info", "works/valve"][..], &on].concat());
+        info = json(&["topic", "info", "works/valve"]);
         info["writers"][0].is_object()
     });
     let qos = &info["writers"][0]["qos"];
@@ -102,21 +68,17 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
 
     let mut nodes = Value::Null;
     until("its participant is listed", || {
-        nodes = run_json(&["node", "list", "--domain", &number]);
+        nodes = say(&["node", "list", "--domain", &number, "--json"]).succeeds().json();
         nodes.as_array().is_some_and(|nodes| !nodes.is_empty())
     });
     let vendors: Vec<&Value> =
         nodes.as_array().into_iter().flatten().map(|n| &n["vendor"]).collect();
     assert_eq!(vendors, [name], "{nodes}");
 
-    let echo = Child::spawn(&mut tidewire(
-        &[&["topic", "echo", "works/valve", "-n", "20", "--json"][..], &on].concat(),
-    ));
+    let echo = ["topic", "echo", "works/valve", "-n", "20", "--json"];
+    let echo = Child::spawn(tidewire(&echo).args(on));
     peer.tell("write w 0 20", "written");
-    let values = (0..20).map(|_| {
-        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
-        line["value"].clone()
-    });
+    let values = (0..20).map(|_| echo.json_line()["value"].take());
     let wanted = by_instance(&work, (0..20).map(|i| work.json(i, 0)));
     assert_same(&by_instance(&work, values), &wanted);
     peer.quit();
@@ -133,7 +95,7 @@ pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, word: &'static st
     let work = Work::of(word);
     let scratch = tempfile::tempdir().expect("the temporary directory can be written");
     let dir = scratch.path().join("recording");
-    let recorder = record(domain, "works", &dir, None);
+    let mut recorder = record(domain, "works", &dir, None);
     peer.tell(&format!("writer w works {word}"), "created");
     peer.tell("await w 1", "matched");
     // The recorder's side may match a moment later than theirs.
@@ -141,8 +103,8 @@ pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, word: &'static st
     peer.tell(&format!("write w 0 {COUNT}"), "written");
     until("all samples are recorded", || recorded(&dir, "works").len() >= COUNT as usize);
     peer.quit();
-    interrupt(recorder);
-    run(&["verify", text(&dir)]);
+    recorder.stop(libc::SIGINT);
+    say(&["verify", text(&dir)]).succeeds();
 
     let wanted = by_instance(&work, (0..COUNT).map(|i| work.json(i, 0)));
     let kept = recorded(&dir, "works");
@@ -153,7 +115,8 @@ pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, word: &'static st
     let domain = free_domain();
     let Some(peer) = vendor.start(domain) else { return };
     peer.tell(&format!("reader r works {word}"), "created");
-    run(&["replay", text(&dir), "--domain", &domain.to_string(), "--rate", "10", "--wait", "20"]);
+    let domain = domain.to_string();
+    say(&["replay", text(&dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
     let printed = peer.received(COUNT as usize);
     let got = by_instance(&work, printed.iter().map(|line| line["value"].clone()));
     assert_same(&got, &wanted);

@@ -1,4 +1,4 @@
-//! The controller beside a load that takes all processors.
+//! The resource controller while a load saturates all CPUs.
 
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Peer, root};
@@ -57,16 +57,13 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
     );
     let line = echo.line_where(TIMEOUT, |line| line.contains("1 of 8 samples"));
     assert!(line.contains(r#""node":"viewer""#) && line.contains("CPU"), "{line}");
-    let page = read(&run.err)
-        .lines()
-        .find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
-        .unwrap();
+    let page = run.dashboard_url().unwrap();
     let shown = CommandOutput::of(
         Peer::python("steps.py").args([&page, "viewer\tshows\t1 of 4 samples\t1 of 8 samples"]),
     );
     assert!(Peer::program("chromium").is_none() || shown.code == Some(0), "{shown}");
 
-    // A controller that dies takes nothing along.
+    // A controller that is killed affects no node.
     let (controller, viewer) = (run.pid("controller"), run.pid("viewer"));
     let before = priority(viewer);
     Command::new("kill").args(["-9", &controller.to_string()]).status().unwrap();

@@ -1,4 +1,4 @@
-//! What a launch file declares, and what is usual for a kind.
+//! The resources that a launch file declares, and the defaults of each node kind.
 
 use tidewire_bus::testing::free_domain;
 
@@ -47,7 +47,7 @@ fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
     assert_eq!(status(pump, "Cpus_allowed_list"), "0");
     assert!(status(pump, "VmLck") != "0 kB" && status(recorder, "VmLck") == "0 kB");
     let wakes = i32::from_ne_bytes(fs::read("/dev/cpu_dma_latency").unwrap().try_into().unwrap());
-    assert!(wakes <= 250, "processors wake within {wakes} µs");
+    assert!(wakes <= 250, "CPUs wake within {wakes} µs");
     let io =
         |pid: u32| CommandOutput::of(Command::new("ionice").args(["-p", &pid.to_string()])).out;
     assert_eq!([io(recorder), io(eyes)], ["best-effort: prio 0\n", "best-effort: prio 7\n"]);
@@ -91,7 +91,9 @@ fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
     run.await_step("runaway priority real-time 20");
     assert_eq!(priority(run.pid("runaway")).1, 20);
     scene.write("go", "");
-    until("it is told", || run.steps().last().unwrap().contains("real-time threads may use 0.5"));
+    until("the demotion is reported", || {
+        run.steps().last().unwrap().contains("real-time threads may use 0.5")
+    });
     assert_eq!(priority(run.pid("runaway")).1, 0);
     run.end();
 }
@@ -120,7 +122,7 @@ fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
         "`pin`: there is no CPU 999",
         "memory cannot be locked",
     ];
-    until("it says what is missing", || lacks.iter().all(|it| read(&run.err).contains(it)));
+    until("it reports what is missing", || lacks.iter().all(|it| read(&run.err).contains(it)));
     let (_, said, is_fine) = run.end();
     assert!(is_fine, "{said}");
     scene
@@ -166,7 +168,7 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("host: edge", "declare it: `hosts: {edge:"),
     ] {
         scene.write("a.yaml", &format!("nodes:\n  pump: {{kind: pump, {keys}}}\n"));
-        scene.say("check a.yaml").fails(1).stderr_contains(&["a.yaml:2:", told]);
+        scene.say("check a.yaml").fails_with(1, &["a.yaml:2:", told]);
     }
     for (host, told) in [
         ("edge: {}", "either `ssh` or `agent`"),
@@ -179,6 +181,6 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("local: {ssh: edge}", "cannot name a host"),
     ] {
         scene.write("a.yaml", &format!("hosts:\n  {host}\nnodes: {{pump: {{kind: pump}}}}\n"));
-        scene.say("check a.yaml").fails(1).stderr_contains(&["a.yaml:2:", told]);
+        scene.say("check a.yaml").fails_with(1, &["a.yaml:2:", told]);
     }
 }

@@ -25,7 +25,7 @@ impl Scene {
     }
 }
 
-/// Each node with its host and how often it came back.
+/// Each node with its host and its number of restarts.
 fn places(summary: &Value) -> Vec<String> {
     let told = |it: &Value| {
         format!(
@@ -59,8 +59,7 @@ fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts(
     let other = Child::spawn(&mut scene.on(&hosts.left, "agent --key other.key"));
     other.line_where(TIMEOUT, |line| line.contains("127.0.0.1:7350, for this host only"));
     CommandOutput::of(&mut scene.on(&hosts.left, "up run.yaml key:=other.key"))
-        .fails(1)
-        .stderr_contains(&["nowhere to run", "has another key"]);
+        .fails_with(1, &["nowhere to run", "has another key"]);
     let mut stranger = hosts.left.enter(|| std::net::TcpStream::connect((HOSTS[1], 7350))).unwrap();
     stranger.write_all(b"{\"start\":{}}\n").unwrap();
     assert!(!scene.path("edge/was-here").exists());
@@ -82,7 +81,7 @@ fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts(
     assert!(scene.path("edge/was-here").exists() && !scene.path("run/plant").exists());
 
     fs::set_permissions(scene.path("edge.key"), Permissions::from_mode(0o644)).unwrap();
-    scene.say("check run.yaml").fails(1).stderr_contains(&["chmod 600"]);
+    scene.say("check run.yaml").fails_with(1, &["chmod 600"]);
 }
 
 #[test]
@@ -131,11 +130,11 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
     until("each host has one of the large nodes", || ways() == ["on a", "on b", "on a"]);
     until("all are up", || read(&run.err).contains("on b: "));
 
-    // Nobody hears of it: the agent stops its nodes by itself.
+    // The agent is partitioned from the launcher, and stops its nodes by itself.
     [(0, 1), (1, 0)].into_iter().for_each(|(from, to)| mesh.cut(from, to, true));
     until("one has moved", || ways() == ["on a, on b", "on b", "on a"]);
     [(0, 1), (1, 0)].into_iter().for_each(|(from, to)| mesh.cut(from, to, false));
-    until("who can run nowhere else is back", || ways()[2] == "on a, on a");
+    until("the node that can run nowhere else is back", || ways()[2] == "on a, on a");
     other.signal(libc::SIGKILL);
     // Now the old processes may still be ending.
     let ways = || ways().map(|way| way.replace("twice, ", ""));
@@ -181,7 +180,7 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
         "ListenAddress 127.0.0.1:{port}\nHostKey {dir}/host\nAuthorizedKeysFile {dir}/user.pub\nStrictModes no\nPidFile none\n"
     );
     scene.write("sshd_config", &config);
-    // The server wants a user and a folder of its own: it gets them where nobody else sees that.
+    // sshd needs a user and a directory of its own, which it gets in a private mount namespace.
     scene
         .write("passwd", &format!("root:x:0:0::{dir}:/bin/sh\nsshd:x:65534:65534::/:/bin/false\n"));
     scene.write("shadow", "root:*:1::::::\n");
@@ -205,9 +204,8 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
     scene.write("run.yaml", &file);
     scene
         .say("up run.yaml key:=other")
-        .fails(1)
-        .stderr_contains(&["the host `edge` cannot be reached", "Permission denied"]);
-    scene.say("up run.yaml program:=nothing").fails(1).stderr_contains(&["nothing: not found"]);
+        .fails_with(1, &["the host `edge` cannot be reached", "Permission denied"]);
+    scene.say("up run.yaml program:=nothing").fails_with(1, &["nothing: not found"]);
     let summary = scene.say("up run.yaml --json --for 2s").succeeds().json();
     assert_eq!(places(&summary), ["recorder local 0", "pump edge 0", "witness edge 0"]);
     assert!(

@@ -1,4 +1,4 @@
-//! The report of a run.
+//! The latency report of a run.
 
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::root;
@@ -22,7 +22,7 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
             .map_or(0, |it| it.topics().iter().map(|it| it.samples).sum())
     };
     until("samples are recorded", || recorded() > 500u64);
-    // The pump is late for all that is due while it stands.
+    // The pump misses every deadline while it is stopped.
     let pump = run.pid("pump").to_string();
     for signal in ["-STOP", "-CONT"] {
         Command::new("kill").args([signal, &pump]).status().unwrap();
@@ -70,10 +70,7 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
     let alone = scene.say("latency run/recorder --json --html alone.html").succeeds().json();
     assert_eq!(find(&alone, &[("topic", "vibration")])["samples"], written);
     assert!(scene.read("alone.html").contains("vibration"));
-    scene
-        .say("latency run/logs")
-        .fails(1)
-        .stderr_contains(&["neither the folder of a run nor a recording"]);
+    scene.say("latency run/logs").fails_with(1, &["neither the folder of a run nor a recording"]);
 }
 
 #[test]

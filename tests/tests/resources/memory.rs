@@ -1,4 +1,4 @@
-//! Nodes that leak.
+//! Memory limits, and nodes that leak.
 
 use super::*;
 
@@ -52,15 +52,12 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
         "nodes: {door: {kind: serve, params: {http: '127.0.0.1:0'}, resources: {memory: 128MiB}}}",
         "",
     );
-    let page = || {
-        read(&run.err).lines().find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
-    };
-    until("it listens", || page().is_some());
+    let page = wait_for("the server listens", || run.dashboard_url());
     let curl = |path: &str, words: &[&str]| {
         CommandOutput::of(
             Command::new("curl")
                 .arg("-s")
-                .arg(page().unwrap() + path)
+                .arg(page.clone() + path)
                 .args(words)
                 .current_dir(&scene.dir),
         )
@@ -82,7 +79,7 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
         "{}",
         &answer[..answer.len().min(300)]
     );
-    // This step is told only when the node holds less than before.
+    // This step is reported only when the node's memory has shrunk.
     run.await_step("door memory");
     assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
     scene.write("small.yaml", "nodes: {door: {kind: serve, resources: {memory: 16MiB}}}");

@@ -1,4 +1,4 @@
-//! The resource manager and the hosts of `tidewire up`, on real processes: what the kernel says of them is the proof.
+//! The resource manager and the hosts of `tidewire up`, on real processes, checked against what the kernel reports.
 
 mod adaptive;
 mod declared;
@@ -15,11 +15,11 @@ use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
-use tidewire_tests::{Child, CommandOutput, TIMEOUT, binary, until};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, binary, until, wait_for};
 
 const NOBODY: u32 = 65534;
 
-/// A folder that all may use, with the binary in it. Tests take turns: each is about who gets the processors.
+/// A world-writable directory with the binary in it. Tests run one at a time, since each measures CPU scheduling.
 struct Scene {
     dir: tempfile::TempDir,
     user: Option<u32>,
@@ -67,7 +67,7 @@ impl Scene {
         CommandOutput::of(&mut self.command(words))
     }
 
-    /// Whether `doctor` finds these things fine.
+    /// Whether these checks of `doctor` pass.
     fn allows(&self, names: &[&str]) -> bool {
         let checks = self.say("doctor --json").json();
         let verdict = |name: &&str| {
@@ -107,6 +107,11 @@ struct Run {
 }
 
 impl Run {
+    /// The address that the launcher prints for the dashboard, once it has.
+    fn dashboard_url(&self) -> Option<String> {
+        read(&self.err).lines().find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
+    }
+
     /// Each as `node setting after: reason`.
     fn steps(&self) -> Vec<String> {
         let told = |step: Value| {
@@ -121,7 +126,7 @@ impl Run {
             .collect()
     }
 
-    /// The place of the first step that begins so.
+    /// Waits for a step with this prefix, and returns its index.
     fn await_step(&self, begins: &str) -> usize {
         let place = || self.steps().iter().position(|step| step.starts_with(begins));
         // A controller takes a second or more for each.
@@ -146,15 +151,10 @@ impl Run {
                     format!("TIDEWIRE_NODE={node}\0")
                 })
         };
-        let mut found = None;
-        until(&format!("{node} runs"), || {
-            found = numbers("/proc").into_iter().find(is_it);
-            found.is_some()
-        });
-        found.unwrap()
+        wait_for(&format!("{node} runs"), || numbers("/proc").into_iter().find(is_it))
     }
 
-    /// Its summary, what it has said besides, and whether it ended well.
+    /// Interrupts the run, and returns its summary, its standard error, and whether it succeeded.
     fn end(mut self) -> (Value, String, bool) {
         self.launcher.signal(libc::SIGINT);
         let lines = self.launcher.rest(2 * TIMEOUT);

@@ -1,4 +1,4 @@
-//! What nodes do when their launcher tells them how to work.
+//! How nodes apply the tuning messages of their launcher.
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
@@ -63,7 +63,7 @@ fn a_detector_lets_samples_gather() {
     let (_scene, domain) = (Scene::new(), free_domain());
     let mut detector = detector(domain, &json!({"gather": {"ms": 40}}));
     let pump = pump(domain);
-    // In four reports in a row, most have waited for others.
+    // In four reports in a row, most samples have waited for their batch.
     let mut in_a_row = 0;
     detector.hear("latency", |measured| {
         let taken = measured.as_array().unwrap().iter().filter(|it| it["stage"] == "bus");
@@ -82,7 +82,7 @@ fn a_detector_spins_and_sleeps_again() {
     let _scene = Scene::new();
     let mut detector = detector(free_domain(), &json!("spin"));
     let pid = detector.child.pid() as u32;
-    // Whether its first thread has slept between two of its reports, which comes out as wanted three times in a row.
+    // Waits until, in three reports in a row, its main thread has slept (or has not) since the report before.
     let comes_to = |detector: &mut Launched, sleeps: bool| {
         let (mut before, mut in_a_row) = (String::new(), 0);
         detector.hear("stats", |_| {

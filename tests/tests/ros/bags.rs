@@ -1,9 +1,9 @@
 //! Bags that other programs wrote, and the types that Tidewire ships.
 
 use serde_json::{Value, json};
-use tidewire_tests::{Peer, Web, say, text, until};
+use tidewire_tests::{Peer, Web, query, say, text, until};
 
-use super::{bag, python, sql};
+use super::{bag, imported};
 
 #[test]
 fn messages_of_one_time_keep_the_order_of_the_file() {
@@ -13,7 +13,7 @@ fn messages_of_one_time_keep_the_order_of_the_file() {
     say(&["import", &file, "-d", text(&dir)]).succeeds();
     let exported = |more: &[&str]| -> Vec<u32> {
         say(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).succeeds();
-        let read = python("mcap_peer.py", &["read", text(&copy)]);
+        let read = Peer::run_python("mcap_peer.py", &["read", text(&copy)]);
         read.iter().map(|it| it["value"]["data"].as_str().unwrap().parse().unwrap()).collect()
     };
     assert_eq!(exported(&[]), (0..20).collect::<Vec<_>>());
@@ -26,44 +26,34 @@ fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
     let dir = scratch.path().join("run");
     say(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)])
         .stderr_contains(&["does not fit"]);
-    let line = sql(&dir, r#"SELECT level, msg FROM "/rosout""#);
+    let line = query(&dir, r#"SELECT level, msg FROM "/rosout""#);
     assert_eq!(line, json!([{ "level": 20, "msg": "hello" }]));
 }
 
 #[test]
 fn retention_keeps_the_static_transforms() {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).succeeds();
+    let (_scratch, dir) = imported("mounts");
     say(&["compact", text(&dir)]).succeeds();
     let count =
-        |topic: &str| sql(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
+        |topic: &str| query(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
     let _server = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--keep", "/*=1d"]);
-    until("the texts have expired", || count("/chatter") == 0);
+    until("the strings have expired", || count("/chatter") == 0);
     assert_eq!(count("/tf_static"), 2);
 }
 
 #[test]
 fn a_part_of_a_bag_has_the_static_transforms() {
-    let scratch = tempfile::tempdir().unwrap();
-    let (dir, part) = (scratch.path().join("run"), scratch.path().join("part"));
-    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).succeeds();
-    say(&[
-        "export",
-        "-d",
-        text(&dir),
-        "-o",
-        text(&part),
-        "--bag",
-        "--from",
-        "2023-11-14T22:13:21Z",
-    ])
-    .succeeds();
-    let topics: Vec<Value> =
-        python("bag_peer.py", &["read", text(&part)]).iter().map(|it| it[0].clone()).collect();
+    let (scratch, dir) = imported("mounts");
+    let part = scratch.path().join("part");
+    let from = "2023-11-14T22:13:21Z";
+    say(&["export", "-d", text(&dir), "-o", text(&part), "--bag", "--from", from]).succeeds();
+    let topics: Vec<Value> = Peer::run_python("bag_peer.py", &["read", text(&part)])
+        .iter()
+        .map(|it| it[0].clone())
+        .collect();
     assert_eq!(topics, ["/tf_static", "/tf_static", "/chatter"]);
     assert_eq!(
-        sql(&dir, r#"SELECT max("/chatter".data) AS "last" FROM "/chatter""#),
+        query(&dir, r#"SELECT max("/chatter".data) AS "last" FROM "/chatter""#),
         json!([{ "last": "9" }])
     );
 }
@@ -94,9 +84,7 @@ fn the_shipped_messages_have_the_hashes_of_ros() {
 
 #[test]
 fn every_query_language_takes_the_name_that_ros_has_for_a_topic() {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
+    let (_scratch, dir) = imported("latched");
     let web = Web::serve(&dir);
     let count = r#"SELECT count(data) FROM "/chatter""#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)

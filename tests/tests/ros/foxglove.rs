@@ -5,9 +5,9 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_port, say, text};
+use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_address, say, text};
 
-use super::{ask, bag, on};
+use super::{ask, imported, on};
 
 /// Of the first message in the bag `latched`; its texts follow 50 ms apart.
 const START: i64 = 1_700_000_000_000_000_000;
@@ -49,12 +49,12 @@ fn texts(numbers: std::ops::Range<u32>) -> Vec<Value> {
 fn a_client_gets_live_topics_and_what_is_latched() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let robot = Peer::ros("kilted", domain, &["robot"]);
-    let http = format!("127.0.0.1:{}", free_port());
+    let http = free_address();
     let _recorder = Child::spawn(&mut on(
         domain,
         &["record", "--ros", "--http", &http, "-o", text(scratch.path())],
     ));
-    // Requests are served in their order, so the latched message tells that all are.
+    // Requests are served in order, so the latched message shows that all subscriptions exist.
     let (client, ready) = connect(&http, &["/chatter", "/imu", "/tf_static"]);
     assert_eq!(ready["server"]["capabilities"], json!([]));
     assert_eq!(messages(&client, 1)[0][1]["transforms"][1]["child_frame_id"], "camera");
@@ -68,9 +68,7 @@ fn a_client_gets_live_topics_and_what_is_latched() {
 
 #[test]
 fn a_recording_is_played_with_seeking() {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
+    let (_scratch, dir) = imported("latched");
     let web = Web::serve(&dir);
     let (client, ready) = connect(&web.http, &["/chatter", "/tf_static"]);
     assert_eq!(ready["server"]["dataEndTime"], json!({ "sec": 1_700_000_001, "nsec": 0 }));
@@ -95,9 +93,7 @@ fn a_recording_is_played_with_seeking() {
 
 #[test]
 fn tokens_and_origins_apply() {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
+    let (_scratch, dir) = imported("latched");
     let web = Web::serve(&dir);
     assert_eq!(handshake(&web, "/", "https://app.foxglove.dev"), 101);
     assert_eq!(handshake(&web, "/", "https://example.com"), 403);

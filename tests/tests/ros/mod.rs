@@ -1,7 +1,7 @@
-//! Beside real ROS 2, on Fast DDS 3 (Kilted) and 2 (Jazzy): a robot is recorded, queried and replayed, and every kind of writer
+//! With real ROS 2, on Fast DDS 3 (Kilted) and 2 (Jazzy): a robot is recorded, queried and replayed, and every kind of writer
 //! reaches rclpy. The Python module's writers are tested in `tests/python`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -9,7 +9,9 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Backend, Participant, RawTopic, now_ns};
 use tidewire_idl::{Codec, Encoding};
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, free_port, say, text, tidewire, until};
+use tidewire_tests::{
+    Child, CommandOutput, Peer, TIMEOUT, free_port, query, say, text, tidewire, until,
+};
 
 const TOPICS: [&str; 6] = ["/chatter", "/imu", "/joint_states", "/custom", "/camera", "/tf_static"];
 
@@ -49,25 +51,22 @@ fn ask(node: &Child, command: &str, event: &str) -> Value {
 }
 
 fn stop(mut program: Child) {
-    program.signal(libc::SIGINT);
-    assert!(program.wait(TIMEOUT).success());
-}
-
-fn sql(dir: &Path, statement: &str) -> Value {
-    say(&["query", "-d", text(dir), "--json", statement]).succeeds().json()
-}
-
-/// The lines of JSON that a script of `tests/interop` prints.
-fn python(script: &str, args: &[&str]) -> Vec<Value> {
-    let said = CommandOutput::of(Peer::python(script).args(args)).succeeds();
-    said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    program.stop(libc::SIGINT);
 }
 
 /// A file that `bag_peer.py` writes.
 fn bag(scratch: &Path, case: &str) -> String {
     let file = text(&scratch.join(format!("{case}.mcap"))).to_owned();
-    python("bag_peer.py", &[case, &file]);
+    Peer::run_python("bag_peer.py", &[case, &file]);
     file
+}
+
+/// A recording into which that file is imported, and the temporary directory that holds it.
+fn imported(case: &str) -> (tempfile::TempDir, PathBuf) {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    say(&["import", &bag(scratch.path(), case), "-d", text(&dir)]).succeeds();
+    (scratch, dir)
 }
 
 fn call(panel: &Child) {
@@ -113,15 +112,15 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     stop(recorder);
 
     let imu = r#"SELECT count(*) n, sum(linear_acceleration.z) z FROM "rt/imu""#;
-    assert_eq!(sql(&dir, imu), json!([{ "n": 100, "z": 4950.0 }]));
+    assert_eq!(query(&dir, imu), json!([{ "n": 100, "z": 4950.0 }]));
     let camera = r#"SELECT count(*) n, min(width) w FROM "rt/camera""#;
-    assert_eq!(sql(&dir, camera), json!([{ "n": 5, "w": 1920 }]));
+    assert_eq!(query(&dir, camera), json!([{ "n": 5, "w": 1920 }]));
     let chatter = r#"SELECT data FROM "rt/chatter" ORDER BY time"#;
-    assert_eq!(sql(&dir, chatter), sent["/chatter"]);
-    assert_eq!(sql(&dir, r#"SELECT count(*) n FROM "rt/tf_static""#), json!([{ "n": 1 }]));
+    assert_eq!(query(&dir, chatter), sent["/chatter"]);
+    assert_eq!(query(&dir, r#"SELECT count(*) n FROM "rt/tf_static""#), json!([{ "n": 1 }]));
     // Its type comes from the node.
     let custom = r#"SELECT point, sum(alignment_check) n FROM "/custom" GROUP BY point"#;
-    assert_eq!(sql(&dir, custom), json!([{ "point": "/robot", "n": 190 }]));
+    assert_eq!(query(&dir, custom), json!([{ "point": "/robot", "n": 190 }]));
     assert_exports_open(&dir, &sent);
     let listed = say(&["info", text(&dir), "--json"]).succeeds().out;
     assert!(!listed.contains("\"rq/") && !listed.contains("\"rr/"), "{listed}");
@@ -139,7 +138,7 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
 fn assert_exports_open(dir: &Path, sent: &Value) {
     let (file, bag) = (dir.with_extension("mcap"), dir.with_file_name("bag"));
     say(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).succeeds();
-    let read = python("bag_peer.py", &["read", text(&bag)]);
+    let read = Peer::run_python("bag_peer.py", &["read", text(&bag)]);
     for topic in TOPICS {
         let own: Vec<&Value> = read.iter().filter(|message| message[0] == topic).collect();
         assert_eq!(own.len(), sent[topic].as_array().unwrap().len(), "{topic}");
@@ -148,10 +147,10 @@ fn assert_exports_open(dir: &Path, sent: &Value) {
     let (again, feedback) = (dir.with_file_name("again"), "/count/_action/feedback");
     say(&["import", text(&bag), "-d", text(&again)]).succeeds();
     let all = format!(r#"SELECT * FROM "{feedback}""#);
-    assert_eq!(sql(&again, &all), sql(dir, &all));
+    assert_eq!(query(&again, &all), query(dir, &all));
     let topics = ["--topic", "/custom", "--topic", "/imu"];
     say(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).succeeds();
-    let read = python("mcap_peer.py", &["read", text(&file)]);
+    let read = Peer::run_python("mcap_peer.py", &["read", text(&file)]);
     let values = |topic| read.iter().filter(move |it| it["topic"] == topic).map(|it| &it["value"]);
     assert_eq!(json!(values("/imu").collect::<Vec<_>>()), sent["/imu"]);
     assert_eq!(values("/custom").nth(7).unwrap()["int32_values"], json!([7, -1]));
@@ -170,7 +169,7 @@ fn a_robot_that_keeps_to_localhost_is_found(release: &str) {
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
     let sent = ask(&robot, "publish /chatter", "published")["messages"].take();
     stop(recorder);
-    assert_eq!(sql(&dir, r#"SELECT data FROM "rt/chatter" ORDER BY time"#), sent["/chatter"]);
+    assert_eq!(query(&dir, r#"SELECT data FROM "rt/chatter" ORDER BY time"#), sent["/chatter"]);
 }
 
 /// Recordings of earlier releases hold requests, and so does one for which they were named.
@@ -292,7 +291,7 @@ fn sequences_cross_a_bridge_and_services_do_not(release: &str) {
             Child::spawn(&mut command)
         };
         let bridges = [bridge(there, "office", "--listen"), bridge(here, "robot", "--connect")];
-        // The latched message tells that the sites are joined.
+        // The latched message shows that the bridges are connected.
         until("the first message crosses", || {
             ask(&listener, "take 0 0 0 0", "taken")["messages"]["/tf_static"] != json!([])
         });

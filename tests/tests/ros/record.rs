@@ -2,9 +2,9 @@
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, say, text, tidewire};
+use tidewire_tests::{Child, Peer, memory_kib, query, say, text, tidewire};
 
-use super::{ask, on, sql, stop};
+use super::{ask, on, stop};
 
 beside_both_releases!(
     names_and_variables_are_those_of_ros,
@@ -24,7 +24,7 @@ fn names_and_variables_are_those_of_ros(release: &str) {
     ask(&robot, "publish /imu /chatter /custom", "published");
     stop(recorder);
     let count =
-        |topic: &str| sql(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
+        |topic: &str| query(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
     assert_eq!(["/imu", "/chatter", "/custom"].map(count), [1, 20, 5]);
 }
 
@@ -59,7 +59,7 @@ fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
     ask(&node, "publish 2", "published");
     ask(&node, "at_once 20", "published");
     stop(recorder);
-    assert_eq!(sql(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
+    assert_eq!(query(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
 
 /// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/concepts/dds.md`).
@@ -70,9 +70,8 @@ fn a_camera_takes_bounded_memory(release: &str) {
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/camera", "-o", text(&dir)]));
     // 620 MB.
     ask(&camera, "publish 100", "published");
-    let status = std::fs::read_to_string(format!("/proc/{}/status", recorder.pid())).unwrap();
-    let heap = status.split("RssAnon:").nth(1).unwrap().split_whitespace().next().unwrap();
-    assert!(heap.parse::<u32>().unwrap() < 500 << 10, "{heap} KiB");
+    let heap = memory_kib(recorder.pid(), "RssAnon").unwrap();
+    assert!(heap < 500 << 10, "{heap} KiB");
     stop(recorder);
-    assert_eq!(sql(&dir, r#"SELECT count(*) n FROM "/camera""#), json!([{ "n": 100 }]));
+    assert_eq!(query(&dir, r#"SELECT count(*) n FROM "/camera""#), json!([{ "n": 100 }]));
 }

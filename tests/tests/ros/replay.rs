@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, say, text};
 
-use super::{ask, bag, on, python, stop};
+use super::{ask, bag, imported, on, stop};
 
 beside_both_releases!(
     an_old_latched_message_delays_nothing,
@@ -14,9 +14,7 @@ beside_both_releases!(
 );
 
 fn an_old_latched_message_delays_nothing(release: &str) {
-    let scratch = tempfile::tempdir().unwrap();
-    let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
+    let (_scratch, dir) = imported("latched");
     let period = ["--from", "2023-11-14T22:13:20.5Z", "--to", "2023-11-14T22:13:20.7Z"];
     for (options, texts) in [(&[][..], 1..21), (&["--order", "source"], 1..21), (&period, 10..14)] {
         let domain = free_domain();
@@ -53,7 +51,7 @@ fn the_clock_is_the_simulated_one(release: &str) {
     recorders.into_iter().for_each(stop);
     let file = scratch.path().join("simulated.mcap");
     say(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).succeeds();
-    let read = python("mcap_peer.py", &["read", text(&file)]);
+    let read = Peer::run_python("mcap_peer.py", &["read", text(&file)]);
     let is_simulated = |it: &&Value| SECONDS.contains(&(it["logged"].as_f64().unwrap() / 1e9));
     assert_eq!(read.iter().filter(is_simulated).count(), 20, "{read:?}");
 

@@ -3,7 +3,7 @@
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{Child, CommandOutput, Peer, say, text};
 
-use super::{ask, on, python, stop};
+use super::{ask, on, stop};
 
 beside_both_releases!(rerun_has_the_pixels_points_and_transforms_that_were_published);
 
@@ -23,7 +23,7 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     let mut view = on(domain, &["view", &bag, "--save", &viewed]);
     CommandOutput::of(view.env("XDG_CACHE_HOME", scratch.path())).succeeds();
     for file in [live, exported, viewed] {
-        let shown = python("rerun_peer.py", &["last", &file]).remove(0);
+        let shown = Peer::run_python("rerun_peer.py", &["last", &file]).remove(0);
         for (component, value) in published.as_object().unwrap() {
             assert_eq!(shown[component], *value, "{component} in {file}");
         }

@@ -1,5 +1,5 @@
-//! Types that nobody was given as IDL, on the Cyclone backend: what a peer on Cyclone DDS announces is
-//! echoed, recorded and queried value by value, and our types reach a peer that has never heard of them.
+//! Type discovery (XTypes) on the Cyclone backend, without IDL files: types that a peer announces are echoed, recorded and
+//! queried, and a peer reads Tidewire's types from discovery.
 
 mod ours;
 mod theirs;

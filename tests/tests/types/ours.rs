@@ -51,7 +51,7 @@ impl Ours {
         for (i, value) in self.values.iter().enumerate() {
             let value = tidewire_idl::Value::from_json(&self.ty, value).expect("it fits the type");
             let payload = tidewire_idl::encode(&self.ty, &value, encoding).expect("as above");
-            self.writer.write(&payload, i as i64 + 1, None).expect("there is room");
+            self.writer.write(&payload, i as i64 + 1, None).expect("the write does not time out");
         }
         let mut received: Vec<_> = (0..COUNT)
             .map(|_| reader.event("received", TIMEOUT))

@@ -1,13 +1,13 @@
 //! What a peer announces is echoed, recorded and queried value by value.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::xtypes::{Relation, TypeObjects};
-use tidewire_tests::interop::tools::{interrupt, recorded};
-use tidewire_tests::{Child, Peer, TIMEOUT, text, tidewire, until};
+use tidewire_tests::interop::tools::recorded;
+use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, text, tidewire, until};
 
 use crate::types::{COUNT, twin};
 
@@ -17,15 +17,8 @@ fn on_cyclone(args: &[&str]) -> Command {
     command
 }
 
-fn output(args: &[&str]) -> Output {
-    let output = on_cyclone(args).output().expect("the binary runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "tidewire {args:?}: {}\n{said}", output.status);
-    output
-}
-
-fn output_json(args: &[&str]) -> Value {
-    serde_json::from_slice(&output(args).stdout).expect("JSON on standard output")
+fn run(args: &[&str]) -> CommandOutput {
+    CommandOutput::of(&mut on_cyclone(args)).succeeds()
 }
 
 /// A publisher that begins when it has found a reader, and the values it writes.
@@ -58,12 +51,12 @@ fn echoed_by_itself(ty: &str) {
     let publisher = Publisher::start(domain, &topic, ty, &[]);
     let sent = publisher.values();
     for wanted in &sent {
-        let line: Value = serde_json::from_str(&echo.line(TIMEOUT)).expect("a JSON line");
+        let line = echo.json_line();
         assert_eq!(line["value"], *wanted, "{line}");
     }
     assert!(echo.wait(TIMEOUT).success());
 
-    let info = output_json(&["topic", "info", &topic, "--json", "--domain", &number]);
+    let info = run(&["topic", "info", &topic, "--json", "--domain", &number]).json();
     let twin = twin(ty);
     assert_eq!(info["type_known"], false);
     assert_eq!(info["type_announced"]["name"], format!("works::{ty}"));
@@ -87,28 +80,35 @@ fn a_type_with_typedefs_is_echoed_value_by_value() {
     echoed_by_itself("Gauge");
 }
 
-/// Records a topic of which nobody knows the type.
+/// Records a topic without its IDL.
 fn record(domain: u16, topic: &str, dir: &Path) -> Child {
     let domain = domain.to_string();
     Child::spawn(&mut on_cyclone(&["record", topic, "-o", text(dir), "--domain", &domain]))
 }
 
 fn rows(dir: &Path, sql: &str) -> Vec<Value> {
-    let rows = output_json(&["query", "-d", text(dir), "--format", "json", sql]);
+    let rows = run(&["query", "-d", text(dir), "--format", "json", sql]).json();
     rows.as_array().expect("an array of rows").clone()
+}
+
+/// Records all that a publisher of `ty` writes, and returns its values.
+fn record_published(topic: &str, ty: &str, dir: &Path) -> Vec<Value> {
+    let domain = free_domain();
+    let mut recorder = record(domain, topic, dir);
+    let publisher = Publisher::start(domain, topic, ty, &[]);
+    let sent = publisher.values();
+    until("all samples are recorded", || recorded(dir, topic).len() >= COUNT);
+    recorder.stop(libc::SIGINT);
+    publisher.leave();
+    sent
 }
 
 #[test]
 fn a_recording_of_an_unknown_type_has_its_columns() {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
-    let recorder = record(domain, "works/drive", &dir);
-    let publisher = Publisher::start(domain, "works/drive", "Drive", &[]);
-    let sent = publisher.values();
-    until("all samples are recorded", || recorded(&dir, "works/drive").len() >= COUNT);
-    interrupt(recorder);
-    publisher.leave();
-    output(&["verify", text(&dir)]);
+    let sent = record_published("works/drive", "Drive", &dir);
+    run(&["verify", text(&dir)]);
 
     let sql = "SELECT number, count, torque, speed, mode, \"axes[0]\", \"axes[1]\", \"axes[2]\" \
                FROM \"works/drive\" ORDER BY count";
@@ -132,14 +132,9 @@ fn a_recording_of_an_unknown_type_has_its_columns() {
 
 #[test]
 fn nested_and_optional_members_of_an_unknown_type_can_be_queried() {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
-    let recorder = record(domain, "works/batch", &dir);
-    let publisher = Publisher::start(domain, "works/batch", "Batch", &[]);
-    let sent = publisher.values();
-    until("all samples are recorded", || recorded(&dir, "works/batch").len() >= COUNT);
-    interrupt(recorder);
-    publisher.leave();
+    let sent = record_published("works/batch", "Batch", &dir);
 
     let ty = twin("Batch");
     let kept = recorded(&dir, "works/batch");
@@ -158,12 +153,12 @@ fn nested_and_optional_members_of_an_unknown_type_can_be_queried() {
     assert_eq!(rows(&dir, sql), [-1, 0, 1].map(count));
 }
 
-/// Its key is known from discovery alone, and only with it can owners be told apart.
+/// Its key is known from discovery alone, and ownership is decided by instance.
 #[test]
 fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let (dir, topic) = (scratch.path().join("recording"), "works/drive");
-    let recorder = record(domain, topic, &dir);
+    let mut recorder = record(domain, topic, &dir);
     let publish = |strength: &str| Publisher::start(domain, topic, "Drive", &[strength]);
     let mut wanted = Vec::new();
     let mut arrived = |publisher: &Publisher| {
@@ -174,7 +169,7 @@ fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
     arrived(&weak);
     let strong = publish("strength=5");
     arrived(&strong);
-    // Instances have a stronger owner, who lives: what these write is nobody's.
+    // The instances have a stronger owner that is alive, so this writer's samples are dropped.
     let late = publish("strength=3");
     late.values();
     late.leave();
@@ -190,8 +185,8 @@ fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
     };
     wanted.extend(sent);
     let wanted: Vec<Value> = wanted.into_iter().map(|mut it| it["count"].take()).collect();
-    until("the heir's samples are recorded", || data().len() >= wanted.len());
-    interrupt(recorder);
+    until("the new owner's samples are recorded", || data().len() >= wanted.len());
+    recorder.stop(libc::SIGINT);
     heir.leave();
     assert_eq!(data(), wanted);
 }

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use tidewire_store::Rollup;
 use tidewire_store::store::disk_bytes;
 use tidewire_store::volumes::Volumes;
-use tidewire_tests::{Web, binary, text};
+use tidewire_tests::{Web, binary, memory_kib, text};
 
 use period::Period;
 use write::Writer;
@@ -219,11 +219,9 @@ fn processed_until(dir: &Path) -> i64 {
 
 /// Anonymous memory of a process, in bytes. Mapped files do not count, since the kernel can reclaim them.
 fn memory(pid: i32) -> anyhow::Result<u64> {
-    let path = format!("/proc/{pid}/status");
-    let status = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-    let number = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    number.map(|kilobytes| kilobytes * 1024).with_context(|| format!("{path} has no memory size"))
+    let kib = memory_kib(pid, "RssAnon");
+    kib.map(|kib| kib * 1024)
+        .with_context(|| format!("cannot read the memory size of process {pid}"))
 }
 
 #[cfg(test)]
