@@ -109,7 +109,7 @@ impl Child {
     ///
     /// # Panics
     /// Its standard input is closed.
-    pub fn say(&self, line: &str) {
+    pub fn send_line(&self, line: &str) {
         let mut input = self.child.stdin.as_ref().expect("standard input is open");
         writeln!(input, "{line}").unwrap_or_else(|error| panic!("{}: {line}: {error}", self.name));
     }

@@ -27,7 +27,7 @@ pub struct CommandOutput {
 ///
 /// # Panics
 /// It cannot be started, or hangs.
-pub fn say(args: &[&str]) -> CommandOutput {
+pub fn cli(args: &[&str]) -> CommandOutput {
     CommandOutput::of(&mut tidewire(args))
 }
 
@@ -36,7 +36,7 @@ pub fn say(args: &[&str]) -> CommandOutput {
 /// # Panics
 /// The query fails.
 pub fn query(dir: &Path, sql: &str) -> Value {
-    say(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
+    cli(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
 }
 
 impl CommandOutput {

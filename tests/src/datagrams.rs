@@ -9,7 +9,7 @@ pub struct Datagrams {
     rng: StdRng,
     fragments: bool,
     /// A real participant that fragments claim to come from.
-    borrowed: Option<[u8; 12]>,
+    prefix_of_peer: Option<[u8; 12]>,
 }
 
 /// Entity ids of RTPS 2.5, table 9.2: SPDP and both SEDP writers, and their readers.
@@ -26,7 +26,7 @@ const DATA_FRAG: u8 = 0x16;
 impl Datagrams {
     /// Generates everything but fragments.
     pub fn new(seed: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), fragments: false, borrowed: None }
+        Self { rng: StdRng::seed_from_u64(seed), fragments: false, prefix_of_peer: None }
     }
 
     /// Fragments of samples that claim to be up to 4 GiB long, small ones among them.
@@ -35,12 +35,12 @@ impl Datagrams {
     }
 
     /// Half of the fragments claim to come from `prefix`.
-    pub fn in_the_name_of(self, prefix: [u8; 12]) -> Self {
-        Self { borrowed: Some(prefix), ..self }
+    pub fn with_guid_prefix(self, prefix: [u8; 12]) -> Self {
+        Self { prefix_of_peer: Some(prefix), ..self }
     }
 
-    fn noise(&mut self, most: usize) -> Vec<u8> {
-        let mut bytes = vec![0; self.rng.random_range(0..=most)];
+    fn noise(&mut self, max_len: usize) -> Vec<u8> {
+        let mut bytes = vec![0; self.rng.random_range(0..=max_len)];
         self.rng.fill_bytes(&mut bytes);
         bytes
     }
@@ -182,14 +182,14 @@ impl Datagrams {
     /// up to 256 MiB if the receiver trusted it.
     fn of_fragments(&mut self) -> Vec<u8> {
         let mut message = self.header();
-        let borrowed = self.borrowed.filter(|_| self.rng.random());
-        match borrowed {
+        let prefix_of_peer = self.prefix_of_peer.filter(|_| self.rng.random());
+        match prefix_of_peer {
             Some(prefix) => message[8..20].copy_from_slice(&prefix),
             None if self.rng.random() => self.rng.fill_bytes(&mut message[8..20]),
             None => {}
         }
         for _ in 0..self.rng.random_range(1..4) {
-            let right = borrowed.is_some() || self.rng.random();
+            let right = prefix_of_peer.is_some() || self.rng.random();
             let part = if right { self.fragment() } else { self.wrong_fragment() };
             message.extend_from_slice(&part);
         }

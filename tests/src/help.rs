@@ -1,4 +1,4 @@
-use crate::say;
+use crate::cli;
 
 /// The `--help` page of one command.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl HelpPage {
     fn of(path: &[String]) -> Self {
         let mut args: Vec<&str> = path.iter().map(String::as_str).collect();
         args.push("--help");
-        let text = say(&args).succeeds().out;
+        let text = cli(&args).succeeds().out;
         let section = text.split("\nCommands:\n").nth(1).unwrap_or_default();
         let subcommands = section
             .lines()
@@ -51,7 +51,7 @@ impl HelpPage {
     }
 
     /// Whether it also runs without a subcommand, as `tidewire bridge` does.
-    pub fn does_work(&self) -> bool {
+    pub fn is_runnable(&self) -> bool {
         let usage = self.text.lines().find(|line| line.starts_with("Usage:"));
         self.subcommands.is_empty() || usage.is_some_and(|line| !line.contains("COMMAND"))
     }

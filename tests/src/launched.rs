@@ -27,7 +27,7 @@ impl Launched {
         let mut command = tidewire(&["node", "run", &spec.to_string()]);
         let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &path));
         // The node waits for this line, which confirms that its priority is set.
-        child.say("");
+        child.send_line("");
         let (socket, _) = wait_for("the node connects to its launcher", || listener.accept().ok());
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { child, lines: BufReader::new(socket.try_clone().unwrap()).lines(), socket }
@@ -37,7 +37,7 @@ impl Launched {
     ///
     /// # Panics
     /// It has ended.
-    pub fn tell(&self, message: &Value) {
+    pub fn send(&self, message: &Value) {
         writeln!(&self.socket, "{message}").unwrap();
     }
 
@@ -45,13 +45,13 @@ impl Launched {
     ///
     /// # Panics
     /// None arrives.
-    pub fn hear(&mut self, kind: &str, mut accept: impl FnMut(&Value) -> bool) -> Value {
+    pub fn receive(&mut self, kind: &str, mut accept: impl FnMut(&Value) -> bool) -> Value {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let line = self.lines.next().expect("the node reports").unwrap();
-            let said = serde_json::from_str::<Value>(&line).unwrap()[kind].take();
-            if !said.is_null() && accept(&said) {
-                return said;
+            let body = serde_json::from_str::<Value>(&line).unwrap()[kind].take();
+            if !body.is_null() && accept(&body) {
+                return body;
             }
             assert!(Instant::now() < deadline, "no such `{kind}` comes, but {line}");
         }

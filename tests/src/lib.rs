@@ -8,6 +8,7 @@
 //! ```
 
 mod child;
+mod cluster;
 mod command;
 mod datagrams;
 mod disk;
@@ -17,7 +18,6 @@ mod launched;
 mod mesh;
 mod network;
 mod peer;
-mod recorders;
 mod recording;
 mod server;
 mod slow_link;
@@ -30,7 +30,8 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, WriteError};
 
 pub use child::Child;
-pub use command::{CommandOutput, query, say};
+pub use cluster::{Endpoint, FAKETIME_LIBRARY, Node, SECRET, cluster};
+pub use command::{CommandOutput, cli, query};
 pub use datagrams::{Datagrams, rtps_ports};
 pub use disk::SmallDisk;
 pub use help::HelpPage;
@@ -38,9 +39,8 @@ pub use launched::Launched;
 pub use mesh::Mesh;
 pub use network::{HOSTS, Impairment, Namespace, TwoHosts};
 pub use peer::{Peer, TIMEOUT};
-pub use recorders::{CLOCK, Node, Place, SECRET, cluster};
 pub use recording::{EPOCH, Recording, copy, files};
-pub use server::Web;
+pub use server::Server;
 pub use slow_link::SlowLink;
 pub use tidewire_skip::{free_port, poll};
 
@@ -66,9 +66,9 @@ pub fn binary() -> PathBuf {
 }
 
 /// Signals other threads to stop when it is dropped, including when a test fails.
-pub struct End<'a>(pub &'a AtomicBool);
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
-impl Drop for End<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }

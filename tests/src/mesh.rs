@@ -14,7 +14,7 @@ impl Mesh {
     ///
     /// # Panics
     /// `ip` fails.
-    pub fn of(count: usize, weather: Impairment) -> Option<Self> {
+    pub fn of(count: usize, impairment: Impairment) -> Option<Self> {
         let hosts: Option<Vec<Namespace>> = (0..count).map(|_| Namespace::new()).collect();
         let (hosts, mut links) = (hosts?, Vec::new());
         for (at, host) in hosts.iter().enumerate() {
@@ -22,13 +22,13 @@ impl Mesh {
         }
         for (one, other) in (0..count).flat_map(|one| (one + 1..count).map(move |it| (one, it))) {
             let ends = [(one, other), (other, one)];
-            if weather == Impairment::default() {
+            if impairment == Impairment::default() {
                 let pid = hosts[other].pid;
                 let pair = format!("link add to{other} type veth peer name to{one} netns {pid}");
                 hosts[one].ip(&pair);
             } else {
                 let names = ends.map(|(here, there)| format!("tw{}to{there}", hosts[here].pid));
-                links.push(impaired_link([&hosts[one], &hosts[other]], &names, weather)?);
+                links.push(impaired_link([&hosts[one], &hosts[other]], &names, impairment)?);
                 for ((here, there), name) in ends.iter().zip(names) {
                     hosts[*here].ip(&format!("link set {name} name to{there}"));
                 }

@@ -164,9 +164,9 @@ impl TwoHosts {
     ///
     /// # Panics
     /// `ip` fails.
-    pub fn joined(weather: Impairment) -> Option<Self> {
+    pub fn joined(impairment: Impairment) -> Option<Self> {
         let (left, right) = (Namespace::new()?, Namespace::new()?);
-        if weather == Impairment::default() {
+        if impairment == Impairment::default() {
             let peer = format!("link add lan type veth peer name lan netns {}", right.pid);
             left.ip(&peer);
             left.address("lan", HOSTS[0]);
@@ -176,7 +176,7 @@ impl TwoHosts {
             return Some(Self { left, right, link: None });
         }
         let names = [left.pid, right.pid].map(|pid| format!("tw{pid}"));
-        let link = impaired_link([&left, &right], &names, weather)?;
+        let link = impaired_link([&left, &right], &names, impairment)?;
         for (name, (host, address)) in names.iter().zip([(&left, HOSTS[0]), (&right, HOSTS[1])]) {
             host.address(name, address);
             host.wait_for_carrier(name);
@@ -188,7 +188,7 @@ impl TwoHosts {
     ///
     /// # Panics
     /// The emulation failed.
-    pub fn part(mut self) -> (u64, u64) {
+    pub fn finish(mut self) -> (u64, u64) {
         let Some(mut link) = self.link.take() else { return (0, 0) };
         drop(link.close_stdin());
         let done = link.event("done", TIMEOUT);
@@ -202,15 +202,15 @@ impl TwoHosts {
 pub(crate) fn impaired_link(
     hosts: [&Namespace; 2],
     names: &[String; 2],
-    weather: Impairment,
+    impairment: Impairment,
 ) -> Option<Child> {
     if !std::path::Path::new("/dev/net/tun").exists() {
         tidewire_skip::skip!("/dev/net/tun is missing here, so no link can be emulated");
         return None;
     }
-    let Impairment { loss, delay, reorder, multicast_loss } = weather;
-    let weather = [loss, delay, reorder, multicast_loss].map(|part| part.to_string());
-    let link = Child::spawn(Command::new(program()).args(names).args(weather).arg("1"));
+    let Impairment { loss, delay, reorder, multicast_loss } = impairment;
+    let impairment = [loss, delay, reorder, multicast_loss].map(|part| part.to_string());
+    let link = Child::spawn(Command::new(program()).args(names).args(impairment).arg("1"));
     link.event("ready", TIMEOUT);
     for (name, host) in names.iter().zip(hosts) {
         let pid = host.pid.to_string();

@@ -8,14 +8,14 @@ use tidewire_bench::tsdb::Client;
 use crate::{Child, TIMEOUT, text, tidewire};
 
 /// A `tidewire serve` on a free port.
-pub struct Web {
+pub struct Server {
     /// The process, whose last output line is still unread.
-    pub server: Child,
+    pub process: Child,
     /// Where it listens, such as `127.0.0.1:41234`.
     pub http: String,
 }
 
-impl Web {
+impl Server {
     /// Serves a folder.
     ///
     /// # Panics
@@ -46,10 +46,10 @@ impl Web {
     /// # Panics
     /// It does not start.
     pub fn start(command: &mut Command) -> Self {
-        let server = Child::spawn(command);
-        let first = server.json_line();
+        let process = Child::spawn(command);
+        let first = process.json_line();
         let http = first["http"].as_str().expect("it prints its address").to_owned();
-        Self { server, http }
+        Self { process, http }
     }
 
     /// A client for the server at an address.
@@ -76,17 +76,17 @@ impl Web {
         );
         // The server may reject the request before it has read all of it.
         let _ = stream.write_all(&[head.as_bytes(), body].concat());
-        let (mut answer, mut part) = (Vec::new(), vec![0; 64 << 10]);
+        let (mut response, mut part) = (Vec::new(), vec![0; 64 << 10]);
         while let Ok(length @ 1..) = stream.read(&mut part) {
-            answer.extend(&part[..length]);
-            if answer.len() == length
-                && String::from_utf8_lossy(&answer).contains("text/event-stream\r\n")
+            response.extend(&part[..length]);
+            if response.len() == length
+                && String::from_utf8_lossy(&response).contains("text/event-stream\r\n")
             {
                 break;
             }
         }
-        let answer = String::from_utf8_lossy(&answer);
-        let (head, body) = answer
+        let response = String::from_utf8_lossy(&response);
+        let (head, body) = response
             .split_once("\r\n\r\n")
             .unwrap_or_else(|| panic!("no response to {request:.200}"));
         (head[9..12].parse().expect("a status"), body.to_owned())
@@ -123,7 +123,7 @@ impl Web {
     /// # Panics
     /// It fails, or hangs.
     pub fn stop(mut self) {
-        self.server.stop(libc::SIGTERM);
+        self.process.stop(libc::SIGTERM);
     }
 
     /// Writes line protocol, and returns whether it was accepted.

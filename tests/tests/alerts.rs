@@ -6,7 +6,9 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tidewire_bench::tsdb::Client;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, Web, free_address, query, say, scratch, text, tidewire, until};
+use tidewire_tests::{
+    Child, Peer, Server, cli, free_address, query, scratch, text, tidewire, until,
+};
 
 fn file(dir: &Path, name: &str, content: &str) -> PathBuf {
     let path = dir.join(name);
@@ -43,11 +45,11 @@ fn alertmanager(dir: &Path) -> Option<(Child, Client, String)> {
 }
 
 #[test]
-fn an_alertmanager_is_told_what_fires_and_what_is_over() {
+fn alertmanager_receives_firing_and_resolved_alerts() {
     let dir = scratch();
     let Some((_child, mut manager, address)) = alertmanager(dir.path()) else { return };
     let recording = dir.path().join("plant");
-    let web = Web::serve(&recording);
+    let server = Server::serve(&recording);
     let rules = format!(
         r#"
 alerts:
@@ -60,15 +62,20 @@ alerts:
 send: {{alertmanager: "http://{address}"}}
 "#
     );
-    let wrong = file(dir.path(), "rules.yaml", &rules);
-    say(&["check", text(&wrong)]).fails_with(1, &["rules.yaml:7:30", "`über` cannot name a label"]);
+    let invalid = file(dir.path(), "rules.yaml", &rules);
+    cli(&["check", text(&invalid)])
+        .fails_with(1, &["rules.yaml:7:30", "`über` cannot name a label"]);
     let rules = file(dir.path(), "rules.yaml", &rules.replace("über", "team"));
 
-    web.write_lines(r#"pump,site=<b>oslo\ "1" celsius=95.5"#);
+    server.write_lines(r#"pump,site=<b>oslo\ "1" celsius=95.5"#);
     let mut alert =
         Child::spawn(&mut tidewire(&["alert", text(&rules), "-d", text(&recording), "--json"]));
-    let told = alert.json_line();
-    assert_eq!((&told["state"], &told["rule"]), (&json!("firing"), &json!("pump-hot")), "{told}");
+    let event = alert.json_line();
+    assert_eq!(
+        (&event["state"], &event["rule"]),
+        (&json!("firing"), &json!("pump-hot")),
+        "{event}"
+    );
     let mut listed = || -> Value {
         let (status, body) = manager.get("/api/v2/alerts", &[("", ""); 0]).unwrap();
         assert_eq!(status, 200);
@@ -78,35 +85,35 @@ send: {{alertmanager: "http://{address}"}}
         listed().as_array().is_some_and(|alerts| alerts.len() == 1)
     });
     let there = &listed()[0];
-    assert_eq!(there["labels"], told["labels"], "{there}");
+    assert_eq!(there["labels"], event["labels"], "{there}");
     assert_eq!(
         there["labels"],
         json!({"alertname": "pump-hot", "severity": "page", "site": "<b>oslo \"1\"", "team": "ignored"})
     );
     assert_eq!(there["annotations"], json!({"summary": "<b>oslo \"1\": 95.5 °C"}));
-    assert_eq!(there["fingerprint"], told["id"]);
+    assert_eq!(there["fingerprint"], event["id"]);
     assert_eq!(there["status"]["state"], "active");
 
-    web.write_lines(r#"pump,site=<b>oslo\ "1" celsius=40"#);
-    let told = alert.json_line();
-    assert_eq!(told["state"], "resolved", "{told}");
+    server.write_lines(r#"pump,site=<b>oslo\ "1" celsius=40"#);
+    let event = alert.json_line();
+    assert_eq!(event["state"], "resolved", "{event}");
     until("the Alertmanager has resolved it", || listed() == json!([]));
     alert.stop(libc::SIGINT);
 }
 
 #[test]
-fn rules_are_tried_once() {
+fn alert_once_evaluates_the_rules_a_single_time() {
     let dir = scratch();
     let recording = dir.path().join("plant");
-    let web = Web::serve(&recording);
-    web.write_lines("pump,site=oslo celsius=95\npump,site=bergen celsius=20");
+    let server = Server::serve(&recording);
+    server.write_lines("pump,site=oslo celsius=95\npump,site=bergen celsius=20");
     let once = |rule: &str, more: &[&str]| {
         let rules = file(dir.path(), "rules.yaml", &format!("alerts:\n  hot:\n    {rule}\n"));
-        say(&[&["alert", text(&rules), "-d", text(&recording), "--once"], more].concat())
+        cli(&[&["alert", text(&rules), "-d", text(&recording), "--once"], more].concat())
     };
     let hot = format!("{{query: \"{LAST}\", when: celsius > 90, for: 1h}}");
-    let said = once(&hot, &[]).fails(1);
-    assert!(said.out.contains("site=oslo") && !said.out.contains("bergen"), "{said}");
+    let output = once(&hot, &[]).fails(1);
+    assert!(output.out.contains("site=oslo") && !output.out.contains("bergen"), "{output}");
     let json = once(&hot, &["--json"]).fails(1).json();
     assert_eq!(
         (&json[0]["labels"]["site"], &json[0]["values"]),
@@ -118,7 +125,7 @@ fn rules_are_tried_once() {
     assert!(once(influxql, &[]).fails(1).out.contains("site=bergen"));
     once("{query: SELECT * FROM pmup}", &[]).fails_with(1, &["hot cannot be evaluated", "pump"]);
     let rules = dir.path().join("rules.yaml");
-    say(&["alert", text(&rules), "--once"]).fails_with(2, &["-d DIR"]);
+    cli(&["alert", text(&rules), "--once"]).fails_with(2, &["-d DIR"]);
 }
 
 #[test]
@@ -144,8 +151,8 @@ alerts:
     );
     let launch = file(dir.path(), "plant.yaml", &yaml);
     let out = dir.path().join("out");
-    let said = say(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).succeeds();
-    assert!(said.out.contains("sample counts match"), "{said}");
+    let output = cli(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).succeeds();
+    assert!(output.out.contains("sample counts match"), "{output}");
     let sql = "SELECT point, rule, state, text FROM alert";
     let rows = query(&out.join("plant"), sql);
     assert_eq!(rows.as_array().map(Vec::len), Some(1), "{rows}");
@@ -155,9 +162,9 @@ alerts:
 
     // Errors in the rules are reported with their location before anything runs.
     file(dir.path(), "rules.yaml", &rules.replace("when: n > 5", "when: n > > 5"));
-    say(&["check", text(&launch)]).fails_with(1, &["rules.yaml:4:15"]);
-    say(&["up", text(&launch), "--for", "1s"]).fails_with(1, &["rules.yaml:4:15"]);
+    cli(&["check", text(&launch)]).fails_with(1, &["rules.yaml:4:15"]);
+    cli(&["up", text(&launch), "--for", "1s"]).fails_with(1, &["rules.yaml:4:15"]);
     std::fs::remove_file(dir.path().join("rules.yaml")).unwrap();
-    say(&["check", text(&launch)])
+    cli(&["check", text(&launch)])
         .fails_with(1, &["plant.yaml:4:3", "cannot read the alert rules"]);
 }

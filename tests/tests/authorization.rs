@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tidewire_tests::{Web, say, text, until};
+use tidewire_tests::{Server, cli, text, until};
 
 /// The permission that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,47 +129,47 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
 }
 
 /// Databases, retention, schemas, series and rows.
-fn state(web: &Web) -> String {
+fn state(server: &Server) -> String {
     let queries = "SHOW+DATABASES%3BSHOW+RETENTION+POLICIES%3BSHOW+FIELD+KEYS%3BSHOW+TAG+KEYS%3BSHOW+SERIES%3BSELECT+*+FROM+/.*/";
-    let of = |database| web.call(&format!("GET /query?db={database}&q={queries}"), &[], "").1;
-    of("tidewire") + &of("vault") + &web.sql("SHOW TABLES")
+    let of = |database| server.call(&format!("GET /query?db={database}&q={queries}"), &[], "").1;
+    of("tidewire") + &of("vault") + &server.sql("SHOW TABLES")
 }
 
 #[test]
-fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
+fn requests_outside_a_token_scope_change_and_reveal_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve(dir.path());
-    web.write_lines("cpu,host=a v=1 1\nsecret,host=hidden v=2 1");
-    assert_eq!(web.call("POST /api/v2/write?bucket=vault", &[], "gold v=1 1").0, 204);
+    let server = Server::serve(dir.path());
+    server.write_lines("cpu,host=a v=1 1\nsecret,host=hidden v=2 1");
+    assert_eq!(server.call("POST /api/v2/write?bucket=vault", &[], "gold v=1 1").0, 204);
     let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
     for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
         let add = ["token", "add", &format!("t{at}"), "-d", text(dir.path()), "--json"];
-        let added = say(&[&add, options].concat()).succeeds().json();
+        let added = cli(&[&add, options].concat()).succeeds().json();
         let header = format!("authorization: Bearer {}", added["token"].as_str().unwrap());
-        until("the token is known", || web.call("GET /metrics", &[&header], "").0 != 401);
+        until("the token is known", || server.call("GET /metrics", &[&header], "").0 != 401);
         tokens.push((header, allowed));
     }
 
-    let (requests, before) = (requests(), state(&web));
+    let (requests, before) = (requests(), state(&server));
     assert!(before.contains("hidden") && before.contains("gold"), "{before}");
     for (token, allowed) in &tokens {
         for (needs, request, header, body) in &requests {
             if *needs == Needs::Write && allowed.contains(needs) {
                 continue;
             }
-            let (status, answer) = web.call(request, &[token, header], body);
+            let (status, response) = server.call(request, &[token, header], body);
             let case = format!(
-                "{request} {} with {allowed:?}: {status} {answer}",
+                "{request} {} with {allowed:?}: {status} {response}",
                 String::from_utf8_lossy(body)
             );
-            assert_eq!(state(&web), before, "{case}");
-            let is_refused = status >= 400 || answer.contains("\"error\"");
+            assert_eq!(state(&server), before, "{case}");
+            let is_refused = status >= 400 || response.contains("\"error\"");
             assert!(is_refused || matches!(needs, Needs::Nothing | Needs::Read), "{case}");
             if !allowed.contains(&Needs::Read) {
                 let sent = format!("{request} {}", String::from_utf8_lossy(body));
-                let is_learnt = |name: &&str| answer.contains(name) && !sent.contains(name);
+                let is_leaked = |name: &&str| response.contains(name) && !sent.contains(name);
                 assert_eq!(
-                    ["secret", "hidden", "vault", "gold"].into_iter().find(is_learnt),
+                    ["secret", "hidden", "vault", "gold"].into_iter().find(is_leaked),
                     None,
                     "{case}"
                 );
@@ -178,13 +178,14 @@ fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
     }
     // The write requests are valid: they succeed with a token that may write.
     for (_, request, header, body) in requests.iter().filter(|it| it.0 == Needs::Write) {
-        let (status, answer) = web.call(request, &[&tokens[2].0, header], body);
-        let is_taken = status < 300 && !answer.contains("\"error\"");
-        assert!(is_taken || request.starts_with("GET"), "{request}: {status} {answer}");
+        let (status, response) = server.call(request, &[&tokens[2].0, header], body);
+        let is_accepted = status < 300 && !response.contains("\"error\"");
+        assert!(is_accepted || request.starts_with("GET"), "{request}: {status} {response}");
     }
-    assert_ne!(state(&web), before);
+    assert_ne!(state(&server), before);
 
-    let described: Value = serde_json::from_str(&web.call("GET /openapi.json", &[], "").1).unwrap();
+    let described: Value =
+        serde_json::from_str(&server.call("GET /openapi.json", &[], "").1).unwrap();
     let tried: BTreeSet<&str> = requests.iter().filter_map(|it| it.1.split('?').next()).collect();
     for (path, methods) in described["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {

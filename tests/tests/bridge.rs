@@ -99,7 +99,7 @@ fn nothing_more(reader: &Reader<Anomaly>) {
 
 /// A recorder reads a topic only when it has seen a writer of it, here and at the other site.
 #[test]
-fn the_first_sample_of_a_new_topic_reaches_who_follows_it_elsewhere() {
+fn the_first_sample_of_a_new_topic_reaches_a_remote_follower() {
     let sites = Sites::new();
     let bridges = joined(&sites);
     until("the bridges connect", || bridges.iter().all(|b| b.stats.sites.lock().len() == 1));
@@ -229,21 +229,21 @@ fn a_late_site_gets_the_history_of_each_instance_and_disposes_cross() {
 }
 
 #[test]
-fn instances_of_a_known_type_are_told_apart_over_dds() {
+fn instances_of_a_known_type_are_distinguished_over_dds() {
     let sites = Sites::new();
     // Shared memory carries the key with a sample, DDS only within it.
-    let far = Participant::builder()
+    let dds_only = Participant::builder()
         .domain(sites.plant.domain())
         .name("plant/far")
         .transports(Transports { dds: true, shm: false })
         .build()
         .unwrap();
-    let writer = far.writer::<Anomaly>("anomaly", &Qos::event()).unwrap();
+    let writer = dds_only.writer::<Anomaly>("anomaly", &Qos::event()).unwrap();
     late_with_history(&sites, &writer);
 }
 
 #[test]
-fn a_denied_topic_stays_at_home() {
+fn a_denied_topic_is_not_forwarded() {
     let sites = Sites::new();
     let qos = Qos::event();
     let _bridges = joined(&sites);
@@ -324,7 +324,7 @@ fn news(sites: &Sites, qos: &Qos) -> (Reader<Anomaly>, Writer<Anomaly>) {
 
 /// The transfer takes longer than zenoh's default query timeout, and than its timeout for a congested link.
 #[test]
-fn a_newcomer_on_a_slow_link_gets_the_last_sample_of_every_instance() {
+fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     const INSTANCES: usize = 6000;
     let sites = Sites::new();
     let state = Qos { history: History::KeepLast(1), ..Qos::event() };
@@ -335,20 +335,23 @@ fn a_newcomer_on_a_slow_link_gets_the_last_sample_of_every_instance() {
     }
     let reader = sites.exchange.reader::<Anomaly>("state", &state).unwrap();
     let live = sites.exchange.reader::<Anomaly>("live", &Qos::reliable()).unwrap();
-    let talker = sites.plant.writer::<Anomaly>("live", &Qos::reliable()).unwrap();
+    let live_writer = sites.plant.writer::<Anomaly>("live", &Qos::reliable()).unwrap();
     let (link, bridges) = joined_over(4 << 20, everything(&sites));
     let mut points = HashSet::new();
-    let (mut said, mut heard) = (0, 0);
+    let (mut sent, mut received) = (0, 0);
     while points.len() < INSTANCES {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the history continues");
         assert!(points.insert(sample.data.point), "a sample came twice");
         if points.len() % 100 == 0 {
-            talker.write(&anomaly("live", f64::from(said))).unwrap();
-            said += 1;
+            live_writer.write(&anomaly("live", f64::from(sent))).unwrap();
+            sent += 1;
         }
-        heard += std::iter::from_fn(|| live.take().unwrap()).count();
+        received += std::iter::from_fn(|| live.take().unwrap()).count();
     }
-    assert!(heard > said as usize / 2, "other topics wait for the history: {heard} of {said}");
+    assert!(
+        received > sent as usize / 2,
+        "other topics wait for the history: {received} of {sent}"
+    );
     assert!(link.carried() > 48 << 20);
     assert_eq!(link.breaks(), 0, "the link was lost on the way");
     assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
@@ -372,7 +375,7 @@ fn as_the_stopped_reader() {
 }
 
 #[test]
-fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing() {
+fn a_stopped_remote_reader_blocks_only_its_topic_and_loses_nothing() {
     const MANY: u32 = 60_000;
     let sites = Sites::new();
     let (_link, bridges) = joined_over(256 << 20, everything(&sites));
@@ -413,7 +416,7 @@ fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing
 }
 
 #[test]
-fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
+fn samples_delivered_by_a_killed_bridge_are_not_counted_as_lost() {
     let sites = Sites::new();
     let endpoint = format!("tcp/127.0.0.1:{}", free_port());
     let here =
@@ -439,7 +442,7 @@ fn what_a_killed_bridge_has_written_is_not_counted_as_lost() {
 }
 
 #[test]
-fn what_is_written_while_the_link_is_cut_comes_afterwards() {
+fn samples_written_during_an_outage_arrive_afterwards() {
     let sites = Sites::new();
     let (link, bridges) = joined_over(256 << 20, everything(&sites));
     let (reader, writer) = news(&sites, &Qos::reliable());
@@ -465,7 +468,7 @@ fn what_is_written_while_the_link_is_cut_comes_afterwards() {
 
 /// The bridges detect a silent link after ten seconds.
 #[test]
-fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
+fn a_link_that_stalls_until_it_times_out_loses_nothing() {
     let sites = Sites::new();
     let (link, _bridges) = joined_over(256 << 20, everything(&sites));
     let (reader, writer) = news(&sites, &blocking());
@@ -484,7 +487,7 @@ fn a_link_that_stalls_until_it_is_given_up_loses_nothing() {
 }
 
 #[test]
-fn a_bridge_that_is_started_anew_says_what_the_last_one_had_not_written() {
+fn samples_lost_in_a_bridge_restart_are_counted() {
     let sites = Sites::new();
     let (link, [plant, exchange]) = joined_over(256 << 20, everything(&sites));
     let (reader, writer) = news(&sites, &Qos::reliable());

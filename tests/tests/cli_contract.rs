@@ -17,7 +17,7 @@ use tidewire_idl::TypeSupport;
 use tidewire_qos::{Durability, Qos};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, CommandOutput, EPOCH, HelpPage, Recording, TIMEOUT, binary, participant, say, scratch,
+    Child, CommandOutput, EPOCH, HelpPage, Recording, TIMEOUT, binary, cli, participant, scratch,
     text, tidewire, until,
 };
 use tidewire_types::event::{Health, Log};
@@ -46,7 +46,7 @@ fn recording(dir: &TempDir) -> PathBuf {
 #[test]
 fn every_bus_facing_command_takes_the_same_options_and_every_command_json() {
     let pages = HelpPage::all();
-    let leaves: Vec<_> = pages.iter().filter(|page| page.does_work()).collect();
+    let leaves: Vec<_> = pages.iter().filter(|page| page.is_runnable()).collect();
     let bus: BTreeSet<String> =
         leaves.iter().filter(|page| page.takes("--domain")).map(|page| page.command()).collect();
     for command in [
@@ -101,10 +101,10 @@ fn every_bus_facing_command_takes_the_same_options_and_every_command_json() {
 
 #[test]
 fn options_work_before_and_after_the_command() {
-    assert!(say(&["--json", "qos", "list"]).succeeds().json().is_array());
-    assert!(say(&["qos", "list", "--json"]).succeeds().json().is_array());
-    say(&["--version"]).succeeds();
-    say(&[]).fails(2);
+    assert!(cli(&["--json", "qos", "list"]).succeeds().json().is_array());
+    assert!(cli(&["qos", "list", "--json"]).succeeds().json().is_array());
+    cli(&["--version"]).succeeds();
+    cli(&[]).fails(2);
 }
 
 // --- JSON --------------------------------------------------------------------------------------
@@ -113,7 +113,7 @@ fn options_work_before_and_after_the_command() {
 fn listings_of_files_are_json_on_request() {
     let dir = scratch();
     let recording = recording(&dir);
-    let info = say(&["info", text(&recording), "--json"]).succeeds().json();
+    let info = cli(&["info", text(&recording), "--json"]).succeeds().json();
     let vibration = info["topics"].as_array().unwrap().iter().find(|t| t["topic"] == "vibration");
     let vibration = vibration.unwrap();
     assert_eq!(vibration["samples"], 100);
@@ -121,28 +121,28 @@ fn listings_of_files_are_json_on_request() {
     assert_eq!(vibration["last"], EPOCH + 99 * 5_000_000);
     assert_eq!(vibration["points"], json!(["plant/pump1"]));
     assert_eq!(vibration["type"], "tidewire::sensor::Vibration");
-    let verify = say(&["verify", text(&recording), "--json"]).succeeds().json();
+    let verify = cli(&["verify", text(&recording), "--json"]).succeeds().json();
     assert_eq!((&verify["ok"], &verify["samples"]), (&json!(true), &json!(110)));
     assert_eq!((&verify["rows"], &verify["problems"]), (&json!(0), &json!([])));
 
-    let profiles = say(&["qos", "list", "--json"]).succeeds().json();
+    let profiles = cli(&["qos", "list", "--json"]).succeeds().json();
     assert!(profiles.as_array().is_some_and(|names| names.iter().all(Value::is_string)));
-    let names = say(&["idl", "print", "--json"]).succeeds().json();
+    let names = cli(&["idl", "print", "--json"]).succeeds().json();
     assert!(names.as_array().unwrap().contains(&json!("tidewire::sensor::Vibration")), "{names}");
-    let ty = say(&["idl", "print", "tidewire::sensor::Vibration", "--json"]).succeeds().json();
+    let ty = cli(&["idl", "print", "tidewire::sensor::Vibration", "--json"]).succeeds().json();
     assert_eq!(ty["name"], "tidewire::sensor::Vibration");
-    let check = say(&["idl", "check", "idl/types", "--json"]).succeeds().json();
+    let check = cli(&["idl", "check", "idl/types", "--json"]).succeeds().json();
     assert_eq!(check[0]["ok"], true);
-    let same = say(&["qos", "check", "Event", "Event", "--json"]).succeeds().json();
+    let same = cli(&["qos", "check", "Event", "Event", "--json"]).succeeds().json();
     assert_eq!(same, json!({"match": true, "mismatches": []}));
-    let fine = say(&["check", "launch/demo.yaml", "--json"]).succeeds().json();
+    let fine = cli(&["check", "launch/demo.yaml", "--json"]).succeeds().json();
     assert_eq!((&fine["ok"], &fine["problems"]), (&json!(true), &json!([])));
 }
 
 #[test]
-fn doctor_says_of_each_thing_whether_it_works_and_how_to_mend_it() {
-    let said = say(&["doctor", "--json"]);
-    let checks = said.json();
+fn doctor_reports_a_verdict_and_a_remedy_for_each_check() {
+    let output = cli(&["doctor", "--json"]);
+    let checks = output.json();
     let checks = checks.as_array().unwrap();
     let names: Vec<_> = checks.iter().filter_map(|check| check["name"].as_str()).collect();
     for name in ["multicast", "socket buffers", "shared memory", "durability", "disk", "viewer"] {
@@ -154,39 +154,39 @@ fn doctor_says_of_each_thing_whether_it_works_and_how_to_mend_it() {
         assert_eq!(check["remedy"].is_null(), verdict == "ok", "{check}");
     }
     let failed = checks.iter().any(|check| check["verdict"] == "fail");
-    assert_eq!(said.code, Some(i32::from(failed)), "{said}");
-    let text = say(&["doctor"]);
+    assert_eq!(output.code, Some(i32::from(failed)), "{output}");
+    let text = cli(&["doctor"]);
     assert!(names.iter().all(|name| text.out.contains(name)), "{text}");
-    let nowhere = say(&["doctor", "--dir", "/no/such/folder", "--json"]).fails(1).json();
+    let nowhere = cli(&["doctor", "--dir", "/no/such/folder", "--json"]).fails(1).json();
     let disk = nowhere.as_array().unwrap().iter().find(|check| check["name"] == "disk").unwrap();
     assert_eq!(disk["verdict"], "fail");
 }
 
 #[test]
-fn a_bench_prints_one_json_line_per_figure() {
+fn a_bench_prints_one_json_line_per_metric() {
     let dir = scratch();
     let args = ["bench", "store", "--json", "--samples", "2000", "--dir", text(dir.path())];
-    let said = say(&args).succeeds();
-    assert!(said.out.lines().count() >= 2, "{said}");
-    for figure in said.json_lines() {
-        let keys: Vec<_> = figure.as_object().unwrap().keys().map(String::as_str).collect();
+    let output = cli(&args).succeeds();
+    assert!(output.out.lines().count() >= 2, "{output}");
+    for metric in output.json_lines() {
+        let keys: Vec<_> = metric.as_object().unwrap().keys().map(String::as_str).collect();
         let known = ["name", "unit", "ours", "peer", "theirs", "ratio", "ratio_range"];
-        assert_eq!(keys, known, "{figure}");
+        assert_eq!(keys, known, "{metric}");
         let number = |value: &Value| value.as_f64().unwrap();
-        assert!(number(&figure["ours"]) > 0.0 && number(&figure["theirs"]) > 0.0, "{figure}");
-        let range = figure["ratio_range"].as_array().unwrap();
-        let [low, ratio, high] = [&range[0], &figure["ratio"], &range[1]].map(number);
-        assert!(0.0 < low && low <= ratio && ratio <= high, "{figure}");
+        assert!(number(&metric["ours"]) > 0.0 && number(&metric["theirs"]) > 0.0, "{metric}");
+        let range = metric["ratio_range"].as_array().unwrap();
+        let [low, ratio, high] = [&range[0], &metric["ratio"], &range[1]].map(number);
+        assert!(0.0 < low && low <= ratio && ratio <= high, "{metric}");
     }
 }
 
 // --- launch files ------------------------------------------------------------------------------
 
 #[test]
-fn a_launch_file_is_drawn_in_two_languages_and_told_in_json() {
-    let mermaid = say(&["graph", "launch/demo.yaml"]).succeeds().out;
+fn graph_prints_a_launch_file_as_mermaid_dot_and_json() {
+    let mermaid = cli(&["graph", "launch/demo.yaml"]).succeeds().out;
     assert!(mermaid.trim_start().starts_with("flowchart"), "{mermaid}");
-    let dot = say(&["graph", "launch/demo.yaml", "--format", "dot"]).succeeds().out;
+    let dot = cli(&["graph", "launch/demo.yaml", "--format", "dot"]).succeeds().out;
     assert!(dot.starts_with("digraph") && dot.trim_end().ends_with('}'), "{dot}");
     for node in ["pump1", "pump2", "pump3", "arm1", "gateway", "plant-recorder", "exchange-bridge"]
     {
@@ -197,11 +197,11 @@ fn a_launch_file_is_drawn_in_two_languages_and_told_in_json() {
     }
     // An argument changes the picture.
     assert!(mermaid.contains("viewer"));
-    let blind = say(&["graph", "launch/demo.yaml", "view:=false"]).succeeds().out;
+    let blind = cli(&["graph", "launch/demo.yaml", "view:=false"]).succeeds().out;
     assert!(!blind.contains("viewer"), "{blind}");
-    let graph = say(&["graph", "launch/demo.yaml", "--json"]).succeeds().json();
+    let graph = cli(&["graph", "launch/demo.yaml", "--json"]).succeeds().json();
     assert_eq!(graph["nodes"].as_array().map(Vec::len), Some(12), "{graph}");
-    say(&["graph", "launch/demo.yaml", "--format", "png"]).fails_with(2, &["mermaid", "dot"]);
+    cli(&["graph", "launch/demo.yaml", "--format", "png"]).fails_with(2, &["mermaid", "dot"]);
 }
 
 #[test]
@@ -218,15 +218,15 @@ fn the_commands_to_try_next_work_as_printed() {
     std::fs::write(&file, yaml).unwrap();
     // A directory name with a space.
     let out = dir.path().join("my recordings");
-    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
-    assert!(said.out.contains("sample counts match"), "{said}");
-    let next = said.out.split("Try next:\n").nth(1).unwrap_or_else(|| panic!("{said}"));
+    let output = cli(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
+    assert!(output.out.contains("sample counts match"), "{output}");
+    let next = output.out.split("Try next:\n").nth(1).unwrap_or_else(|| panic!("{output}"));
     let commands: Vec<&str> =
         next.lines().map(str::trim).filter(|line| line.starts_with("tidewire ")).collect();
-    assert_eq!(commands.len(), 3, "{said}");
+    assert_eq!(commands.len(), 3, "{output}");
     let verbs: Vec<_> = commands.iter().filter_map(|line| line.split(' ').nth(1)).collect();
     assert_eq!(verbs, ["query", "replay", "view"]);
-    assert!(commands[1].contains(&format!("--domain {domain}")), "{said}");
+    assert!(commands[1].contains(&format!("--domain {domain}")), "{output}");
 
     let table = CommandOutput::of(&mut shell_of(commands[0])).succeeds();
     assert!(table.out.contains("  pump  "), "{table}");
@@ -237,14 +237,14 @@ fn the_commands_to_try_next_work_as_printed() {
     view.stderr(std::fs::File::create(&log).unwrap());
     let mut view = Child::spawn(&mut view);
     let deadline = Instant::now() + TIMEOUT;
-    let told = || std::fs::read_to_string(&log).unwrap();
-    while !told().contains("played to the end") {
-        assert!(Instant::now() < deadline, "{}", told());
+    let stderr = || std::fs::read_to_string(&log).unwrap();
+    while !stderr().contains("played to the end") {
+        assert!(Instant::now() < deadline, "{}", stderr());
         std::thread::sleep(Duration::from_millis(50));
     }
-    assert!(told().contains("http://127.0.0.1:"), "{}", told());
+    assert!(stderr().contains("http://127.0.0.1:"), "{}", stderr());
     view.signal(libc::SIGINT);
-    assert!(view.wait(TIMEOUT).success(), "{}", told());
+    assert!(view.wait(TIMEOUT).success(), "{}", stderr());
 }
 
 /// A command line in a shell that has the binary on its `PATH`, as a user would run it.
@@ -262,7 +262,7 @@ fn a_recording_is_saved_as_a_rerun_file() {
     let dir = scratch();
     let recording = recording(&dir);
     let file = dir.path().join("recording.rrd");
-    say(&["view", "-d", text(&recording), "--rate", "inf", "--save", text(&file)]).succeeds();
+    cli(&["view", "-d", text(&recording), "--rate", "inf", "--save", text(&file)]).succeeds();
     let bytes = std::fs::read(&file).unwrap();
     assert!(bytes.starts_with(b"RRF"), "{:?}", &bytes[..bytes.len().min(8)]);
     for name in ["vibration", "plant/temperature", "celsius"] {
@@ -270,20 +270,20 @@ fn a_recording_is_saved_as_a_rerun_file() {
         assert!(found, "{name} is not in the file of {} bytes", bytes.len());
     }
     let nowhere = text(dir.path()).to_owned() + "/no/such/folder/f.rrd";
-    say(&["view", "-d", text(&recording), "--save", &nowhere]).fails_with(1, &["/no/such/folder"]);
+    cli(&["view", "-d", text(&recording), "--save", &nowhere]).fails_with(1, &["/no/such/folder"]);
 }
 
 // --- topics ------------------------------------------------------------------------------------
 
 #[test]
-fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
+fn topic_tools_and_a_recorder_report_the_same_samples_in_json() {
     let dir = scratch();
     let number = free_domain().to_string();
     let pump =
         ["sim", "pump", "--point", "plant/p", "--faults", "none", "--json", "--domain", &number];
     let mut pump = Child::spawn(&mut tidewire(&pump));
     let on = |command: &[&str], more: &[&str]| {
-        say(&[command, more, &["--json", "--domain", &number]].concat()).succeeds()
+        cli(&[command, more, &["--json", "--domain", &number]].concat()).succeeds()
     };
     let echo = on(&["topic", "echo", "temperature"], &["-n", "3"]);
     let mut sequences = Vec::new();
@@ -305,7 +305,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let echo = on(&["topic", "echo", "temperature"], &some).out;
     assert_eq!(echo.lines().count(), 3, "{echo}");
     let none = ["--filter", "celsius < -300", "--timeout", "5s", "--domain", &number];
-    say(&[&["topic", "echo", "temperature"][..], &none].concat())
+    cli(&[&["topic", "echo", "temperature"][..], &none].concat())
         .fails_with(1, &["no sample on `temperature` passes the filter", "kept"]);
 
     let list = on(&["topic", "list"], &[]).json();
@@ -330,33 +330,33 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
     let names: Vec<Value> = all.json_lines().iter().map(|line| line["topic"].clone()).collect();
     assert_eq!(names, [json!("temperature"), json!("vibration")], "{all}");
     for tool in ["hz", "bw", "delay"] {
-        let table = say(&["topic", tool, "vibration", "--for", "300ms", "--domain", &number])
+        let table = cli(&["topic", tool, "vibration", "--for", "300ms", "--domain", &number])
             .succeeds()
             .out;
         assert!(table.starts_with("TOPIC") && table.contains("\nvibration "), "{table}");
     }
 
     let out = dir.path().join("recording");
-    let books = on(&["record", "vibration", "-o", text(&out)], &["--for", "1s"]).json();
-    let topics = books["topics"].as_object().unwrap();
+    let summary = on(&["record", "vibration", "-o", text(&out)], &["--for", "1s"]).json();
+    let topics = summary["topics"].as_object().unwrap();
     assert_eq!(topics.keys().collect::<Vec<_>>(), ["vibration"], "only the requested topic");
     assert_eq!(topics["vibration"]["recorded"], topics["vibration"]["received"]);
     let part = dir.path().join("part");
     let filter = "vibration:=x > 0";
-    let books =
+    let summary =
         on(&["record", "vibration", "-o", text(&part)], &["--for", "1s", "--filter", filter])
             .json();
-    let vibration = &books["topics"]["vibration"];
-    assert!(vibration["filtered"].as_u64() > Some(0), "{books}");
+    let vibration = &summary["topics"]["vibration"];
+    assert!(vibration["filtered"].as_u64() > Some(0), "{summary}");
     let sql = "SELECT count(*) AS n, min(x) > 0 AS above FROM vibration";
-    let rows = say(&["query", "-d", text(&part), "--json", sql]).succeeds().json();
+    let rows = cli(&["query", "-d", text(&part), "--json", sql]).succeeds().json();
     assert_eq!(
         (&rows[0]["n"], &rows[0]["above"]),
         (&vibration["recorded"], &json!(true)),
         "{rows}"
     );
     let count =
-        say(&["query", "-d", text(&out), "--format", "csv", "SELECT count(*) FROM vibration"]);
+        cli(&["query", "-d", text(&out), "--format", "csv", "SELECT count(*) FROM vibration"]);
     let count: u64 = count.succeeds().out.lines().nth(1).unwrap().parse().unwrap();
     assert_eq!(topics["vibration"]["recorded"], count);
     let pump = pump.finish(libc::SIGINT);
@@ -364,7 +364,7 @@ fn topic_tools_and_a_recorder_tell_of_the_same_samples_in_json() {
 }
 
 #[test]
-fn what_is_published_arrives_as_it_was_given() {
+fn topic_pub_delivers_the_given_values() {
     let domain = free_domain();
     let number = domain.to_string();
     let bus = participant(domain, "reader");
@@ -374,14 +374,14 @@ fn what_is_published_arrives_as_it_was_given() {
         tidewire(&[&args, more, &["--timeout", "30s", "--json", "--domain", &number]].concat())
     };
     // Reads while the child runs: an exiting writer waits for its readers only for a limited time.
-    let hear = |mut child: Child, count: usize| {
+    let receive = |mut child: Child, count: usize| {
         let deadline = Instant::now() + TIMEOUT;
-        let mut heard = Vec::new();
-        while heard.len() < count {
-            assert!(Instant::now() < deadline, "{} of {count} came", heard.len());
+        let mut received = Vec::new();
+        while received.len() < count {
+            assert!(Instant::now() < deadline, "{} of {count} came", received.len());
             bus.wait(Duration::from_millis(20));
             while let Some(change) = reader.take_change().unwrap() {
-                heard.push(match change {
+                received.push(match change {
                     Change::Data(sample) => (sample.data.point, sample.data.celsius),
                     Change::Ended { key, info } => {
                         assert_eq!(info.state, InstanceState::Disposed);
@@ -395,36 +395,36 @@ fn what_is_published_arrives_as_it_was_given() {
         let summary: Value = serde_json::from_str(&lines).unwrap();
         assert_eq!(summary["written"], count, "{summary}");
         assert_eq!(summary["acknowledged"], true, "{summary}");
-        heard
+        received
     };
     let value = |point: &str, celsius| (point.to_owned(), celsius);
     let many =
         Child::spawn(&mut publish(&["{point: p1, celsius: 61.5}", "-n", "3", "--rate", "50"]));
-    assert_eq!(hear(many, 3), vec![value("p1", 61.5); 3]);
+    assert_eq!(receive(many, 3), vec![value("p1", 61.5); 3]);
     let end = Child::spawn(&mut publish(&["{point: p1}", "--dispose"]));
-    assert_eq!(hear(end, 1), [value("p1 ended", 0.0)]);
+    assert_eq!(receive(end, 1), [value("p1 ended", 0.0)]);
 
     let lines = "{\"point\": \"a\", \"celsius\": 1}\n\n{point: b, celsius: -2.5}\n{}\n";
     let mut child = Child::spawn(&mut publish(&["-"]));
     std::io::Write::write_all(&mut child.close_stdin().unwrap(), lines.as_bytes()).unwrap();
-    let heard = hear(child, 3);
-    assert_eq!(heard, [value("a", 1.0), value("b", -2.5), value("", 0.0)]);
+    let received = receive(child, 3);
+    assert_eq!(received, [value("a", 1.0), value("b", -2.5), value("", 0.0)]);
 
-    let nobody = ["topic", "pub", "tt", "tidewire::sensor::Temperature", "{}", "--once"];
-    say(&[&nobody[..], &["--timeout", "5s", "--domain", &number]].concat())
+    let unread = ["topic", "pub", "tt", "tidewire::sensor::Temperature", "{}", "--once"];
+    cli(&[&unread[..], &["--timeout", "5s", "--domain", &number]].concat())
         .fails_with(1, &["no reader for topic `tt`", "did you mean `t`?"]);
     // Each waits for the other: the reader for a writer, the writer for a reader.
     let echo = ["topic", "echo", "later", "-n", "1", "--json", "--domain", &number];
     let mut echo = Child::spawn(&mut tidewire(&echo));
     let once = ["topic", "pub", "later", "tidewire::sensor::Temperature", "{point: x}", "--once"];
-    say(&[&once[..], &["--timeout", "30s", "--domain", &number]].concat()).succeeds();
+    cli(&[&once[..], &["--timeout", "30s", "--domain", &number]].concat()).succeeds();
     let line: Value = serde_json::from_str(&echo.rest(TIMEOUT).concat()).unwrap();
     assert_eq!(line["value"]["point"], "x", "{line}");
     assert!(echo.wait(TIMEOUT).success());
 }
 
 #[test]
-fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
+fn why_and_node_report_participants_and_qos_mismatches() {
     let domain = free_domain();
     let number = domain.to_string();
     let join = |name| participant(domain, name);
@@ -434,63 +434,63 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     let _reader = display.raw_reader(&topic, &Qos::sensor_data()).unwrap();
     let other = RawTopic::new("rt/state", "State", false);
     let _lonely = display.raw_reader(&other, &Qos::reliable()).unwrap();
-    let ask = |args: &[&str]| say(&[args, &["--json", "--domain", &number]].concat());
+    let run = |args: &[&str]| cli(&[args, &["--json", "--domain", &number]].concat());
 
-    let why = ask(&["why", "vibration"]).succeeds().json();
+    let why = run(&["why", "vibration"]).succeeds().json();
     let pair = &why["pairs"][0];
     assert_eq!(pair["writer"]["participant"], "plant/pump1", "{why}");
     assert_eq!((&pair["match"], &pair["way"]), (&json!(true), &json!("shm")), "{why}");
 
     let strict = display.raw_reader(&topic, &Qos::reliable()).unwrap();
-    let said = ask(&["why", "vibration"]).fails(1);
-    let why = said.json();
+    let output = run(&["why", "vibration"]).fails(1);
+    let why = output.json();
     let pairs = why["pairs"].as_array().unwrap();
     assert_eq!(pairs.iter().filter(|pair| pair["match"] == true).count(), 1, "{why}");
     let apart = pairs.iter().find(|pair| pair["match"] == false).unwrap();
     assert_eq!(apart["reasons"][0]["what"], "RELIABILITY", "{why}");
     assert!(apart["reasons"][0]["remedy"].as_str().is_some_and(|r| r.contains("RELIABLE")));
-    let said = say(&["why", "vibration", "--domain", &number]).fails(1).out;
+    let output = cli(&["why", "vibration", "--domain", &number]).fails(1).out;
     for words in
         ["no match plant/pump1 -> plant/display", "offered BEST_EFFORT", "by shared memory"]
     {
-        assert!(said.contains(words), "{said}");
+        assert!(output.contains(words), "{output}");
     }
     drop(strict);
-    let said = say(&["why", "rt/state", "--domain", &number]).fails(1).out;
-    assert!(said.contains("it has no writer"), "{said}");
-    say(&["why", "state", "--domain", &number]).fails_with(1, &["there is `rt/state`"]);
-    say(&["why", "vibratoin", "--domain", &number]).fails_with(1, &["`vibration`?"]);
+    let output = cli(&["why", "rt/state", "--domain", &number]).fails(1).out;
+    assert!(output.contains("it has no writer"), "{output}");
+    cli(&["why", "state", "--domain", &number]).fails_with(1, &["there is `rt/state`"]);
+    cli(&["why", "vibratoin", "--domain", &number]).fails_with(1, &["`vibration`?"]);
 
     let node =
         |name: &str, writers: u32| json!({ "node": name, "writers": writers, "vendor": "RustDDS" });
-    let wanted = [node("plant/display", 0), node("plant/pump1", 1)];
+    let expected = [node("plant/display", 0), node("plant/pump1", 1)];
     // The vendor comes from discovery, which may take longer than the tool waits.
     let mut nodes = Value::Null;
     until("both nodes are listed with their vendor", || {
-        nodes = ask(&["node", "list"]).succeeds().json();
-        let told = nodes.as_array().unwrap().iter();
-        let told = told
+        nodes = run(&["node", "list"]).succeeds().json();
+        let listed = nodes.as_array().unwrap().iter();
+        let listed = listed
             .map(|n| json!({ "node": n["node"], "writers": n["writers"], "vendor": n["vendor"] }));
-        told.eq(wanted.iter().cloned())
+        listed.eq(expected.iter().cloned())
     });
-    let node = ask(&["node", "info", "plant/display"]).succeeds().json();
+    let node = run(&["node", "info", "plant/display"]).succeeds().json();
     let read: BTreeSet<&str> =
         node["readers"].as_array().unwrap().iter().filter_map(|r| r["topic"].as_str()).collect();
     assert_eq!(read, BTreeSet::from(["rt/state", "vibration"]), "{node}");
     let prefix = nodes[1]["prefix"].as_str().unwrap();
-    let node = ask(&["node", "info", prefix]).succeeds().json();
+    let node = run(&["node", "info", prefix]).succeeds().json();
     assert_eq!(node["writers"][0]["topic"], "vibration", "{node}");
-    ask(&["node", "info", "plant/pump9"]).fails_with(1, &["`plant/pump9`", "plant/pump1"]);
+    run(&["node", "info", "plant/pump9"]).fails_with(1, &["`plant/pump9`", "plant/pump1"]);
 }
 
 #[test]
-fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
+fn a_missing_durability_service_is_reported_with_the_remedy() {
     let domain = free_domain();
     let number = domain.to_string();
-    let ask =
-        |args: &[&str]| say(&[args, &["--json", "--domain", &number]].concat()).succeeds().json();
+    let run =
+        |args: &[&str]| cli(&[args, &["--json", "--domain", &number]].concat()).succeeds().json();
     let doctor = || -> Value {
-        let checks = say(&["doctor", "--json", "--domain", &number]).json();
+        let checks = cli(&["doctor", "--json", "--domain", &number]).json();
         let checks = checks.as_array().unwrap();
         checks.iter().find(|check| check["name"] == "durability").unwrap().clone()
     };
@@ -511,11 +511,11 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     let remedy = "tidewire record --durable";
     assert!(unserved["remedy"].as_str().unwrap().contains(remedy), "{unserved}");
     for command in [&["why", "level"][..], &["topic", "info", "level"]] {
-        assert!(ask(command)["unserved"].as_str().is_some_and(|told| told.contains(remedy)));
-        let said = say(&[command, &["--domain", &number]].concat()).succeeds();
-        assert!(said.out.contains(remedy), "{said}");
+        assert!(run(command)["unserved"].as_str().is_some_and(|hint| hint.contains(remedy)));
+        let output = cli(&[command, &["--domain", &number]].concat()).succeeds();
+        assert!(output.out.contains(remedy), "{output}");
     }
-    assert_eq!(ask(&["topic", "info", "kept"])["unserved"], Value::Null);
+    assert_eq!(run(&["topic", "info", "kept"])["unserved"], Value::Null);
 
     let dir = scratch();
     let out = dir.path().join("recording");
@@ -527,7 +527,7 @@ fn durable_topics_that_nobody_serves_are_told_with_the_remedy() {
     let served = doctor();
     assert!(served["found"].as_str().unwrap().contains("`level` (TRANSIENT)"), "{served}");
     for command in [&["topic", "info", "level"][..], &["why", "level"]] {
-        until("the service is found", || ask(command)["unserved"].is_null());
+        until("the service is found", || run(command)["unserved"].is_null());
     }
     drop(level);
     service.finish(libc::SIGINT);
@@ -540,17 +540,17 @@ fn the_formats_of_a_query_agree() {
     let dir = scratch();
     let recording = recording(&dir);
     let sql = "SELECT time, point, celsius FROM \"plant/temperature\" ORDER BY time";
-    let ask =
-        |format: &str| say(&["query", "-d", text(&recording), "--format", format, sql]).succeeds();
-    let rows = ask("json").json();
+    let run =
+        |format: &str| cli(&["query", "-d", text(&recording), "--format", format, sql]).succeeds();
+    let rows = run("json").json();
     let rows = rows.as_array().unwrap();
     assert_eq!(rows.len(), 10);
     assert_eq!(rows[0]["point"], "plant/a, \"b\"");
     assert_eq!(rows[9]["celsius"], 29.0);
-    let csv = ask("csv").out;
+    let csv = run("csv").out;
     let mut lines = csv.lines();
     assert_eq!(lines.next(), Some("time,point,celsius"));
-    let table = ask("table").out;
+    let table = run("table").out;
     for (row, line) in rows.iter().zip(lines) {
         // Times are written the same way everywhere.
         let time = row["time"].as_str().unwrap();
@@ -563,13 +563,13 @@ fn the_formats_of_a_query_agree() {
         assert!(table.contains(time) && table.contains(point), "{row}: {table}");
     }
     assert_eq!(csv.lines().count(), 11);
-    let json = say(&["query", "-d", text(&recording), "--json", sql]).succeeds().json();
+    let json = cli(&["query", "-d", text(&recording), "--json", sql]).succeeds().json();
     assert_eq!(json.as_array(), Some(rows));
     let none =
-        say(&["query", "-d", text(&recording), "--json", "SELECT * FROM vibration WHERE x < -1"]);
+        cli(&["query", "-d", text(&recording), "--json", "SELECT * FROM vibration WHERE x < -1"]);
     assert_eq!(none.succeeds().json(), json!([]));
     let tables =
-        say(&["query", "-d", text(&recording), "--format", "csv", "SHOW TABLES"]).succeeds().out;
+        cli(&["query", "-d", text(&recording), "--format", "csv", "SHOW TABLES"]).succeeds().out;
     assert!(tables.contains("vibration") && tables.contains("plant/temperature"), "{tables}");
     // The statement may come from a pipe.
     let line = format!(
@@ -624,17 +624,17 @@ impl Listener {
 
     fn replay(&self, recording: &Path, more: &[&str]) -> Value {
         let args = ["replay", text(recording), "--json", "--domain", &self.number, "--wait", "20"];
-        say(&[&args, more].concat()).succeeds().json()
+        cli(&[&args, more].concat()).succeeds().json()
     }
 
     /// The data samples that came: `count` of them, and not one more.
-    fn heard(&self, count: usize) -> Vec<Sample> {
+    fn received(&self, count: usize) -> Vec<Sample> {
         let next = || self.samples.recv_timeout(TIMEOUT).ok();
-        let heard: Vec<Sample> = std::iter::from_fn(next).take(count).collect();
-        assert_eq!(heard.len(), count, "samples that came");
+        let received: Vec<Sample> = std::iter::from_fn(next).take(count).collect();
+        assert_eq!(received.len(), count, "samples that came");
         let more = self.samples.recv_timeout(Duration::from_millis(200));
         assert!(more.is_err(), "more than {count} samples came");
-        heard
+        received
     }
 }
 
@@ -668,11 +668,11 @@ fn replay_chooses_topics_by_name_pattern_and_regex() {
     let fast = ["--rate", "inf"];
     let play = |more: &[&str]| on.replay(&recording, &[&fast[..], more].concat());
     assert_eq!(played(&play(&[])), [temperature, vibration]);
-    on.heard(100);
+    on.received(100);
     assert_eq!(played(&play(&["--topics", "vibration"])), [vibration]);
-    on.heard(100);
+    on.received(100);
     assert_eq!(played(&play(&["--topics", "plant/*"])), [temperature]);
-    on.heard(0);
+    on.received(0);
     assert_eq!(
         played(&play(&["--topics", "vibration", "plant/temperature"])),
         [temperature, vibration]
@@ -691,34 +691,34 @@ fn replay_renames_skips_and_keeps_bytes_order_and_time() {
     let recorded: Vec<_> =
         reader.merged(&["vibration"], None, None).unwrap().map(|s| s.unwrap().1).collect();
 
-    let begun = tidewire_bus::now_ns();
+    let started = tidewire_bus::now_ns();
     let args = ["--topics", "vibration", "--remap", "vibration:=test/v", "--rate", "5"];
     let summary = on.replay(&recording, &args);
     assert_eq!(played(&summary), [("vibration", "test/v", 100)]);
     assert_eq!(summary["acknowledged"], true, "{summary}");
-    let heard = on.heard(100);
+    let received = on.received(100);
     let bytes = |samples: &[Sample]| -> Vec<Vec<u8>> {
         samples.iter().map(|sample| sample.payload.to_vec()).collect()
     };
-    assert!(bytes(&heard) == bytes(&recorded), "replayed bytes differ from the recorded");
-    assert!(heard.iter().zip(&recorded).all(|(a, b)| a.info.key == b.info.key), "keys differ");
+    assert!(bytes(&received) == bytes(&recorded), "replayed bytes differ from the recorded");
+    assert!(received.iter().zip(&recorded).all(|(a, b)| a.info.key == b.info.key), "keys differ");
     // Samples get new timestamps, and are never played ahead of the recorded timing.
-    assert!(heard.iter().all(|sample| sample.info.source_time >= begun));
+    assert!(received.iter().all(|sample| sample.info.source_time >= started));
     let elapsed = summary["elapsed_ns"].as_i64().unwrap();
     assert!(elapsed >= 99 * 5_000_000 / 5, "played in {elapsed} ns, faster than five times");
 
     let args = ["--topics", "vibration", "--remap", "vibration:=test/v", "--rate", "inf"];
     on.replay(&recording, &[&args[..], &["--keep-timestamps"]].concat());
-    let heard = on.heard(100);
-    assert!(heard.iter().zip(&recorded).all(|(a, b)| a.info.source_time == b.info.source_time));
+    let received = on.received(100);
+    assert!(received.iter().zip(&recorded).all(|(a, b)| a.info.source_time == b.info.source_time));
 
     let late = on.replay(&recording, &[&args[..], &["--start-offset", "0.25"]].concat());
     assert_eq!(played(&late), [("vibration", "test/v", 50)]);
-    assert!(bytes(&on.heard(50)) == bytes(&recorded[50..]));
+    assert!(bytes(&on.received(50)) == bytes(&recorded[50..]));
     let middle = ["--start-offset", "0.1", "--end-offset", "0.2"];
     on.replay(&recording, &[&args[..], &middle].concat());
     // From 100 to 200 ms, both ends included.
-    assert!(bytes(&on.heard(21)) == bytes(&recorded[20..=40]));
+    assert!(bytes(&on.received(21)) == bytes(&recorded[20..=40]));
 }
 
 #[test]
@@ -729,8 +729,8 @@ fn replay_loops_until_it_is_interrupted() {
     let args = ["replay", text(&recording), "--loop", "--rate", "20", "--json"];
     let args = [&args[..], &["--domain", &on.number]].concat();
     let mut replay = Child::spawn(&mut tidewire(&args));
-    for heard in 0..250 {
-        assert!(on.samples.recv_timeout(TIMEOUT).is_ok(), "only {heard} samples");
+    for received in 0..250 {
+        assert!(on.samples.recv_timeout(TIMEOUT).is_ok(), "only {received} samples");
     }
     let summary = replay.finish(libc::SIGINT);
     assert!(summary["rounds"].as_u64() >= Some(3), "{summary}");
@@ -753,10 +753,10 @@ fn a_topic_is_a_table_of_the_same_name_with_time_point_and_its_fields() {
     });
     store.close().unwrap();
     let sql = "SELECT text FROM \"site/log\" ORDER BY time";
-    let rows = say(&["query", "-d", text(&path), "--json", sql]).succeeds().json();
+    let rows = cli(&["query", "-d", text(&path), "--json", sql]).succeeds().json();
     assert_eq!(rows, json!([{"text": "line 0"}, {"text": "line 1"}, {"text": "line 2"}]));
     let columns =
-        say(&["query", "-d", text(&path), "--format", "csv", "SELECT * FROM health LIMIT 1"]);
+        cli(&["query", "-d", text(&path), "--format", "csv", "SELECT * FROM health LIMIT 1"]);
     let header = columns.succeeds().out.lines().next().unwrap_or_default().to_owned();
     assert!(header.starts_with("time,point,"), "{header}");
 }

@@ -11,15 +11,15 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions};
 use tidewire_tests::{
-    Child, CommandOutput, SmallDisk, TIMEOUT, Web, free_address, query, say, scratch, text,
+    Child, CommandOutput, Server, SmallDisk, TIMEOUT, cli, free_address, query, scratch, text,
     tidewire, until,
 };
 
 const WRITERS: usize = 10;
 
 fn open(dir: &Path, http: &str) -> Buffer {
-    let server = format!("http://{http}");
-    let client = Client::new(ClientOptions { server, ..ClientOptions::default() }).unwrap();
+    let url = format!("http://{http}");
+    let client = Client::new(ClientOptions { server: url, ..ClientOptions::default() }).unwrap();
     let gather = Duration::from_millis(5);
     Buffer::open(dir, client, BufferOptions { gather, ..BufferOptions::default() }).unwrap()
 }
@@ -52,12 +52,12 @@ fn pushes_until_it_is_killed() {
 }
 
 #[test]
-fn whoever_is_killed_every_line_is_there_once() {
+fn each_line_is_stored_exactly_once_when_client_or_server_is_killed() {
     let (dir, http) = (scratch(), free_address());
     let (recording, waiting) = (dir.path().join("plant"), dir.path().join("waiting"));
     // The acknowledged lines of each writer, and the number at which the next process starts.
     let (mut pushed, mut begin) = (BTreeMap::<usize, Vec<u64>>::new(), 0);
-    let mut server = None;
+    let mut running = None;
     for round in 0..6 {
         let mut client = Command::new(std::env::current_exe().unwrap());
         client
@@ -66,43 +66,43 @@ fn whoever_is_killed_every_line_is_there_once() {
             .env("TIDEWIRE_TEST_SERVER", &http)
             .env("TIDEWIRE_TEST_BEGIN", begin.to_string());
         let client = Child::spawn(&mut client);
-        let mut hear = |lines: Vec<String>| {
+        let mut collect = |lines: Vec<String>| {
             for line in &lines {
-                let Some((_, said)) = line.split_once("pushed ") else { continue };
-                let (writer, number) = said.split_once(' ').unwrap();
+                let Some((_, output)) = line.split_once("pushed ") else { continue };
+                let (writer, number) = output.split_once(' ').unwrap();
                 let number = number.parse().unwrap();
                 pushed.entry(writer.parse().unwrap()).or_default().push(number);
                 begin = begin.max(number + 2);
             }
             lines.len()
         };
-        let mut heard = 0;
+        let mut received = 0;
         let mut more = |count: usize| {
-            heard = 0;
+            received = 0;
             until("lines are pushed", || {
-                heard += hear(client.lines_so_far());
-                heard > count
+                received += collect(client.lines_so_far());
+                received > count
             });
         };
         // The server is down, up, and down again. In every second round the client is killed while the server is up.
         more(200);
-        let web = server.take().unwrap_or_else(|| Web::serve_at(&recording, &http));
+        let server = running.take().unwrap_or_else(|| Server::serve_at(&recording, &http));
         more(600 + 300 * round);
         if round % 2 == 0 {
-            web.server.signal(libc::SIGKILL);
+            server.process.signal(libc::SIGKILL);
             more(300);
         } else {
-            server = Some(web);
+            running = Some(server);
         }
         client.signal(libc::SIGKILL);
-        hear(client.rest(TIMEOUT));
+        collect(client.rest(TIMEOUT));
     }
-    drop(server);
-    let _web = Web::serve_at(&recording, &http);
+    drop(running);
+    let _server = Server::serve_at(&recording, &http);
     let status = open(&waiting, &http).close(TIMEOUT).unwrap();
     assert_eq!((status.waiting_lines, status.refused_lines), (0, 0), "{status:?}");
 
-    let told: usize = pushed.values().map(Vec::len).sum();
+    let acknowledged: usize = pushed.values().map(Vec::len).sum();
     for (table, number) in [("timed", "n"), ("untimed", "CAST(n AS BIGINT)")] {
         let sql = format!("SELECT CAST(writer AS BIGINT) AS writer, {number} AS n FROM {table}");
         let mut found = BTreeMap::<usize, Vec<u64>>::new();
@@ -122,22 +122,22 @@ fn whoever_is_killed_every_line_is_there_once() {
         }
         // Each writer of each process may have pushed one more line that it did not live to print.
         assert!(
-            (told..=told + 6 * WRITERS).contains(&all),
-            "{table}: {told} were acknowledged, {all} are there"
+            (acknowledged..=acknowledged + 6 * WRITERS).contains(&all),
+            "{table}: {acknowledged} were acknowledged, {all} are there"
         );
     }
 }
 
 #[test]
-fn an_ingress_keeps_lines_until_the_server_is_there() {
+fn an_ingress_buffers_lines_until_the_server_is_reachable() {
     let (dir, http) = (scratch(), free_address());
     let at = |name: &str| dir.path().join(name);
     let (socket, log) = (at("lines"), at("log"));
     let listen = format!("line+unix://{}", socket.display());
-    let server = format!("http://{http}");
+    let url = format!("http://{http}");
     let run = || {
         let mut ingress = tidewire(&["ingress", "--json", "--listen", &listen]);
-        ingress.args(["--listen", "line+udp://127.0.0.1:0", "--server", &server]);
+        ingress.args(["--listen", "line+udp://127.0.0.1:0", "--server", &url]);
         ingress.args(["--db", "plant", "--buffer", text(&at("waiting"))]);
         let ingress = Child::spawn(ingress.stderr(std::fs::File::create(&log).unwrap()));
         until("it listens", || UnixStream::connect(&socket).is_ok());
@@ -147,9 +147,9 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
         let mut client = UnixStream::connect(&socket).unwrap();
         client.write_all(lines.as_bytes()).unwrap();
         client.shutdown(Shutdown::Write).unwrap();
-        let mut said = String::new();
-        client.read_to_string(&mut said).unwrap();
-        said
+        let mut output = String::new();
+        client.read_to_string(&mut output).unwrap();
+        output
     };
     let mut ingress = run();
     assert_eq!(write("pump,site=oslo flow=1 1000000000\npump flow=2 2000000000\n"), "");
@@ -158,17 +158,17 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
         std::fs::read_to_string(&log).unwrap().contains("connection refused")
     });
     let end = ingress.finish(libc::SIGINT);
-    let server = &end["details"]["server"];
-    assert_eq!((&server["waiting_lines"], &server["sent_lines"]), (&json!(2), &json!(0)), "{end}");
-    assert!(server["away"]["since"].is_i64(), "{end}");
+    let stats = &end["details"]["server"];
+    assert_eq!((&stats["waiting_lines"], &stats["sent_lines"]), (&json!(2), &json!(0)), "{end}");
+    assert!(stats["away"]["since"].is_i64(), "{end}");
     assert!(end["note"].as_str().unwrap().contains("2 wait (since 20"), "{end}");
     assert!(end["topics"].as_object().unwrap().is_empty(), "nothing is for the bus: {end}");
 
-    let _web = Web::serve_at(&at("plant"), &http);
+    let _server = Server::serve_at(&at("plant"), &http);
     let mut ingress = run();
     assert_eq!(write("pump flow=3 3000000000\n"), "");
     let rows = || {
-        let info = say(&["info", text(&at("plant")), "--json"]).succeeds().json();
+        let info = cli(&["info", text(&at("plant")), "--json"]).succeeds().json();
         let tables = info["tables"].as_array().unwrap().iter();
         // The server records what it has received in tables of its own.
         tables
@@ -178,41 +178,43 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
     };
     until("all rows are there", || rows() == [3]);
     let end = ingress.finish(libc::SIGINT);
-    let server = &end["details"]["server"];
-    assert_eq!((&server["waiting_lines"], &server["sent_lines"]), (&json!(0), &json!(3)), "{end}");
+    let stats = &end["details"]["server"];
+    assert_eq!((&stats["waiting_lines"], &stats["sent_lines"]), (&json!(0), &json!(3)), "{end}");
 }
 
 #[test]
-fn files_and_pipes_are_written_and_refusals_are_told() {
+fn files_and_pipes_are_written_and_refused_lines_are_reported() {
     let dir = scratch();
-    let web = Web::serve(&dir.path().join("plant"));
-    let server = format!("http://{}", web.http);
+    let server = Server::serve(&dir.path().join("plant"));
+    let url = format!("http://{}", server.http);
     let (good, bad) = (dir.path().join("good.txt"), dir.path().join("bad.txt"));
     let many: String = (0..50_000).map(|n| format!("pump,unit={} n={n}i {n}\n", n % 7)).collect();
     std::fs::write(&good, many).unwrap();
     std::fs::write(&bad, "pump n=1i 70000\npump n=\npump n=true 1\npump text=\"two\nlines\" 70001")
         .unwrap();
-    let said = say(&["write", text(&good), "--server", &server, "--json"]).succeeds().json();
-    let counts =
-        json!({"server": server, "stored": 50_000, "refused": 0, "waiting": 0, "dropped": 0});
-    assert_eq!(said, counts);
-    let said = say(&["write", text(&bad), "--server", &server]).fails(1);
-    assert!(said.out.contains("2 lines written to http://"), "{said}");
-    said.stderr_contains(&["bad.txt:2: column 8: ", "bad.txt:3: `n`: ", "error: 2 lines refused"]);
+    let output = cli(&["write", text(&good), "--server", &url, "--json"]).succeeds().json();
+    let counts = json!({"server": url, "stored": 50_000, "refused": 0, "waiting": 0, "dropped": 0});
+    assert_eq!(output, counts);
+    let output = cli(&["write", text(&bad), "--server", &url]).fails(1);
+    assert!(output.out.contains("2 lines written to http://"), "{output}");
+    output.stderr_contains(&[
+        "bad.txt:2: column 8: ",
+        "bad.txt:3: `n`: ",
+        "error: 2 lines refused",
+    ]);
     let count = "SELECT count(*) AS n FROM pump";
     assert_eq!(query(&dir.path().join("plant"), count)[0]["n"], 50_002);
 
     // From a pipe, with a buffer directory: the refused line is saved there.
     let waiting = dir.path().join("waiting");
-    let mut write =
-        tidewire(&["write", "--server", &server, "--buffer", text(&waiting), "--stamp"]);
+    let mut write = tidewire(&["write", "--server", &url, "--buffer", text(&waiting), "--stamp"]);
     let mut child =
         write.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"valve open=t\nvalve open=f\nvalve open=\n").unwrap();
     let output = child.wait_with_output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("refused.txt has the lines"), "{told}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("refused.txt has the lines"), "{stderr}");
     assert!(
         std::fs::read_to_string(waiting.join("refused.txt")).unwrap().ends_with("\nvalve open=\n")
     );
@@ -221,7 +223,7 @@ fn files_and_pipes_are_written_and_refusals_are_told() {
 }
 
 #[test]
-fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up() {
+fn writes_over_tls_with_a_token_skip_forbidden_lines() {
     let dir = scratch();
     let at = |name: &str| dir.path().join(name);
     let mut openssl = Command::new("openssl");
@@ -231,27 +233,27 @@ fn a_token_and_a_certificate_open_the_door_and_forbidden_lines_hold_nothing_up()
     CommandOutput::of(openssl.arg("-keyout").arg(at("key")).arg("-out").arg(at("cert"))).succeeds();
     let plant = at("plant");
     let tls = ["--tls-cert", text(&at("cert")), "--tls-key", text(&at("key"))].map(str::to_owned);
-    let web =
-        Web::serve_with(&plant, &["--http", "127.0.0.1:0", &tls[0], &tls[1], &tls[2], &tls[3]]);
+    let server =
+        Server::serve_with(&plant, &["--http", "127.0.0.1:0", &tls[0], &tls[1], &tls[2], &tls[3]]);
     let token =
-        say(&["token", "add", "gateway", "-d", text(&plant), "--write", "pump*"]).succeeds().out;
+        cli(&["token", "add", "gateway", "-d", text(&plant), "--write", "pump*"]).succeeds().out;
     std::fs::write(at("token"), token.split_whitespace().last().unwrap()).unwrap();
     std::fs::write(at("points"), "pump1 n=1i 1\nprices n=1i 1\npump2 n=1i 1\n").unwrap();
 
-    let server = format!("https://{}", web.http);
+    let url = format!("https://{}", server.http);
     let write =
-        ["write", text(&at("points")), "--server", &server, "--timeout", "0"].map(str::to_owned);
+        ["write", text(&at("points")), "--server", &url, "--timeout", "0"].map(str::to_owned);
     let with = |more: &[&str]| {
         let write: Vec<&str> = write.iter().map(String::as_str).collect();
-        say(&[&write, more].concat())
+        cli(&[&write, more].concat())
     };
     // The certificate is self-signed, so the client does not trust it.
     with(&[]).fails_with(1, &["certificate", "--ca-file"]);
     let (ca, key, waiting) = (at("cert"), at("token"), at("waiting"));
     let known = ["--ca-file", text(&ca), "--token-file", text(&key)];
-    let said = with(&[&known[..], &["--buffer", text(&waiting)]].concat()).fails(1);
-    assert!(said.out.starts_with("2 lines written"), "{said}");
-    said.stderr_contains(&["may not write \"prices\"", "refused.txt has the lines"]);
+    let output = with(&[&known[..], &["--buffer", text(&waiting)]].concat()).fails(1);
+    assert!(output.out.starts_with("2 lines written"), "{output}");
+    output.stderr_contains(&["may not write \"prices\"", "refused.txt has the lines"]);
     let refused = std::fs::read_to_string(waiting.join("refused.txt")).unwrap();
     assert!(refused.ends_with("\nprices n=1i 1\n"), "{refused}");
 }
@@ -270,7 +272,7 @@ fn a_full_disk_loses_nothing() {
     assert!(error.is_full() && error.to_string().contains("free some disk space"), "{error}");
     let before = buffer.status().waiting_lines;
     // The buffered lines are sent, although nothing can be written to the disk.
-    let _web = Web::serve_at(&dir.path().join("plant"), &http);
+    let _server = Server::serve_at(&dir.path().join("plant"), &http);
     until("all is sent", || buffer.status().waiting_lines == 0);
     assert_eq!(buffer.status().sent_lines, before);
     std::fs::remove_file(ballast).unwrap();
@@ -279,50 +281,50 @@ fn a_full_disk_loses_nothing() {
 }
 
 #[test]
-fn what_cannot_be_written_now_waits_or_fails() {
+fn a_write_to_an_unreachable_server_is_buffered_or_fails() {
     let (dir, http) = (scratch(), free_address());
-    let (server, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
+    let (url, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
     let points = dir.path().join("points.txt");
     std::fs::write(&points, "pump n=1i 1\npump n=2i 2\n").unwrap();
-    let write = ["write", text(&points), "--server", &server, "--timeout", "100ms"];
-    say(&write).fails_with(1, &["connection refused", "--buffer DIR"]);
+    let write = ["write", text(&points), "--server", &url, "--timeout", "100ms"];
+    cli(&write).fails_with(1, &["connection refused", "--buffer DIR"]);
     let kept = [&write[..], &["--buffer", text(&waiting)]].concat();
-    let said = say(&kept).fails(1);
-    said.stderr_contains(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);
-    let _web = Web::serve_at(&dir.path().join("plant"), &http);
-    let later = ["write", "/dev/null", "--server", &server, "--buffer", text(&waiting), "--json"];
-    assert_eq!(say(&later).succeeds().json()["stored"], 2);
+    let output = cli(&kept).fails(1);
+    output.stderr_contains(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);
+    let _server = Server::serve_at(&dir.path().join("plant"), &http);
+    let later = ["write", "/dev/null", "--server", &url, "--buffer", text(&waiting), "--json"];
+    assert_eq!(cli(&later).succeeds().json()["stored"], 2);
 
-    say(&["write", "/no/such/file", "--server", &server]).fails_with(1, &["/no/such/file"]);
-    say(&["write", text(&points), "--server", &http]).fails_with(2, &["write http://HOST:8080"]);
-    say(&["write", "--drop-oldest"]).fails_with(2, &["--buffer"]);
+    cli(&["write", "/no/such/file", "--server", &url]).fails_with(1, &["/no/such/file"]);
+    cli(&["write", text(&points), "--server", &http]).fails_with(2, &["write http://HOST:8080"]);
+    cli(&["write", "--drop-oldest"]).fails_with(2, &["--buffer"]);
 }
 
 #[test]
-fn a_small_folder_takes_large_files_and_drops_their_oldest_lines() {
+fn a_full_buffer_fails_the_write_or_drops_the_oldest_lines() {
     let (dir, http) = (scratch(), free_address());
-    let (server, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
+    let (url, waiting) = (format!("http://{http}"), dir.path().join("waiting"));
     let points = dir.path().join("points.txt");
     let lines: String = (0..100_000).map(|n| format!("pump n={n}i {n}\n")).collect();
     std::fs::write(&points, lines).unwrap();
-    let write = ["write", text(&points), "--server", &server, "--buffer", text(&waiting)];
+    let write = ["write", text(&points), "--server", &url, "--buffer", text(&waiting)];
     let small = ["--buffer-size", "1MB", "--timeout", "100ms", "--json"];
-    say(&[&write[..], &small].concat()).fails_with(1, &["all that may (1000000 bytes)"]);
+    cli(&[&write[..], &small].concat()).fails_with(1, &["all that may (1000000 bytes)"]);
     std::fs::remove_dir_all(&waiting).unwrap();
-    let said = say(&[&write[..], &small, &["--drop-oldest"]].concat()).fails(1);
-    let counts: Value = serde_json::from_str(&said.out).unwrap();
-    said.stderr_contains(&["dropped, the oldest", "tidewire write /dev/null"]);
+    let output = cli(&[&write[..], &small, &["--drop-oldest"]].concat()).fails(1);
+    let counts: Value = serde_json::from_str(&output.out).unwrap();
+    output.stderr_contains(&["dropped, the oldest", "tidewire write /dev/null"]);
     let [waits, dropped] = ["waiting", "dropped"].map(|name| counts[name].as_u64().unwrap());
     assert!(waits > 10_000 && dropped > 10_000 && waits + dropped == 100_000, "{counts}");
-    let _web = Web::serve_at(&dir.path().join("plant"), &http);
-    say(&["write", "/dev/null", "--server", &server, "--buffer", text(&waiting)]).succeeds();
+    let _server = Server::serve_at(&dir.path().join("plant"), &http);
+    cli(&["write", "/dev/null", "--server", &url, "--buffer", text(&waiting)]).succeeds();
     let newest =
         query(&dir.path().join("plant"), "SELECT max(n) AS n, count(*) AS count FROM pump");
     assert_eq!((&newest[0]["n"], &newest[0]["count"]), (&json!(99_999), &json!(waits)));
 }
 
 #[test]
-fn a_server_for_lines_is_checked_before_anything_starts() {
+fn ingress_server_options_are_validated_before_anything_starts() {
     let listen = ["ingress", "--listen", "line+unix:///tmp/x"];
     for (args, words) in [
         (&["--server", "http://plant:8080"][..], &["`buffer`"][..]),
@@ -331,8 +333,8 @@ fn a_server_for_lines_is_checked_before_anything_starts() {
         (&["--server", "plant", "--buffer", "/tmp"], &["http://HOST:8080"]),
         (&["--server", "http://plant", "--buffer", "b", "--buffer-size", "much"], &["100GB"]),
     ] {
-        let said = say(&[&listen[..], args].concat()).fails(2);
-        said.stderr_contains(words);
+        let output = cli(&[&listen[..], args].concat()).fails(2);
+        output.stderr_contains(words);
     }
     let dir = scratch();
     let file = dir.path().join("plant.yaml");
@@ -341,9 +343,9 @@ fn a_server_for_lines_is_checked_before_anything_starts() {
             "nodes:\n  intake: {{kind: ingress, params: {{listen: \"line+udp://127.0.0.1:0\", {params}}}}}\n"
         );
         std::fs::write(&file, yaml).unwrap();
-        say(&["check", text(&file)])
+        cli(&["check", text(&file)])
     };
     node("server: \"http://plant:8080\", buffer: waiting, drop_oldest: true").succeeds();
-    let said: CommandOutput = node("server: \"http://plant:8080\"");
-    said.fails_with(1, &["plant.yaml:2:", "`buffer`"]);
+    let output: CommandOutput = node("server: \"http://plant:8080\"");
+    output.fails_with(1, &["plant.yaml:2:", "`buffer`"]);
 }

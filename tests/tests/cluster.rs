@@ -18,8 +18,8 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_tests::{
-    CLOCK, CommandOutput, End, Impairment, Mesh, Node, Place, SECRET, SmallDisk, TIMEOUT, Web,
-    cluster, env_number, free_address, say, text, tidewire, until,
+    CommandOutput, Endpoint, FAKETIME_LIBRARY, Impairment, Mesh, Node, SECRET, Server, SmallDisk,
+    StopOnDrop, TIMEOUT, cli, cluster, env_number, free_address, text, tidewire, until,
 };
 
 /// Concurrent clients.
@@ -29,18 +29,18 @@ const WRITERS: usize = 4;
 /// timestamps, so a write that was applied twice shows as two rows. Returns the number of rows.
 fn writer(
     name: &str,
-    places: &[Place],
+    endpoints: &[Endpoint],
     stop: &AtomicBool,
     pauses: &Mutex<(Instant, Duration)>,
 ) -> u64 {
     let (mut row, mut at) = (0, 0);
     while !stop.load(Ordering::Relaxed) {
         let (key, line) = (format!("{name}-{row}"), format!("load,writer={name} value={row}i"));
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
-            assert!(begun.elapsed() < TIMEOUT, "no recorder acknowledges {line}");
-            at = (at + 1) % places.len();
-            if places[at].is_up.load(Ordering::Relaxed) && places[at].write(&key, &line) {
+            assert!(started.elapsed() < TIMEOUT, "no recorder acknowledges {line}");
+            at = (at + 1) % endpoints.len();
+            if endpoints[at].is_up.load(Ordering::Relaxed) && endpoints[at].write(&key, &line) {
                 break;
             }
             sleep(Duration::from_millis(20));
@@ -60,15 +60,17 @@ fn write_old(nodes: &[Node<'_>]) {
     let mut random = StdRng::seed_from_u64(1);
     let mut line = |row| format!("old value={}i {}\n", random.random::<u32>(), 1_600_000_000 + row);
     let lines: String = (0..OLD).map(&mut line).collect();
-    let place = nodes[0].place();
+    let endpoint = nodes[0].endpoint();
     let post = |path: &str, params: &[(&str, &str)], body: &str| {
-        let answer = place.there(|| Web::client(&place.http).post(path, params, body.as_bytes()));
-        assert!(matches!(answer, Ok((204, _))), "{path} {answer:?}");
+        let response =
+            endpoint.on_host(|| Server::client(&endpoint.http).post(path, params, body.as_bytes()));
+        assert!(matches!(response, Ok((204, _))), "{path} {response:?}");
     };
     post("/api/v1/cluster", &[("copies", "2"), ("after", "1")], "");
     post("/write", &[("db", "tidewire"), ("precision", "s")], &lines);
     let status = || -> Value {
-        let status = place.there(|| Web::client(&place.http).get("/api/v1/cluster", &[("", "")]));
+        let status =
+            endpoint.on_host(|| Server::client(&endpoint.http).get("/api/v1/cluster", &[("", "")]));
         serde_json::from_slice(&status.unwrap().1).unwrap()
     };
     // Files are written ten seconds after the last row.
@@ -79,73 +81,74 @@ fn write_old(nodes: &[Node<'_>]) {
 }
 
 /// Queries one recorder in a loop, and checks that its reads are monotonic.
-fn reader(place: &Place, stop: &AtomicBool) {
+fn reader(endpoint: &Endpoint, stop: &AtomicBool) {
     let mut last = 0;
     while !stop.load(Ordering::Relaxed) {
-        if place.is_up.load(Ordering::Relaxed)
-            && let Ok(answer) = place.ask("SELECT count(value) FROM load")
-            && let Some(count) = answer[0]["values"][0][1].as_u64()
+        if endpoint.is_up.load(Ordering::Relaxed)
+            && let Ok(response) = endpoint.influxql("SELECT count(value) FROM load")
+            && let Some(count) = response[0]["values"][0][1].as_u64()
         {
-            assert!(count >= last, "{} had {last} rows, now {count}", place.http);
+            assert!(count >= last, "{} had {last} rows, now {count}", endpoint.http);
             last = count;
         }
-        if place.is_up.load(Ordering::Relaxed)
-            && let Ok(answer) = place.ask("SELECT count(value) FROM old")
-            && let Some(count) = answer[0]["values"][0][1].as_u64()
+        if endpoint.is_up.load(Ordering::Relaxed)
+            && let Ok(response) = endpoint.influxql("SELECT count(value) FROM old")
+            && let Some(count) = response[0]["values"][0][1].as_u64()
         {
-            assert_eq!(count, OLD, "{} lacks old rows, or has some twice", place.http);
+            assert_eq!(count, OLD, "{} lacks old rows, or has some twice", endpoint.http);
         }
         sleep(Duration::from_millis(100));
     }
 }
 
 #[test]
-fn nothing_is_lost_doubled_or_invented_whatever_happens() {
+fn writes_are_applied_exactly_once_under_partitions_and_crashes() {
     let seed = env_number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
-    let last = Duration::from_secs(env_number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(20));
+    let duration = Duration::from_secs(env_number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(20));
     println!("TIDEWIRE_CLUSTER_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let (dirs, disk) = ([(); 3].map(|()| tempfile::tempdir().unwrap()), SmallDisk::mount(256));
     let small = disk.as_ref().map_or(dirs[0].path().join("small"), |disk| disk.path().to_owned());
-    let weather = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
-    let mesh = Mesh::of(4, weather);
-    let places: &[&Path] = &[dirs[0].path(), dirs[1].path(), &small, dirs[2].path()];
-    let mut nodes = cluster(mesh.as_ref(), places, &["--keep-log", "1MB"]);
+    let impairment = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
+    let mesh = Mesh::of(4, impairment);
+    let paths: &[&Path] = &[dirs[0].path(), dirs[1].path(), &small, dirs[2].path()];
+    let mut nodes = cluster(mesh.as_ref(), paths, &["--keep-log", "1MB"]);
     let clock = dirs[1].path().join("clock");
     fs::write(&clock, "+0").unwrap();
-    if Path::new(CLOCK).exists() {
+    if Path::new(FAKETIME_LIBRARY).exists() {
         nodes[1].kill();
         nodes[1].clock = Some(clock.clone());
         nodes[1].start();
     }
-    let places: Vec<Place> = nodes.iter().map(Node::place).collect();
-    until("the cluster accepts writes", || places[2].write("first", "first value=1"));
+    let endpoints: Vec<Endpoint> = nodes.iter().map(Node::endpoint).collect();
+    until("the cluster accepts writes", || endpoints[2].write("first", "first value=1"));
     until("all have joined", || {
-        nodes.iter().all(|node| !node.ask("SELECT * FROM first").is_null())
+        nodes.iter().all(|node| !node.influxql("SELECT * FROM first").is_null())
     });
     if std::env::var_os("TIDEWIRE_CLUSTER_FROM").is_none() {
         write_old(&nodes);
     }
     let (stop, pauses) = (AtomicBool::new(false), Mutex::new((Instant::now(), Duration::ZERO)));
     let written: Vec<u64> = std::thread::scope(|scope| {
-        let (places, stop, pauses) = (&places, &stop, &pauses);
-        let end = End(stop);
+        let (endpoints, stop, pauses) = (&endpoints, &stop, &pauses);
+        let end = StopOnDrop(stop);
         let writers: Vec<_> = (0..WRITERS)
-            .map(|at| scope.spawn(move || writer(&format!("w{at}"), places, stop, pauses)))
+            .map(|at| scope.spawn(move || writer(&format!("w{at}"), endpoints, stop, pauses)))
             .collect();
         let readers: Vec<_> =
-            places.iter().map(|place| scope.spawn(|| reader(place, stop))).collect();
-        let begun = Instant::now();
-        while begun.elapsed() < last {
+            endpoints.iter().map(|endpoint| scope.spawn(|| reader(endpoint, stop))).collect();
+        let started = Instant::now();
+        while started.elapsed() < duration {
             let mut some = |from, to| Duration::from_millis(random.random_range(from..to));
             let (pause, length) = (some(500, 1500), some(200, 4000));
             sleep(pause);
             let at = random.random_range(0..4);
-            let tell =
-                |what: &str| println!("{:5.1} s: host {at} {what}", begun.elapsed().as_secs_f64());
+            let log = |what: &str| {
+                println!("{:5.1} s: host {at} {what}", started.elapsed().as_secs_f64())
+            };
             match (random.random_range(0..10), &mesh, &disk) {
                 (0..2, ..) => {
-                    tell("is paused");
+                    log("is paused");
                     nodes[at].signal(libc::SIGSTOP);
                     sleep(length);
                     nodes[at].signal(libc::SIGCONT);
@@ -153,7 +156,7 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
                 (2..5, Some(mesh), _) => {
                     // A network partition: outbound, inbound, or both.
                     let ways = random.random_range(1..4);
-                    tell(["", "cannot send", "cannot receive", "is partitioned"][ways]);
+                    log(["", "cannot send", "cannot receive", "is partitioned"][ways]);
                     let cut = |is_cut| {
                         for other in (0..4).filter(|other| *other != at) {
                             let pairs = [(1, at, other), (2, other, at)];
@@ -169,7 +172,10 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
                     cut(false);
                 }
                 (5, _, Some(disk)) => {
-                    println!("{:5.1} s: the disk of host 2 is full", begun.elapsed().as_secs_f64());
+                    println!(
+                        "{:5.1} s: the disk of host 2 is full",
+                        started.elapsed().as_secs_f64()
+                    );
                     let ballast = disk.fill();
                     sleep(length);
                     fs::remove_file(ballast).unwrap();
@@ -178,17 +184,17 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
                     let seconds = random.random_range(-5000..5000);
                     println!(
                         "{:5.1} s: the clock of host 1 is {seconds} s off",
-                        begun.elapsed().as_secs_f64()
+                        started.elapsed().as_secs_f64()
                     );
                     fs::write(&clock, format!("{seconds:+}")).unwrap();
                 }
                 _ => {
-                    tell("is killed");
-                    places[at].is_up.store(false, Ordering::Relaxed);
+                    log("is killed");
+                    endpoints[at].is_up.store(false, Ordering::Relaxed);
                     nodes[at].kill();
                     sleep(length);
                     nodes[at].start();
-                    places[at].is_up.store(true, Ordering::Relaxed);
+                    endpoints[at].is_up.store(true, Ordering::Relaxed);
                 }
             }
         }
@@ -208,29 +214,31 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
             rows == expected
         });
         if std::env::var_os("TIDEWIRE_CLUSTER_FROM").is_none() {
-            let old = node.ask("SELECT count(value) FROM old");
+            let old = node.influxql("SELECT count(value) FROM old");
             assert_eq!(old[0]["values"][0][1], OLD);
         }
     }
     for mut node in nodes {
-        node.web.take().unwrap().stop();
-        say(&["verify", text(&node.dir)]).succeeds();
+        node.server.take().unwrap().stop();
+        cli(&["verify", text(&node.dir)]).succeeds();
     }
 }
 
 #[test]
-fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
+fn a_quorum_commits_and_a_lagging_follower_catches_up_from_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let dirs = ["n0", "n1", "n2"].map(|name| dir.path().join(name));
     let mut nodes = cluster(None, &dirs, &["--keep-log", "1KB"]);
     let http: Vec<String> = nodes.iter().map(|node| node.http.clone()).collect();
     let write = |http: &str, key: &str, line: &str| {
-        Place { host: None, http: http.into(), is_up: true.into() }.write(key, line)
+        Endpoint { host: None, http: http.into(), is_up: true.into() }.write(key, line)
     };
     until("the cluster accepts writes", || write(&http[2], "first", "old value=1"));
-    until("all have joined", || nodes.iter().all(|node| !node.ask("SELECT * FROM old").is_null()));
-    let server = format!("http://{}", http[0]);
-    let status = || say(&["cluster", "status", "--json", "--server", &server]);
+    until("all have joined", || {
+        nodes.iter().all(|node| !node.influxql("SELECT * FROM old").is_null())
+    });
+    let url = format!("http://{}", http[0]);
+    let status = || cli(&["cluster", "status", "--json", "--server", &url]);
     let is_known =
         |status: &CommandOutput| status.json()["recorders"].as_array().unwrap().len() == 3;
     until("all are voters", || {
@@ -249,8 +257,8 @@ fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
             write(&http[(row + 1) % 2], &key, &line)
         });
     }
-    nodes[0].ask("DROP MEASUREMENT old");
-    nodes[1].ask("CREATE DATABASE plant");
+    nodes[0].influxql("DROP MEASUREMENT old");
+    nodes[1].influxql("CREATE DATABASE plant");
     // The log must be purged beyond the few entries that the third recorder has.
     let purged = || {
         let text = std::fs::read(dirs[0].join("recording/cluster/purged.json")).unwrap_or_default();
@@ -266,96 +274,101 @@ fn a_recorder_that_missed_much_gets_all_files_and_changes_reach_everyone() {
         until("every recorder has all rows", || {
             node.rows().get("w").is_some_and(|rows| *rows == all)
         });
-        let tables = node.ask("SHOW MEASUREMENTS").to_string();
+        let tables = node.influxql("SHOW MEASUREMENTS").to_string();
         assert!(tables.contains("load") && !tables.contains("old"), "{tables}");
-        assert!(node.ask("SHOW DATABASES").to_string().contains("plant"));
+        assert!(node.influxql("SHOW DATABASES").to_string().contains("plant"));
     }
-    let (status, body) = Web::get_csv(&http[2], "SELECT count(*) AS n FROM load").unwrap();
+    let (status, body) = Server::get_csv(&http[2], "SELECT count(*) AS n FROM load").unwrap();
     assert_eq!((status, body.split_whitespace().last()), (200, Some("100")), "{body}");
 }
 
 #[test]
-fn questions_about_many_rows_are_answered_by_all_and_outlive_each() {
+fn distributed_queries_use_all_recorders_and_survive_a_failure() {
     let dir = tempfile::tempdir().unwrap();
     let dirs = ["n0", "n1", "n2"].map(|name| dir.path().join(name));
     let mut nodes = cluster(None, &dirs, &[]);
-    until("the cluster accepts writes", || nodes[2].place().write("first", "other value=1"));
+    until("the cluster accepts writes", || nodes[2].endpoint().write("first", "other value=1"));
     let (parts, rows) = (12, 100_000);
     for part in 0..parts {
         let line = |row: u64| format!("load,host=h{} value={row}i {row}\n", row % 3);
         let lines: String = (part * rows..(part + 1) * rows).map(line).collect();
-        assert!(Web::write(&mut Web::client(&nodes[0].http), &lines));
+        assert!(Server::write(&mut Server::client(&nodes[0].http), &lines));
     }
-    let ask = Web::get_csv;
+    let get_csv = Server::get_csv;
     let sql = "SELECT host, count(*) AS n, sum(value) AS s FROM load GROUP BY host ORDER BY host";
     let (all, mut expected) = (parts * rows, "host,n,s\n".to_owned());
     for host in 0..3 {
         let sum: u64 = (host..all).step_by(3).sum();
         expected += &format!("h{host},{},{sum}\n", all / 3);
     }
-    let places: Vec<String> = nodes.iter().map(|node| node.options[3].clone()).collect();
+    let addresses: Vec<String> = nodes.iter().map(|node| node.options[3].clone()).collect();
     for node in &nodes {
-        until("it has all rows", || ask(&node.http, sql).unwrap() == (200, expected.clone()));
+        until("it has all rows", || get_csv(&node.http, sql).unwrap() == (200, expected.clone()));
         until("the plan uses all recorders", || {
-            let (_, plan) = ask(&node.http, &format!("EXPLAIN {sql}")).unwrap();
-            plan.contains("Recorders: ") && places.iter().all(|place| plan.contains(place))
+            let (_, plan) = get_csv(&node.http, &format!("EXPLAIN {sql}")).unwrap();
+            plan.contains("Recorders: ") && addresses.iter().all(|address| plan.contains(address))
         });
     }
-    let asked = nodes[0].http.clone();
-    let right = || assert_eq!(ask(&asked, sql).unwrap(), (200, expected.clone()));
+    let coordinator = nodes[0].http.clone();
+    let check = || assert_eq!(get_csv(&coordinator, sql).unwrap(), (200, expected.clone()));
     nodes[1].signal(libc::SIGSTOP);
-    right();
+    check();
     nodes[1].signal(libc::SIGCONT);
     std::thread::scope(|scope| {
-        let asking = scope.spawn(|| (0..20).for_each(|_| right()));
+        let querying = scope.spawn(|| (0..20).for_each(|_| check()));
         sleep(Duration::from_millis(300));
         nodes[2].kill();
-        asking.join().unwrap();
+        querying.join().unwrap();
     });
 }
 
 #[test]
-fn recorders_join_and_leave_with_the_commands_of_the_manual() {
+fn membership_changes_work_with_the_commands_of_the_manual() {
     let dir = tempfile::tempdir().unwrap();
-    let place = free_address();
+    let address = free_address();
     let start = |name: &str, options: &[&str]| Node::started(None, dir.path().join(name), options);
-    let first = start("n1", &["--http", "127.0.0.1:0", "--cluster", &place]);
-    let mut others = ["n2", "n3"].map(|name| start(name, &["--join", &place]));
-    let server = format!("http://{}", first.http);
-    let those = |is: &str, value: bool| -> Vec<String> {
-        let status = say(&["cluster", "status", "--json", "--server", &server]).json();
+    let first = start("n1", &["--http", "127.0.0.1:0", "--cluster", &address]);
+    let mut others = ["n2", "n3"].map(|name| start(name, &["--join", &address]));
+    let url = format!("http://{}", first.http);
+    let members = |is: &str, value: bool| -> Vec<String> {
+        let status = cli(&["cluster", "status", "--json", "--server", &url]).json();
         let all = status["recorders"].as_array().unwrap().iter().filter(|it| it[is] == value);
         all.map(|it| it["address"].as_str().unwrap().to_owned()).collect()
     };
-    until("there are three voters", || those("votes", true).len() == 3);
+    until("there are three voters", || members("votes", true).len() == 3);
     for node in &others {
         // Otherwise it could join another cluster if it were killed now.
         let known = fs::read(node.dir.join("cluster/node.json")).unwrap();
         let known: Value = serde_json::from_slice(&known).unwrap();
         assert!(known["cluster"].is_string(), "a voter has stored its cluster id: {known}");
     }
-    until("the last one accepts writes", || others[1].place().write("k", "cpu value=1"));
+    until("the last one accepts writes", || others[1].endpoint().write("k", "cpu value=1"));
 
-    let add = say(&["cluster", "add", "my n4", "--server", &server]).succeeds().out;
-    assert!(add.starts_with("tidewire serve -d 'my n4' --join ") && add.contains(&place), "{add}");
+    let add = cli(&["cluster", "add", "my n4", "--server", &url]).succeeds().out;
+    assert!(
+        add.starts_with("tidewire serve -d 'my n4' --join ") && add.contains(&address),
+        "{add}"
+    );
 
     // A restarted recorder keeps its address.
-    let before = those("votes", true);
+    let before = members("votes", true);
     others[0].kill();
     others[0].start();
-    until("it is back", || say(&["cluster", "status", "--server", &server]).code == Some(0));
-    assert_eq!(those("answers", true), before);
+    until("it is back", || cli(&["cluster", "status", "--server", &url]).code == Some(0));
+    assert_eq!(members("answers", true), before);
 
-    let remove = |address: &str| say(&["cluster", "remove", address, "--server", &server]);
-    remove("127.0.0.1:1").fails_with(1, &["no recorder at 127.0.0.1:1", &place]);
-    remove(&place).fails_with(1, &["stop it first"]);
-    let table = say(&["cluster", "status", "--server", &server]).succeeds().out;
+    let remove = |member: &str| cli(&["cluster", "remove", member, "--server", &url]);
+    remove("127.0.0.1:1").fails_with(1, &["no recorder at 127.0.0.1:1", &address]);
+    remove(&address).fails_with(1, &["stop it first"]);
+    let table = cli(&["cluster", "status", "--server", &url]).succeeds().out;
     assert!(table.contains("leads") && table.contains("follows"), "{table}");
     others[1].kill();
-    until("the quorum commits the removal", || remove(&those("answers", false)[0]).code == Some(0));
-    assert_eq!((those("votes", true).len(), those("answers", false).len()), (2, 0));
+    until("the quorum commits the removal", || {
+        remove(&members("answers", false)[0]).code == Some(0)
+    });
+    assert_eq!((members("votes", true).len(), members("answers", false).len()), (2, 0));
     others[1].start();
-    until("it has rejoined", || those("votes", true).len() == 3);
+    until("it has rejoined", || members("votes", true).len() == 3);
 
     let refused = |options: &[&str]| {
         let mut command = tidewire(&["serve", "-d"]);
@@ -363,22 +376,22 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
     };
     // A recorder continues if only one of its seeds is of another cluster. One whose only seed is gets an error.
     let elsewhere = free_address();
-    let mut stranger = start("elsewhere", &["--http", "127.0.0.1:0", "--cluster", &elsewhere]);
+    let mut foreign = start("elsewhere", &["--http", "127.0.0.1:0", "--cluster", &elsewhere]);
     others[0].kill();
-    let join = others[0].options.iter().position(|option| *option == place).unwrap();
-    others[0].options[join] = format!("{elsewhere},{place}");
+    let join = others[0].options.iter().position(|option| *option == address).unwrap();
+    others[0].options[join] = format!("{elsewhere},{address}");
     others[0].start();
-    until("it accepts writes", || others[0].place().write("k2", "cpu value=2"));
-    stranger.kill();
-    refused(&[text(&stranger.dir), "--cluster", &elsewhere, "--join", &place])
+    until("it accepts writes", || others[0].endpoint().write("k2", "cpu value=2"));
+    foreign.kill();
+    refused(&[text(&foreign.dir), "--cluster", &elsewhere, "--join", &address])
         .fails_with(1, &["belongs to another cluster", "empty folder"]);
-    assert!(others[0].place().write("k3", "cpu value=3"), "it keeps running");
+    assert!(others[0].endpoint().write("k3", "cpu value=3"), "it keeps running");
 
     // A copied directory would vote with the identity of the original.
     let copy = dir.path().join("copy");
     CommandOutput::of(Command::new("cp").args(["-r", text(&others[0].dir), text(&copy)]))
         .succeeds();
-    refused(&[text(&copy), "--join", &place])
+    refused(&[text(&copy), "--join", &address])
         .fails_with(1, &["copy of that of the recorder at", "empty folder"]);
     // A recorder that has lost its disk cannot join through itself.
     let lost = free_address();
@@ -387,18 +400,18 @@ fn recorders_join_and_leave_with_the_commands_of_the_manual() {
 
     // Outside the cluster it would accept rows that are never replicated.
     others[1].kill();
-    let alone = say(&["serve", "-d", text(&others[1].dir), "--http", "127.0.0.1:0"]);
+    let alone = cli(&["serve", "-d", text(&others[1].dir), "--http", "127.0.0.1:0"]);
     alone.fails_with(1, &["belongs to a cluster", "--join"]);
 }
 
 #[test]
 fn a_recording_with_rows_does_not_lose_them_by_joining() {
     let dir = tempfile::tempdir().unwrap();
-    let alone = Web::serve(dir.path());
+    let alone = Server::serve(dir.path());
     alone.write_lines("cpu value=1");
     drop(alone);
-    let place = free_address();
-    let options = ["--http", "127.0.0.1:0", "--cluster", &place, "--join", "127.0.0.1:1"];
-    let refused = say(&[&["serve", "-d", text(dir.path())], &options[..]].concat());
+    let address = free_address();
+    let options = ["--http", "127.0.0.1:0", "--cluster", &address, "--join", "127.0.0.1:1"];
+    let refused = cli(&[&["serve", "-d", text(dir.path())], &options[..]].concat());
     refused.fails_with(1, &["would lose what it has", "new folder"]);
 }

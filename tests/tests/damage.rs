@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tidewire_tests::{
-    CommandOutput, EPOCH, Recording, Web, copy, files, free_address, say, text, until,
+    CommandOutput, EPOCH, Recording, Server, cli, copy, files, free_address, text, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -28,12 +28,12 @@ fn flip_each_page(file: &Path) {
     std::fs::write(file, bytes).unwrap();
 }
 
-fn write(web: &Web, day: i64) {
+fn write(server: &Server, day: i64) {
     for part in 0..5 {
         let line = |row| {
             format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + day * DAY + part * 1000 + row)
         };
-        web.write_lines((0..1000).map(line).collect::<String>());
+        server.write_lines((0..1000).map(line).collect::<String>());
     }
 }
 
@@ -45,22 +45,22 @@ fn record(dir: &Path, archive: Option<&Path>) {
         ..Default::default()
     });
     store.close().unwrap();
-    let web = Web::serve(dir);
-    write(&web, 0);
-    web.stop();
-    say(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).succeeds();
-    let web = match archive {
+    let server = Server::serve(dir);
+    write(&server, 0);
+    server.stop();
+    cli(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).succeeds();
+    let server = match archive {
         Some(archive) => {
-            say(&["tier", "-d", text(dir), "--to", text(archive), "--older", "1d"]).succeeds();
-            Web::serve(dir)
+            cli(&["tier", "-d", text(dir), "--to", text(archive), "--older", "1d"]).succeeds();
+            Server::serve(dir)
         }
         None => {
             let cluster = free_address();
-            Web::serve_with(dir, &["--http", "127.0.0.1:0", "--cluster", &cluster])
+            Server::serve_with(dir, &["--http", "127.0.0.1:0", "--cluster", &cluster])
         }
     };
-    until("it accepts writes", || web.call("POST /write", &[], "first v=1").0 == 204);
-    write(&web, 1);
+    until("it accepts writes", || server.call("POST /write", &[], "first v=1").0 == 204);
+    write(&server, 1);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn flip_each_file(has_tier: bool, expected_kinds: &[&str]) {
     let [whole, archive, damaged] =
         ["whole", "archive", "damaged"].map(|it| scratch.path().join(it));
     record(&whole, has_tier.then_some(&archive));
-    say(&["verify", text(&whole)]).succeeds();
+    cli(&["verify", text(&whole)]).succeeds();
     let (mut kinds, mut missed) = (BTreeSet::new(), Vec::new());
     for file in files(&whole) {
         let name = file.strip_prefix(&whole).unwrap();
@@ -97,8 +97,8 @@ fn flip_each_file(has_tier: bool, expected_kinds: &[&str]) {
         } else {
             flip(&damaged.join(name));
         }
-        let said = tidewire_tests::tidewire(&["verify", text(&damaged)]).output().unwrap();
-        if said.status.code() != Some(1) {
+        let output = tidewire_tests::tidewire(&["verify", text(&damaged)]).output().unwrap();
+        if output.status.code() != Some(1) {
             missed.push(name.to_owned());
         }
         kinds.insert(text(name).split('/').next().unwrap().to_owned());
@@ -113,27 +113,31 @@ fn flip_each_file(has_tier: bool, expected_kinds: &[&str]) {
 #[test]
 fn the_scrub_shows_damage_and_every_language_reports_it() {
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve(dir.path());
-    write(&web, 0);
-    web.stop();
+    let server = Server::serve(dir.path());
+    write(&server, 0);
+    server.stop();
     flip(&files(&dir.path().join("parts"))[0]);
-    let web = Web::serve(dir.path());
-    let health = || serde_json::from_str::<Value>(&web.call("GET /health", &[], "").1).unwrap();
+    let server = Server::serve(dir.path());
+    let health = || serde_json::from_str::<Value>(&server.call("GET /health", &[], "").1).unwrap();
     until("the scrub finds it", || health()["status"] == "warn");
     assert!(
-        web.call("GET /metrics", &[], "").1.replace("{}", "").contains("tidewire_damaged_files 1")
+        server
+            .call("GET /metrics", &[], "")
+            .1
+            .replace("{}", "")
+            .contains("tidewire_damaged_files 1")
     );
     let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> map(fn: (r) => ({r with _value: r._value * 2.0}))"#;
     // SQL returns the undamaged rows, and reports the damage in a header.
-    let sql = format!("http://{}/api/v1/sql", web.http);
+    let sql = format!("http://{}/api/v1/sql", server.http);
     let mut curl = Command::new("curl");
     curl.args(["-si", &sql, "-d", "SELECT sum(v * v) FROM pump"]);
-    let answers = [
+    let responses = [
         (200, CommandOutput::of(&mut curl).succeeds().out),
-        web.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),
-        web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], flux),
+        server.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),
+        server.call("POST /api/v2/query", &["content-type: application/vnd.flux"], flux),
     ];
-    for (status, answer) in answers {
-        assert!(answer.contains("damage"), "{status} {answer:.500}");
+    for (status, response) in responses {
+        assert!(response.contains("damage"), "{status} {response:.500}");
     }
 }

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, Namespace, Peer, binary, say, text, tidewire};
+use tidewire_tests::{Child, Namespace, Peer, binary, cli, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
 
 /// Graphs share the demo's two DDS domains, so they run one at a time. The lock is held until the file is dropped.
-fn turn() -> std::fs::File {
+fn lock_demo() -> std::fs::File {
     let file = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
     file.lock().unwrap();
     file
@@ -33,7 +33,7 @@ fn report(mut run: Child, limit: Duration) -> (Value, bool) {
     (report, run.wait(Duration::from_secs(10)).success())
 }
 
-fn assert_balanced(report: &Value) -> u64 {
+fn assert_counts_match(report: &Value) -> u64 {
     let topics = report["topics"].as_array().expect("topics");
     assert!(topics.len() >= 7, "{report}");
     topics
@@ -68,12 +68,12 @@ fn residue() -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_books_balance_to_the_sample() {
-    let _turn = turn();
+fn sample_counts_match_exactly() {
+    let _lock = lock_demo();
     let scratch = tempfile::tempdir().unwrap();
     let run = up(scratch.path(), &["--for", "20s"]);
     let (report, ok) = report(run, Duration::from_secs(120));
-    let total = assert_balanced(&report);
+    let total = assert_counts_match(&report);
     assert!(ok, "{report}");
     let rate = report["samples_per_s"].as_f64().expect("samples_per_s");
     // The rate depends on the machine, but far fewer samples would mean a stalled source.
@@ -86,7 +86,7 @@ fn the_books_balance_to_the_sample() {
 
 #[test]
 fn an_interrupt_ends_the_graph_cleanly_and_leaves_nothing_behind() {
-    let _turn = turn();
+    let _lock = lock_demo();
     let before = residue();
     let scratch = tempfile::tempdir().unwrap();
     let run = up(scratch.path(), &["--for", "0"]);
@@ -94,7 +94,7 @@ fn an_interrupt_ends_the_graph_cleanly_and_leaves_nothing_behind() {
     assert!(residue().len() > before.len(), "the demo is not in {DOMAINS:?}");
     run.signal(libc::SIGINT);
     let (report, ok) = report(run, Duration::from_secs(60));
-    assert_balanced(&report);
+    assert_counts_match(&report);
     assert!(ok, "{report}");
     let left: Vec<_> = residue().into_iter().filter(|path| !before.contains(path)).collect();
     assert!(left.is_empty(), "left behind: {left:?}");
@@ -141,16 +141,16 @@ fn recorder_of(dir: &Path) -> rustix::process::Pid {
             let line = std::fs::read(entry.path().join("cmdline")).ok()?;
             let line = String::from_utf8_lossy(&line).into_owned();
             let environment = std::fs::read(entry.path().join("environ")).unwrap_or_default();
-            let told = line.contains(&name)
+            let is_named = line.contains(&name)
                 || String::from_utf8_lossy(&environment).contains(&format!("={name}"));
-            (line.contains("record") && told).then(|| rustix::process::Pid::from_raw(pid))?
+            (line.contains("record") && is_named).then(|| rustix::process::Pid::from_raw(pid))?
         })
         .expect("a recorder process that writes there")
 }
 
 #[test]
-fn a_killed_recorder_comes_back_and_loses_nothing_it_acknowledged() {
-    let _turn = turn();
+fn a_killed_recorder_restarts_and_loses_nothing_it_acknowledged() {
+    let _lock = lock_demo();
     let scratch = tempfile::tempdir().unwrap();
     let run = up(scratch.path(), &["--for", "20s"]);
     let dir = wait_for_samples(scratch.path());
@@ -158,7 +158,7 @@ fn a_killed_recorder_comes_back_and_loses_nothing_it_acknowledged() {
     let before = samples(&dir);
     rustix::process::kill_process(victim, rustix::process::Signal::KILL).unwrap();
     let (report, _) = report(run, Duration::from_secs(120));
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
     let after = samples(&dir);
     assert!(after > before + 5_000, "recording continued: {before} before, {after} at the end");
     // What was seen on disk before the kill is still there: the recording only grew, and what the
@@ -175,11 +175,11 @@ fn a_killed_recorder_comes_back_and_loses_nothing_it_acknowledged() {
 }
 
 #[test]
-fn a_newcomer_finds_the_pump_that_broke() {
+fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     if Peer::program("chromium").is_none() {
         return;
     }
-    let _turn = turn();
+    let _lock = lock_demo();
     let scratch = tempfile::tempdir().unwrap();
     let out = text(scratch.path());
     let demo = Child::spawn(&mut tidewire(&["demo", "--for", "0", "-o", out, "view:=false"]));
@@ -200,8 +200,8 @@ fn a_newcomer_finds_the_pump_that_broke() {
 }
 
 #[test]
-fn the_demo_sends_nothing_to_the_network_unless_told() {
-    let _turn = turn();
+fn the_demo_sends_nothing_to_the_network_by_default() {
+    let _lock = lock_demo();
     let Some(host) = Namespace::new() else { return };
     let neighbour = host.neighbour("10.78.1");
     let run = |options: &[&str]| {
@@ -209,8 +209,8 @@ fn the_demo_sends_nothing_to_the_network_unless_told() {
         let mut demo = host.command(binary());
         demo.args(["demo", "--json", "--for", "1s", "-o"]).arg(dir.path().join("run"));
         demo.arg(format!("target:=save:{}", text(&dir.path().join("view.rrd")))).args(options);
-        let (report, is_fine) = report(Child::spawn(&mut demo), Duration::from_secs(120));
-        assert!(is_fine, "{report}");
+        let (report, succeeded) = report(Child::spawn(&mut demo), Duration::from_secs(120));
+        assert!(succeeded, "{report}");
         neighbour.received("eth0")
     };
     assert_eq!(run(&[]), 0);

@@ -11,7 +11,7 @@ use tidewire_bus::{Guid, Participant, Transports};
 use tidewire_qos::Qos;
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Datagrams, Launched, SmallDisk, TIMEOUT, memory_kib, rtps_ports, say, text, tidewire,
+    Child, Datagrams, Launched, SmallDisk, TIMEOUT, cli, memory_kib, rtps_ports, text, tidewire,
     until,
 };
 use tidewire_types::sensor::Temperature;
@@ -87,7 +87,7 @@ impl Flood {
         Self { socket, ports: rtps_ports(domain, 4), datagrams, sent: 0 }
     }
 
-    fn throw(&mut self, count: usize) {
+    fn send(&mut self, count: usize) {
         for datagram in self.datagrams.by_ref().take(count) {
             for (i, port) in self.ports.iter().enumerate() {
                 self.sent +=
@@ -102,17 +102,17 @@ impl Flood {
 }
 
 #[test]
-fn malformed_datagrams_disturb_nobody() {
-    shell_a_recorder(Datagrams::new(2026));
+fn malformed_datagrams_disturb_no_participant() {
+    record_under_flood(Datagrams::new(2026));
 }
 
 #[test]
-fn fragments_of_absurd_samples_disturb_nobody() {
-    shell_a_recorder(Datagrams::fragments(2026));
+fn fragments_of_oversized_samples_disturb_no_participant() {
+    record_under_flood(Datagrams::fragments(2026));
 }
 
 /// Records while every participant of the domain is flooded with datagrams.
-fn shell_a_recorder(datagrams: Datagrams) {
+fn record_under_flood(datagrams: Datagrams) {
     const ROUNDS: u32 = 40;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
@@ -129,10 +129,10 @@ fn shell_a_recorder(datagrams: Datagrams) {
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     await_samples(&dir, "vibration", 100);
 
-    let datagrams = datagrams.in_the_name_of(outsider.guid_prefix());
+    let datagrams = datagrams.with_guid_prefix(outsider.guid_prefix());
     let mut flood = Flood::new(domain, datagrams);
     for round in 0..ROUNDS {
-        flood.throw(100);
+        flood.send(100);
         let celsius = f64::from(round);
         writer.write(&Temperature { point: "elsewhere/boiler".into(), celsius }).unwrap();
     }
@@ -143,7 +143,7 @@ fn shell_a_recorder(datagrams: Datagrams) {
     await_samples(&dir, "outside", u64::from(ROUNDS));
     // A late joiner discovers everything too, though perhaps not in the first second.
     until("a late joiner finds both topics", || {
-        let list = say(&["topic", "list", "--json", "--domain", &number]).succeeds().json();
+        let list = cli(&["topic", "list", "--json", "--domain", &number]).succeeds().json();
         let topics = list.as_array().unwrap();
         let there = |name: &str| topics.iter().any(|t| t["topic"] == name && t["writers"] == 1);
         there("vibration") && there("outside")
@@ -151,15 +151,15 @@ fn shell_a_recorder(datagrams: Datagrams) {
     let memory = memory_kib(recorder.child.pid(), "VmHWM").unwrap() >> 10;
     assert!(memory < 1024, "the recorder took {memory} MiB");
     pump.finish();
-    let books: Value = serde_json::from_str(&recorder.finish()).unwrap();
-    assert_eq!(books["topics"]["outside"]["recorded"], ROUNDS);
-    assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
-    assert!(books["topics"]["vibration"]["lost"].is_null(), "{books}");
-    say(&["verify", text(&dir)]).succeeds();
+    let summary: Value = serde_json::from_str(&recorder.finish()).unwrap();
+    assert_eq!(summary["topics"]["outside"]["recorded"], ROUNDS);
+    assert_eq!(summary["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
+    assert!(summary["topics"]["vibration"]["lost"].is_null(), "{summary}");
+    cli(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
-fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
+fn a_full_disk_is_reported_and_recording_resumes_with_free_space() {
     let Some(disk) = SmallDisk::mount(160) else { return };
     let (dir, domain) = (disk.path().join("recording"), free_domain());
     let recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
@@ -171,16 +171,16 @@ fn a_full_disk_is_told_and_recording_goes_on_when_there_is_room() {
     let log = recorder.log();
     assert!(log.contains(text(&dir)) && log.contains("free some space"), "{log}");
     let safe = samples(&dir, "vibration");
-    say(&["verify", text(&dir)]).succeeds();
-    say(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
+    cli(&["query", "-d", text(&dir), "SELECT count(*) FROM vibration"]).succeeds();
 
     std::fs::remove_file(ballast).unwrap();
     await_samples(&dir, "vibration", safe + 1_000);
     pump.finish();
-    let books: Value = serde_json::from_str(&recorder.finish()).unwrap();
-    assert_eq!(books["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
-    assert_eq!(books["topics"]["vibration"]["received"], samples(&dir, "vibration"));
-    say(&["verify", text(&dir)]).succeeds();
+    let summary: Value = serde_json::from_str(&recorder.finish()).unwrap();
+    assert_eq!(summary["topics"]["vibration"]["recorded"], samples(&dir, "vibration"));
+    assert_eq!(summary["topics"]["vibration"]["received"], samples(&dir, "vibration"));
+    cli(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
@@ -199,18 +199,18 @@ fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
     assert!(last.contains(text(&dir)) && last.contains("disk is full"), "{log}");
     assert!(last.contains("free some space"), "no remedy: {log}");
     pump.interrupt();
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe, "{} of {safe}", samples(&dir, "vibration"));
     // With free space again, the recording continues.
     std::fs::remove_file(ballast).unwrap();
-    say(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &domain.to_string()])
+    cli(&["record", "-o", text(&dir), "--for", "100ms", "--domain", &domain.to_string()])
         .succeeds();
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
     assert!(samples(&dir, "vibration") >= safe);
 }
 
 #[test]
-fn a_disk_that_is_too_small_from_the_start_is_told_at_once() {
+fn a_disk_that_is_too_small_from_the_start_is_reported_at_once() {
     let Some(disk) = SmallDisk::mount(24) else { return };
     let (dir, domain) = (disk.path().join("recording"), free_domain());
     let mut recorder = Logged::start(&["record", "-o", text(&dir)], domain);
@@ -220,7 +220,7 @@ fn a_disk_that_is_too_small_from_the_start_is_told_at_once() {
     until("samples wait", || recorder.log().contains("recording waits"));
     assert_eq!(recorder.interrupt(), Some(1), "{}", recorder.log());
     pump.interrupt();
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
 }
 
 #[test]
@@ -237,13 +237,13 @@ fn killed_recorders_leave_everything_they_acknowledged() {
         // Somewhere between a few commits and a sealed block or two.
         let enough = 200 + rand::random_range(0..2500);
         let recorded = |topic: &Value| topic["recorded"].as_u64().unwrap_or(0);
-        let told = recorder.hear("stats", |it| recorded(&it["topics"]["vibration"]) >= enough);
+        let stats = recorder.receive("stats", |it| recorded(&it["topics"]["vibration"]) >= enough);
         recorder.child.signal(libc::SIGKILL);
         recorder.child.wait(TIMEOUT);
-        for (topic, counts) in told["topics"].as_object().unwrap() {
+        for (topic, counts) in stats["topics"].as_object().unwrap() {
             *promised.entry(topic.clone()).or_default() += recorded(counts);
         }
-        say(&["verify", text(&dir)]).succeeds();
+        cli(&["verify", text(&dir)]).succeeds();
         for (topic, count) in &promised {
             let found = samples(&dir, topic);
             assert!(

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, Web, query, root, say, text, tidewire, until};
+use tidewire_tests::{Child, Server, cli, query, root, text, tidewire, until};
 
 /// Query and result file for each topic of the recording of format 1.
 const FORMAT_1: [(&str, &str); 3] = [
@@ -18,8 +18,8 @@ const FORMAT_1: [(&str, &str); 3] = [
 ];
 
 fn unpack(archive: &str, to: &Path) {
-    let packed = std::fs::read(root().join("tests/formats").join(archive)).unwrap();
-    let plain = zstd::decode_all(&packed[..]).unwrap();
+    let compressed = std::fs::read(root().join("tests/formats").join(archive)).unwrap();
+    let plain = zstd::decode_all(&compressed[..]).unwrap();
     let mut tar = Command::new("tar")
         .args(["-x", "-C", text(to)])
         .stdin(Stdio::piped())
@@ -34,12 +34,12 @@ fn json(path: PathBuf) -> Value {
 }
 
 /// Compares a query's rows with the stored result, except for columns added since and those in `but`.
-fn same_rows(dir: &Path, sql: &str, answer: &Value, but: &[&str]) {
+fn same_rows(dir: &Path, sql: &str, expected: &Value, but: &[&str]) {
     let found = query(dir, sql);
-    let (found, answer) = (found.as_array().unwrap(), answer.as_array().unwrap());
-    assert_eq!(found.len(), answer.len(), "{sql}");
-    for (row, (found, answer)) in found.iter().zip(answer).enumerate() {
-        for (column, value) in answer.as_object().unwrap() {
+    let (found, expected) = (found.as_array().unwrap(), expected.as_array().unwrap());
+    assert_eq!(found.len(), expected.len(), "{sql}");
+    for (row, (found, expected)) in found.iter().zip(expected).enumerate() {
+        for (column, value) in expected.as_object().unwrap() {
             if !but.contains(&column.as_str()) {
                 assert_eq!(&found[column], value, "{column} of row {row}: {sql}");
             }
@@ -52,21 +52,21 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
     let scratch = tempfile::tempdir().unwrap();
     unpack("1/mixed.tar.zst", scratch.path());
     let dir = scratch.path().join("format-1/mixed");
-    let answers = scratch.path().join("format-1/answers");
-    for (sql, answer) in FORMAT_1 {
-        same_rows(&dir, sql, &json(answers.join(answer)), &[]);
+    let results = scratch.path().join("format-1/answers");
+    for (sql, expected) in FORMAT_1 {
+        same_rows(&dir, sql, &json(results.join(expected)), &[]);
     }
-    let info = say(&["info", text(&dir), "--json"]).succeeds().json();
-    let told = json(answers.join("info-rec.json"));
-    for (found, told) in
-        info["topics"].as_array().unwrap().iter().zip(told["topics"].as_array().unwrap())
+    let info = cli(&["info", text(&dir), "--json"]).succeeds().json();
+    let stored = json(results.join("info-rec.json"));
+    for (found, stored) in
+        info["topics"].as_array().unwrap().iter().zip(stored["topics"].as_array().unwrap())
     {
-        for (field, value) in told.as_object().unwrap() {
-            assert_eq!(&found[field], value, "{field} of {}", told["topic"]);
+        for (field, value) in stored.as_object().unwrap() {
+            assert_eq!(&found[field], value, "{field} of {}", stored["topic"]);
         }
     }
     assert_eq!(info["topics"].as_array().unwrap().len(), 3);
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
 
     let (again, domain) = (scratch.path().join("again"), free_domain().to_string());
     let mut recorder =
@@ -74,7 +74,7 @@ fn a_recording_of_format_1_is_read_and_played_whole() {
     let fast = ["--rate", "inf", "--keep-timestamps", "--wait", "20"];
     let play = [&["replay", text(&dir), "--json", "--domain", &domain][..], &fast].concat();
     let written = samples(&dir);
-    assert_eq!(say(&play).succeeds().json()["samples"], written.len());
+    assert_eq!(cli(&play).succeeds().json()["samples"], written.len());
     until("all is recorded again", || again.exists() && samples(&again).len() >= written.len());
     recorder.stop(libc::SIGINT);
     assert!(samples(&again) == written, "the bytes, keys and times that were played");
@@ -106,9 +106,9 @@ fn a_recording_of_format_1_is_continued() {
     // Copies leave out empty folders.
     std::fs::remove_dir(dir.join("journal")).unwrap();
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
-    for (sql, answer) in FORMAT_1 {
-        same_rows(&dir, sql, &json(scratch.path().join("format-1/answers").join(answer)), &[]);
+    cli(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
+    for (sql, expected) in FORMAT_1 {
+        same_rows(&dir, sql, &json(scratch.path().join("format-1/answers").join(expected)), &[]);
     }
 }
 
@@ -128,23 +128,23 @@ fn a_recording_of_format_2_is_read_and_continued() {
     let scratch = tempfile::tempdir().unwrap();
     unpack("2/mixed.tar.zst", scratch.path());
     let dir = scratch.path().join("format-2/mixed");
-    let answers = scratch.path().join("format-2/answers");
+    let results = scratch.path().join("format-2/answers");
     let same = || {
-        for (sql, answer) in FORMAT_2 {
-            same_rows(&dir, sql, &json(answers.join(answer)), &[]);
+        for (sql, expected) in FORMAT_2 {
+            same_rows(&dir, sql, &json(results.join(expected)), &[]);
         }
     };
     same();
-    let mut info = say(&["info", text(&dir), "--json"]).succeeds().json();
+    let mut info = cli(&["info", text(&dir), "--json"]).succeeds().json();
     for table in info["tables"].as_array_mut().unwrap() {
         // Later releases added this field.
         table.as_object_mut().unwrap().remove("name").unwrap();
     }
-    let told = json(answers.join("info.json"));
-    assert_eq!((&info["topics"], &info["tables"]), (&told["topics"], &told["tables"]));
-    say(&["verify", text(&dir)]).succeeds();
+    let stored = json(results.join("info.json"));
+    assert_eq!((&info["topics"], &info["tables"]), (&stored["topics"], &stored["tables"]));
+    cli(&["verify", text(&dir)]).succeeds();
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
+    cli(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
     same();
 }
 
@@ -163,24 +163,24 @@ fn recordings_of_format_3_are_read_and_continued() {
     unpack("3/mixed.tar.zst", scratch.path());
     let of = |name: &str| scratch.path().join("format-3").join(name);
     for dir in [of("kept"), of("lent")] {
-        say(&["verify", text(&dir)]).succeeds();
+        cli(&["verify", text(&dir)]).succeeds();
         let domain = free_domain().to_string();
-        say(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
+        cli(&["record", "-o", text(&dir), "--for", "200ms", "--domain", &domain]).succeeds();
     }
-    for (sql, answer) in FORMAT_3 {
-        same_rows(&of("kept"), sql, &json(of("answers").join(answer)), &[]);
+    for (sql, expected) in FORMAT_3 {
+        same_rows(&of("kept"), sql, &json(of("answers").join(expected)), &[]);
         // The error names the volumes that are on other recorders.
-        let lent = say(&["query", "-d", text(&of("lent")), "--format", "json", sql]).fails(1);
+        let lent = cli(&["query", "-d", text(&of("lent")), "--format", "json", sql]).fails(1);
         lent.stderr_contains(&["2023-11-14T22:13:20Z", "on other recorders of the cluster"]);
     }
-    let info = say(&["info", text(&of("kept")), "--json"]).succeeds().json();
-    let told = json(of("answers").join("info.json"));
-    assert_eq!((&info["topics"], &info["tables"]), (&told["topics"], &told["tables"]));
+    let info = cli(&["info", text(&of("kept")), "--json"]).succeeds().json();
+    let stored = json(of("answers").join("info.json"));
+    assert_eq!((&info["topics"], &info["tables"]), (&stored["topics"], &stored["tables"]));
     // As if there were samples alone.
     let volumes = of("lent").join("volumes.json");
     let known = std::fs::read_to_string(&volumes).unwrap();
     std::fs::write(&volumes, known.replace("\"rows\":600", "\"rows\":0")).unwrap();
-    say(&["info", text(&of("lent"))]).fails_with(1, &["on other recorders of the cluster"]);
+    cli(&["info", text(&of("lent"))]).fails_with(1, &["on other recorders of the cluster"]);
 }
 
 #[test]
@@ -188,11 +188,12 @@ fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay(
     let scratch = tempfile::tempdir().unwrap();
     unpack("2/rollups.tar.zst", scratch.path());
     let (dir, query) = (scratch.path().join("rollups"), "SELECT max(v), sum(v) FROM m");
-    let before = say(&["query", "-d", text(&dir), "--format", "csv", query]).succeeds().out;
+    let before = cli(&["query", "-d", text(&dir), "--format", "csv", query]).succeeds().out;
     assert_eq!(before.lines().last(), Some("1,192"));
     // Rows that are about to expire are compared, too.
-    let web = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--rollup", "1h", "--keep", "m=1d"]);
+    let server =
+        Server::serve_with(&dir, &["--http", "127.0.0.1:0", "--rollup", "1h", "--keep", "m=1d"]);
     let rollup = r#"SELECT max(max_v), count(*) FROM "tidewire.rollup_1h.m""#;
-    until("the rollup is built again", || web.sql(rollup) == "1,48");
-    assert_eq!(web.sql(query), "1,192");
+    until("the rollup is built again", || server.sql(rollup) == "1,48");
+    assert_eq!(server.sql(query), "1,192");
 }

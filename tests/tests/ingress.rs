@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{Child, CommandOutput, free_port, root, say, text, tidewire, until};
+use tidewire_tests::{Child, CommandOutput, cli, free_port, root, text, tidewire, until};
 
 /// A recorder and an ingress, as two processes on a domain of their own.
 struct Site {
@@ -25,11 +25,11 @@ impl Site {
         let domain = tidewire_bus::testing::free_domain().to_string();
         let at = |name: &str| dir.path().join(name);
         let recording = at("recording");
-        let mut record = tidewire(&["record", "--json", "--name", "keeper", "--domain", &domain]);
+        let mut record = tidewire(&["record", "--json", "--name", "recorder", "--domain", &domain]);
         let recorder = Child::spawn(record.arg("-o").arg(&recording));
         let udp = free_port();
         let mut ingress =
-            tidewire(&["ingress", "--json", "--wait-for", "keeper", "--domain", &domain]);
+            tidewire(&["ingress", "--json", "--wait-for", "recorder", "--domain", &domain]);
         ingress.args(["--listen", &format!("unix://{}", at("frames").display())]);
         ingress.args(["--listen", &format!("line+unix://{}", at("lines").display())]);
         ingress.args(["--listen", &format!("udp://127.0.0.1:{udp}")]);
@@ -44,8 +44,8 @@ impl Site {
 
     fn count(&self, sql: &str) -> Option<u64> {
         let recording = self.at("recording");
-        let said = say(&["query", "-d", text(&recording), "--json", sql]);
-        (said.code == Some(0)).then(|| said.json()[0]["n"].as_u64())?
+        let printed = cli(&["query", "-d", text(&recording), "--json", sql]);
+        (printed.code == Some(0)).then(|| printed.json()[0]["n"].as_u64())?
     }
 
     /// Stops both; what the ingress counted.
@@ -73,16 +73,20 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
     let site = Site::new();
     let (socket, script) = (site.at("frames"), site.at("client.py"));
     write(&script, &example("python"));
-    let said = CommandOutput::of(Command::new("python3").arg(&script).arg(&socket)).succeeds();
-    assert_eq!(said.out.lines().filter(|line| line.ends_with("written")).count(), 10, "{said}");
+    let printed = CommandOutput::of(Command::new("python3").arg(&script).arg(&socket)).succeeds();
+    assert_eq!(
+        printed.out.lines().filter(|line| line.ends_with("written")).count(),
+        10,
+        "{printed}"
+    );
 
     let (source, program) = (site.at("client.c"), site.at("client"));
     write(&source, &example("c"));
     let mut compiler = Command::new("cc");
     compiler.args(["-Wall", "-Wextra", "-Werror", "-o"]).arg(&program).arg(&source);
     CommandOutput::of(&mut compiler).succeeds();
-    let said = CommandOutput::of(Command::new(&program).arg(&socket)).succeeds();
-    assert!(said.err.is_empty(), "nothing to complain about: {said}");
+    let printed = CommandOutput::of(Command::new(&program).arg(&socket)).succeeds();
+    assert!(printed.err.is_empty(), "nothing to complain about: {printed}");
 
     let mut lines = UnixStream::connect(site.at("lines")).unwrap();
     for i in 0..20 {
@@ -90,9 +94,9 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
             .unwrap();
     }
     lines.shutdown(std::net::Shutdown::Write).unwrap();
-    let mut said = String::new();
-    std::io::Read::read_to_string(&mut lines, &mut said).unwrap();
-    assert_eq!(said, "");
+    let mut printed = String::new();
+    std::io::Read::read_to_string(&mut lines, &mut printed).unwrap();
+    assert_eq!(printed, "");
 
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let payload = [b"\0\x01\0\0\x05\0\0\0kiln\0", &[0; 7][..], &50.0_f64.to_le_bytes()].concat();
@@ -133,7 +137,7 @@ fn the_documented_clients_and_lines_and_datagrams_are_recorded() {
 
 /// Under the launcher, the sample counts match from the first sample on.
 #[test]
-fn a_launched_ingress_balances_its_books() {
+fn the_sample_counts_of_a_launched_ingress_match() {
     let dir = tempfile::tempdir().unwrap();
     let domain = tidewire_bus::testing::free_domain();
     let (file, socket) = (dir.path().join("plant.yaml"), dir.path().join("in.sock"));
@@ -148,8 +152,8 @@ fn a_launched_ingress_balances_its_books() {
         &file,
         &format!(
             "sites: {{plant: {{domain: {domain}, namespace: north}}}}\nnodes:\n  \
-               keeper: {{kind: record, site: plant}}\n  \
-               intake:\n    kind: ingress\n    site: plant\n    needs: keeper\n    \
+               recorder: {{kind: record, site: plant}}\n  \
+               intake:\n    kind: ingress\n    site: plant\n    needs: recorder\n    \
                  params: {{listen: [\"line+unix://{}\"]}}\n  \
                client:\n    run: [sh, -c, {client:?}]\n    site: plant\n    needs: intake\n",
             socket.display()
@@ -157,21 +161,21 @@ fn a_launched_ingress_balances_its_books() {
     );
     let output = dir.path().join("run");
     let file = text(&file);
-    say(&["check", file]).succeeds();
-    let said = say(&["up", file, "--for", "6s", "--json", "-o", text(&output)]).succeeds();
-    let last = said.out.lines().last().unwrap_or_default();
-    let books: Value =
-        serde_json::from_str(last).or_else(|_| serde_json::from_str(&said.out)).unwrap();
-    let topics = books["topics"].as_array().unwrap();
+    cli(&["check", file]).succeeds();
+    let printed = cli(&["up", file, "--for", "6s", "--json", "-o", text(&output)]).succeeds();
+    let last = printed.out.lines().last().unwrap_or_default();
+    let summary: Value =
+        serde_json::from_str(last).or_else(|_| serde_json::from_str(&printed.out)).unwrap();
+    let topics = summary["topics"].as_array().unwrap();
     let level =
         topics.iter().find(|topic| topic["topic"] == "north/level").expect("under its namespace");
     for column in ["written", "received", "recorded", "queried"] {
-        assert_eq!(level[column], 500, "{said}");
+        assert_eq!(level[column], 500, "{printed}");
     }
 }
 
 #[test]
-fn wrong_usage_is_told_before_anything_starts() {
+fn usage_errors_are_reported_before_anything_starts() {
     for (args, words) in [
         (
             &["--listen", "tcp://1.2.3.4:5"][..],
@@ -182,28 +186,28 @@ fn wrong_usage_is_told_before_anything_starts() {
         (&["--listen", "udp://127.0.0.1:0", "--source", "lan"], &["sources", "10.1.0.0/16"]),
         (&[], &["--listen"]),
     ] {
-        say(&[&["ingress"], args].concat()).fails_with(2, words);
+        cli(&[&["ingress"], args].concat()).fails_with(2, words);
     }
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let at = format!("udp://{}", taken.local_addr().unwrap());
     let domain = tidewire_bus::testing::free_domain().to_string();
-    say(&["ingress", "--domain", &domain, "--listen", &at]).fails_with(1, &[&at[6..], "port free"]);
+    cli(&["ingress", "--domain", &domain, "--listen", &at]).fails_with(1, &[&at[6..], "port free"]);
     let args = ["ingress", "--domain", &domain, "--listen", "unix:///no/such/folder/in.sock"];
-    say(&args).fails_with(1, &["/no/such/folder/in.sock", "does the folder exist"]);
+    cli(&args).fails_with(1, &["/no/such/folder/in.sock", "does the folder exist"]);
 }
 
 #[test]
-fn every_way_of_udp_is_measured_beside_blocking_recv() {
-    let said = say(&["bench", "ingress", "--json"]);
-    if said.code != Some(0) && said.err.contains("it takes root") {
-        tidewire_skip::skip!("{}", said.err);
+fn every_udp_receive_path_is_benchmarked_against_blocking_recv() {
+    let printed = cli(&["bench", "ingress", "--json"]);
+    if printed.code != Some(0) && printed.err.contains("it takes root") {
+        tidewire_skip::skip!("{}", printed.err);
         return;
     }
     let mut names = Vec::new();
-    for figure in said.succeeds().json_lines() {
-        assert_eq!(figure["peer"], "blocking recv", "{figure}");
-        assert!(figure["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{figure}");
-        names.push(figure["name"].as_str().unwrap().to_owned());
+    for metric in printed.succeeds().json_lines() {
+        assert_eq!(metric["peer"], "blocking recv", "{metric}");
+        assert!(metric["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{metric}");
+        names.push(metric["name"].as_str().unwrap().to_owned());
     }
     // AF_XDP may not work here; ordinary sockets do.
     let busy = names.iter().filter(|name| name.ends_with("busy-poll recvmmsg")).count();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::interop::tools::{self, record};
-use tidewire_tests::{Child, Peer, TIMEOUT, query, root, say, text, tidewire, until};
+use tidewire_tests::{Child, Peer, TIMEOUT, cli, query, root, text, tidewire, until};
 
 const COUNT: usize = 200;
 
@@ -44,7 +44,7 @@ fn replay_to_cyclone(ty: &str, topic: &str, dir: &Path) -> Vec<String> {
     let subscriber = Peer::cyclone("sub", number, topic, ty, COUNT);
     subscriber.event("ready", TIMEOUT);
     let domain = number.to_string();
-    say(&["replay", text(dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
+    cli(&["replay", text(dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
     payloads(&subscriber, "received")
 }
 
@@ -74,7 +74,7 @@ fn round_trip(ty: &str, topic: &str, types: Option<&Path>, key: impl Fn(&str) ->
     let kept: Vec<String> = recorded(&dir, topic).into_iter().take(COUNT).collect();
     let wire: Vec<String> = sent.iter().map(|sample| padded(sample)).collect();
     assert_eq!(by_instance(&kept, &key), by_instance(&wire, &key), "recorded bytes differ");
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
     let played = replay_to_cyclone(ty, topic, &dir);
     assert_eq!(by_instance(&played, &key), by_instance(&sent, &key), "replayed bytes differ");
 }
@@ -123,7 +123,7 @@ fn topic_tools_see_a_foreign_topic() {
     let data = &first["value"];
     assert!(data["line"].as_str().is_some_and(|line| line.starts_with("line-")), "{first}");
 
-    let listed = say(&["topic", "list", "--json", "--domain", &number]).succeeds().out;
+    let listed = cli(&["topic", "list", "--json", "--domain", &number]).succeeds().out;
     assert!(listed.contains("works/valve"), "{listed}");
     assert!(listed.contains("works::Valve"), "{listed}");
 }

@@ -68,8 +68,8 @@ fn mutable_types_change_on_either_side() {
 }
 
 #[test]
-fn the_tools_serve_their_topics() {
-    interop::the_tools_serve_their_topics(Cyclone010, "Cyclone DDS");
+fn the_tools_list_and_echo_their_topics() {
+    interop::the_tools_list_and_echo_their_topics(Cyclone010, "Cyclone DDS");
 }
 
 #[test]
@@ -84,6 +84,6 @@ fn a_ros_talker_is_understood() {
 }
 
 #[test]
-fn we_talk_to_a_ros_listener() {
-    interop::we_talk_to_a_ros_listener(Cyclone010);
+fn a_ros_listener_receives_our_samples() {
+    interop::a_ros_listener_receives_our_samples(Cyclone010);
 }

@@ -17,12 +17,12 @@ fn samples_without_key_go_both_ways() {
 #[test]
 fn large_samples_go_both_ways() {
     // Fragments it loses are repaired 2 KB at a time by RustDDS, so from us just one.
-    interop::to_and_fro(FastDds, "Frame", Load::large(4, 4 << 20), Load::large(1, 4 << 20));
+    interop::both_ways_with(FastDds, "Frame", Load::large(4, 4 << 20), Load::large(1, 4 << 20));
 }
 
 #[test]
 fn large_keyed_samples_go_both_ways() {
-    interop::to_and_fro(FastDds, "View", Load::large(6, 4 << 20), Load::large(1, 4 << 20));
+    interop::both_ways_with(FastDds, "View", Load::large(6, 4 << 20), Load::large(1, 4 << 20));
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn types_may_have_grown_on_our_side() {
 }
 
 #[test]
-fn the_tools_serve_their_topics() {
-    interop::the_tools_serve_their_topics(FastDds, "Fast DDS");
+fn the_tools_list_and_echo_their_topics() {
+    interop::the_tools_list_and_echo_their_topics(FastDds, "Fast DDS");
 }
 
 #[test]
@@ -74,6 +74,6 @@ fn a_ros_talker_is_understood() {
 }
 
 #[test]
-fn we_talk_to_a_ros_listener() {
-    interop::we_talk_to_a_ros_listener(FastDds);
+fn a_ros_listener_receives_our_samples() {
+    interop::a_ros_listener_receives_our_samples(FastDds);
 }

@@ -9,24 +9,24 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
-use tidewire_tests::{CommandOutput, End, Web, env_number, memory_kib, say, text};
+use tidewire_tests::{CommandOutput, Server, StopOnDrop, cli, env_number, memory_kib, text};
 
 /// The server is killed when it has more.
 const MAX_RESIDENT_KIB: u64 = 1 << 20;
 
 /// Runs `work` against a server with one row in `m`, which must survive it.
-fn capped(work: impl FnOnce(&Web)) {
+fn capped(work: impl FnOnce(&Server)) {
     capped_with(&[], work);
 }
 
-fn capped_with(options: &[&str], work: impl FnOnce(&Web)) {
+fn capped_with(options: &[&str], work: impl FnOnce(&Server)) {
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve_with(dir.path(), options);
-    web.write_lines("m,host=h9999 v=1 1");
-    let (pid, done) = (web.server.pid(), AtomicBool::new(false));
+    let server = Server::serve_with(dir.path(), options);
+    server.write_lines("m,host=h9999 v=1 1");
+    let (pid, done) = (server.process.pid(), AtomicBool::new(false));
     let peak = || memory_kib(pid, "VmHWM");
     std::thread::scope(|scope| {
-        let _end = End(&done);
+        let _end = StopOnDrop(&done);
         scope.spawn(|| {
             while !done.load(Ordering::Relaxed) {
                 if let Some(kib) = peak().filter(|kib| *kib > MAX_RESIDENT_KIB) {
@@ -36,26 +36,26 @@ fn capped_with(options: &[&str], work: impl FnOnce(&Web)) {
                 std::thread::sleep(Duration::from_millis(20));
             }
         });
-        work(&web);
+        work(&server);
     });
-    assert_eq!(web.sql("SELECT count(*) FROM m"), "1");
+    assert_eq!(server.sql("SELECT count(*) FROM m"), "1");
     assert!(peak().unwrap() <= MAX_RESIDENT_KIB);
 }
 
 /// Sends a query in one language, and returns the status and body of the response.
-type Language = fn(&Web, &str) -> (u16, String);
+type Language = fn(&Server, &str) -> (u16, String);
 
-fn sql(web: &Web, query: &str) -> (u16, String) {
-    web.call("POST /api/v1/sql", &[], query)
+fn sql(server: &Server, query: &str) -> (u16, String) {
+    server.call("POST /api/v1/sql", &[], query)
 }
 
-fn influxql(web: &Web, query: &str) -> (u16, String) {
+fn influxql(server: &Server, query: &str) -> (u16, String) {
     let body = serde_json::json!({ "query": query }).to_string();
-    web.call("POST /query", &["content-type: application/json"], body)
+    server.call("POST /query", &["content-type: application/json"], body)
 }
 
-fn flux(web: &Web, query: &str) -> (u16, String) {
-    web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], query)
+fn flux(server: &Server, query: &str) -> (u16, String) {
+    server.call("POST /api/v2/query", &["content-type: application/vnd.flux"], query)
 }
 
 const FROM: &str = r#"from(bucket: "tidewire") |> range(start: 0)"#;
@@ -69,31 +69,31 @@ fn nested(depth: usize, open: &str, core: &str, close: &str) -> String {
 }
 
 #[test]
-fn ten_thousand_ors_are_answered_in_every_language() {
+fn ten_thousand_ors_work_in_every_query_language() {
     let ors = joined(10_000, " OR ", |at| format!("host = 'h{at}'"));
-    capped(|web| {
+    capped(|server| {
         let flux_ors = joined(10_000, " or ", |at| format!("r.host == \"h{at}\""));
         let pairs = joined(10_000, " OR ", |at| format!("(host = 'h{at}' AND v > 0)"));
-        let answers = [
-            sql(web, &format!("SELECT * FROM m WHERE {ors}")),
-            sql(web, &format!("SELECT * FROM m WHERE {pairs}")),
-            influxql(web, &format!("SELECT * FROM m WHERE {ors}")),
-            flux(web, &format!("{FROM} |> filter(fn: (r) => {flux_ors})")),
+        let responses = [
+            sql(server, &format!("SELECT * FROM m WHERE {ors}")),
+            sql(server, &format!("SELECT * FROM m WHERE {pairs}")),
+            influxql(server, &format!("SELECT * FROM m WHERE {ors}")),
+            flux(server, &format!("{FROM} |> filter(fn: (r) => {flux_ors})")),
         ];
-        for (at, (status, answer)) in answers.iter().enumerate() {
-            assert!(*status == 200 && answer.contains("h9999"), "{at}: {status} {answer:.300}");
+        for (at, (status, response)) in responses.iter().enumerate() {
+            assert!(*status == 200 && response.contains("h9999"), "{at}: {status} {response:.300}");
         }
     });
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve(dir.path());
-    web.write_lines("m,host=h999 v=1 1");
+    let server = Server::serve(dir.path());
+    server.write_lines("m,host=h999 v=1 1");
     let query =
         format!("SELECT * FROM m WHERE {}", joined(5_000, " OR ", |at| format!("host = 'h{at}'")));
-    assert!(say(&["query", "-d", text(dir.path()), &query]).succeeds().out.contains("h999"));
+    assert!(cli(&["query", "-d", text(dir.path()), &query]).succeeds().out.contains("h999"));
 }
 
 #[test]
-fn past_each_limit_of_a_query_comes_an_error() {
+fn exceeding_each_query_limit_is_an_error() {
     let long = " ".repeat(1 << 20);
     let cases: Vec<(Language, String)> = vec![
         (sql, format!("SELECT{long}1")),
@@ -198,67 +198,69 @@ fn past_each_limit_of_a_query_comes_an_error() {
             ),
         ),
     ];
-    capped(|web| {
-        web.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
-        for (ask, query) in &cases {
+    capped(|server| {
+        server.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
+        for (send, query) in &cases {
             println!("{query:.80}");
-            let (status, answer) = ask(web, query);
+            let (status, response) = send(server, query);
             let is_refused =
-                (400..500).contains(&status) || status == 200 && answer.contains("\"error\"");
-            assert!(is_refused, "{query:.80}: {status} {answer:.300}");
+                (400..500).contains(&status) || status == 200 && response.contains("\"error\"");
+            assert!(is_refused, "{query:.80}: {status} {response:.300}");
         }
     });
 }
 
 #[test]
-fn past_each_limit_of_a_request_comes_an_error() {
-    capped(|web| {
+fn exceeding_each_request_limit_is_an_error() {
+    capped(|server| {
         let large = vec![b'a'; 80 << 20];
         for request in
             ["POST /write", "POST /ingest", "POST /api/v1/sql", "POST /api/v1/prom/write"]
         {
-            let (status, answer) = web.call(request, &["content-type: application/json"], &large);
-            assert!(matches!(status, 400 | 413 | 415), "{request}: {status} {answer:.300}");
+            let (status, response) =
+                server.call(request, &["content-type: application/json"], &large);
+            assert!(matches!(status, 400 | 413 | 415), "{request}: {status} {response:.300}");
         }
-        assert_eq!(web.call("POST /write?stream=true", &[], &large[..33 << 20]).0, 413);
+        assert_eq!(server.call("POST /write?stream=true", &[], &large[..33 << 20]).0, 413);
         let (fields, tags) = (
             joined(2_000, ",", |at| format!("f{at}=1")),
             joined(2_000, ",", |at| format!("t{at}=a")),
         );
-        assert_eq!(web.call("POST /write", &[], format!("wide {fields}")).0, 400);
-        assert_eq!(web.call("POST /write", &[], format!("wide,{tags} v=1")).0, 400);
+        assert_eq!(server.call("POST /write", &[], format!("wide {fields}")).0, 400);
+        assert_eq!(server.call("POST /write", &[], format!("wide,{tags} v=1")).0, 400);
         let long_key = format!("idempotency-key: {}", "k".repeat(201));
-        assert_eq!(web.call("POST /write", &[&long_key], "keyed v=1").0, 400);
+        assert_eq!(server.call("POST /write", &[&long_key], "keyed v=1").0, 400);
         let sparse = joined(20_000, "\n", |at| format!("sparse f{}=1 {at}", at % 1000));
-        assert_eq!(web.call("POST /write", &["idempotency-key: k"], sparse).0, 413);
+        assert_eq!(server.call("POST /write", &["idempotency-key: k"], sparse).0, 413);
         // Snappy that announces 4 GiB, and a remote read of 2 MiB.
-        assert_eq!(web.call("POST /api/v1/prom/write", &[], [255, 255, 255, 255, 15, 0]).0, 413);
+        assert_eq!(server.call("POST /api/v1/prom/write", &[], [255, 255, 255, 255, 15, 0]).0, 413);
         let literal = [&[128, 128, 128, 1, 252, 255, 255, 31, 0], &large[..2 << 20]].concat();
-        assert_eq!(web.call("POST /api/v1/prom/read", &[], literal).0, 413);
+        assert_eq!(server.call("POST /api/v1/prom/read", &[], literal).0, 413);
         // One query with 65 matchers `a="b"`, as a literal of Snappy.
         let matchers = [26, 6, 18, 1, b'a', 26, 1, b'b'].repeat(65);
         let read = [&[139, 4, 244, 10, 2, 10, 136, 4], &matchers[..]].concat();
-        let (status, answer) = web.call("POST /api/v1/prom/read", &[], read);
-        assert!(status == 400 && answer.contains("64"), "{status} {answer}");
-        assert_eq!(web.call("POST /api/v1/boards", &[], &large[..8 << 20]).0, 413);
+        let (status, response) = server.call("POST /api/v1/prom/read", &[], read);
+        assert!(status == 400 && response.contains("64"), "{status} {response}");
+        assert_eq!(server.call("POST /api/v1/boards", &[], &large[..8 << 20]).0, 413);
         let patterns = joined(20_000, "&", |at| format!("table=t{at}"));
         assert!(
-            (400..500).contains(&web.call(&format!("GET /api/v1/subscribe?{patterns}"), &[], "").0)
+            (400..500)
+                .contains(&server.call(&format!("GET /api/v1/subscribe?{patterns}"), &[], "").0)
         );
     });
 }
 
 /// `long` has 20,000 numbers, and `big` one string of 200 KB.
-fn write_long_and_big(web: &Web) {
+fn write_long_and_big(server: &Server) {
     let long = joined(20_000, "\n", |at| format!("long,k=a v={at} {at}"));
     let big = format!("big,k=a s=\"{}\" 0", "x".repeat(200_000));
-    web.write_lines(format!("{long}\n{big}"));
+    server.write_lines(format!("{long}\n{big}"));
 }
 
 #[test]
-fn joins_that_repeat_a_long_value_are_answered() {
-    capped(|web| {
-        write_long_and_big(web);
+fn joins_that_repeat_a_long_value_succeed() {
+    capped(|server| {
+        write_long_and_big(server);
         for join in [
             "big, long",
             "long, big",
@@ -270,17 +272,17 @@ fn joins_that_repeat_a_long_value_are_answered() {
             let query =
                 format!("SELECT count(*) FROM {join} WHERE v < 9000 AND ascii(s || v) > v - 9000");
             println!("{query}");
-            assert_eq!(web.sql(&query), "9000");
+            assert_eq!(server.sql(&query), "9000");
         }
         let unnested = "SELECT s, unnest(range(0, 500)) AS n FROM big";
-        assert_eq!(web.sql(&format!("SELECT sum(ascii(s) + n) FROM ({unnested})")), "184750");
+        assert_eq!(server.sql(&format!("SELECT sum(ascii(s) + n) FROM ({unnested})")), "184750");
     });
 }
 
 #[test]
 fn other_repetitions_of_a_long_value_are_refused() {
-    capped(|web| {
-        write_long_and_big(web);
+    capped(|server| {
+        write_long_and_big(server);
         let both =
             "(SELECT time, s FROM big UNION ALL SELECT time + INTERVAL '1 second', k FROM long)";
         for rows in [
@@ -291,29 +293,30 @@ fn other_repetitions_of_a_long_value_are_refused() {
             "SELECT array_agg(v) OVER () AS x FROM long".to_owned(),
             "SELECT array_agg(v) OVER (PARTITION BY k ORDER BY time) AS x FROM long".to_owned(),
         ] {
-            let (status, answer) = sql(web, &rows);
-            assert!(status == 400 && answer.contains("MiB"), "{rows}: {status} {answer:.300}");
+            let (status, response) = sql(server, &rows);
+            assert!(status == 400 && response.contains("MiB"), "{rows}: {status} {response:.300}");
         }
         let recent = "array_agg(v) OVER (ORDER BY time ROWS 2 PRECEDING)";
         assert_eq!(
-            web.sql(&format!("SELECT max(cardinality(x)) FROM (SELECT {recent} AS x FROM long)")),
+            server
+                .sql(&format!("SELECT max(cardinality(x)) FROM (SELECT {recent} AS x FROM long)")),
             "3"
         );
     });
 }
 
 #[test]
-fn what_cannot_spill_is_refused_at_the_limit_on_memory() {
-    capped(|web| {
+fn a_query_that_cannot_spill_is_refused_at_the_memory_limit() {
+    capped(|server| {
         let wide = "SELECT value, repeat('x', 1000) || value AS s FROM generate_series(1, 5000000)";
         let query = format!("SELECT max(a.s > b.s) FROM ({wide}) a JOIN ({wide}) b USING (value)");
-        let (status, answer) = sql(web, &query);
-        assert!(status == 400 && answer.contains("512 MiB"), "{status} {answer:.300}");
+        let (status, response) = sql(server, &query);
+        assert!(status == 400 && response.contains("512 MiB"), "{status} {response:.300}");
     });
 }
 
 #[test]
-fn past_each_limit_of_a_script_the_row_fails() {
+fn exceeding_each_script_limit_fails_the_row() {
     let dir = tempfile::tempdir().unwrap();
     let scripts = [
         "loop { v += 1; }",
@@ -324,15 +327,15 @@ fn past_each_limit_of_a_script_the_row_fails() {
     let rules = joined(4, "\n", |at| format!("- {{table: t{at}, script: '{}'}}", scripts[at]));
     let file = dir.path().join("rules.yaml");
     std::fs::write(&file, format!("rules:\n{rules}\n")).unwrap();
-    capped_with(&["--rules", text(&file)], |web| {
-        web.write_lines(joined(4, "\n", |at| format!("t{at} v=1i")));
-        assert_eq!(web.sql("SELECT count(*) FROM quarantine"), "4");
+    capped_with(&["--rules", text(&file)], |server| {
+        server.write_lines(joined(4, "\n", |at| format!("t{at} v=1i")));
+        assert_eq!(server.sql("SELECT count(*) FROM quarantine"), "4");
     });
 }
 
 /// Sends the start of a request.
-fn begin(web: &Web, request: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(&web.http).unwrap();
+fn begin(server: &Server, request: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(&server.http).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
     stream
 }
@@ -347,17 +350,17 @@ fn status_of(stream: &mut TcpStream) -> String {
 fn subscribers_that_read_nothing_and_stalled_uploads_are_bounded() {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
-    capped(|web| {
+    capped(|server| {
         let mut upload =
-            begin(web, "POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nm");
+            begin(server, "POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nm");
         let subscribe = "GET /api/v1/subscribe?tables=busy HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
             upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
-        let mut open: Vec<TcpStream> = (0..512).map(|_| begin(web, subscribe)).collect();
+        let mut open: Vec<TcpStream> = (0..512).map(|_| begin(server, subscribe)).collect();
         assert!(open.iter_mut().all(|stream| status_of(stream) == "101"));
-        assert_eq!(status_of(&mut begin(web, subscribe)), "503");
+        assert_eq!(status_of(&mut begin(server, subscribe)), "503");
         for round in 0..10 {
             let rows = joined(30_000, "\n", |at| format!("busy v={at} {}", round * 30_000 + at));
-            web.write_lines(rows);
+            server.write_lines(rows);
         }
         // A masked frame that announces 1 GiB closes the connection.
         open[0].write_all(&[0x82, 0xff, 0, 0, 0, 0, 0x40, 0, 0, 0, 0, 0, 0, 0]).unwrap();
@@ -368,11 +371,11 @@ fn subscribers_that_read_nothing_and_stalled_uploads_are_bounded() {
 
 #[test]
 fn the_statements_of_a_request_share_one_limit_on_their_results() {
-    capped(|web| {
-        web.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
+    capped(|server| {
+        server.write_lines(joined(5_000, "\n", |at| format!("long v=1 {at}")));
         let select = format!("SELECT v{} FROM long;", ",v".repeat(1_000));
-        let (_, answer) = influxql(web, &select.repeat(50));
-        assert!(answer.contains("would take more than"), "{}", &answer[answer.len() - 300..]);
+        let (_, response) = influxql(server, &select.repeat(50));
+        assert!(response.contains("would take more than"), "{}", &response[response.len() - 300..]);
     });
 }
 
@@ -380,16 +383,16 @@ fn the_statements_of_a_request_share_one_limit_on_their_results() {
 fn idle_connections_do_not_shut_out_health() {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
-    capped(|web| {
+    capped(|server| {
         let upload = b"POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nm";
         let idle = |at: usize| {
-            let mut stream = TcpStream::connect(&web.http).unwrap();
+            let mut stream = TcpStream::connect(&server.http).unwrap();
             let _ = stream.write_all(if at < 50 { b"GET /he" } else { upload });
             stream
         };
         let _idle: Vec<TcpStream> = (0..1150).map(idle).collect();
         tidewire_tests::until("/health responds", || {
-            Web::client(&web.http)
+            Server::client(&server.http)
                 .get("/health", &[("", "")])
                 .is_ok_and(|(status, _)| status == 200)
         });
@@ -405,20 +408,20 @@ fn silent_connections_are_closed() {
     openssl.args("req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost".split(' '));
     CommandOutput::of(openssl.arg("-keyout").arg(&key).arg("-out").arg(&cert)).succeeds();
     let options = ["--http", "127.0.0.1:0", "--tls-cert", text(&cert), "--tls-key", text(&key)];
-    let tls = Web::serve_with(&recording, &options);
+    let tls = Server::serve_with(&recording, &options);
     let rest = |mut stream: TcpStream, seconds| {
         let mut rest = Vec::new();
         stream.set_read_timeout(Some(Duration::from_secs(seconds))).unwrap();
         stream.read_to_end(&mut rest).expect("the server closes it");
         String::from_utf8_lossy(&rest).into_owned()
     };
-    capped(|web| {
-        let silent = begin(web, "");
-        let answered = begin(web, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n");
+    capped(|server| {
+        let silent = begin(server, "");
+        let served = begin(server, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n");
         // The first byte of a TLS handshake.
         rest(begin(&tls, "\x16"), 120);
         assert_eq!(rest(silent, 450), "");
-        assert!(rest(answered, 120).starts_with("HTTP/1.1 200"));
+        assert!(rest(served, 120).starts_with("HTTP/1.1 200"));
     });
 }
 
@@ -496,7 +499,7 @@ fn deep_and_long_statements_leave_the_server_up() {
         }
         (text, random.random_bool(0.5))
     };
-    capped(|web| {
+    capped(|server| {
         for round in 0..rounds {
             let select = |(text, is_condition)| match is_condition {
                 true => format!("SELECT v FROM m WHERE {text}"),
@@ -511,14 +514,14 @@ fn deep_and_long_statements_leave_the_server_up() {
                 (influxql, select(expression(INFLUXQL, "v"))),
                 (flux, pipe(expression(FLUX, "r._value"))),
             ];
-            for (ask, query) in queries {
+            for (send, query) in queries {
                 println!(
                     "round {round}, {} bytes: {query:.90} … {}",
                     query.len(),
                     &query[query.len().saturating_sub(60)..]
                 );
-                let (status, answer) = ask(web, &query);
-                assert!(status < 500, "{status} {answer:.300}");
+                let (status, response) = send(server, &query);
+                assert!(status < 500, "{status} {response:.300}");
             }
         }
     });

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tidewire_tests::{Recording, root, say, text};
+use tidewire_tests::{Recording, cli, root, text};
 use tidewire_types::sensor::Temperature;
 
 /// Records a slightly oscillating temperature with an offset of `plus`.
@@ -17,7 +17,7 @@ fn record(dir: &Path, plus: f64) {
 }
 
 #[test]
-fn a_model_is_swapped_and_taken_back() {
+fn a_model_is_swapped_and_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
     let (one, other) = (dir.path().join("one"), dir.path().join("other"));
     record(&one, 0.0);
@@ -26,29 +26,29 @@ fn a_model_is_swapped_and_taken_back() {
     let (old, new) = (model("old.twm"), model("new.twm"));
     let train = |run: &Path, id: &str, file: &Path, more: &[&str]| {
         let args = ["train", "-d", text(run), "--topic", "temperature", "--id", id];
-        say(&[&args[..], &["--epochs", "2", "-o", text(file)], more].concat()).succeeds().out
+        cli(&[&args[..], &["--epochs", "2", "-o", text(file)], more].concat()).succeeds().out
     };
     train(&one, "first", &old, &[]);
-    let said = train(&other, "second", &new, &["--from", text(&old)]);
-    assert!(said.contains("on rows held back"), "{said}");
+    let output = train(&other, "second", &new, &["--from", text(&old)]);
+    assert!(output.contains("on rows held back"), "{output}");
 
-    let shown = say(&["model", "show", text(&old), text(&new), "--json"]).succeeds().json();
+    let shown = cli(&["model", "show", text(&old), text(&new), "--json"]).succeeds().json();
     assert_eq!(
         (&shown[0]["model"]["id"], &shown[1]["model"]["id"]),
         (&"first".into(), &"second".into())
     );
-    assert!(say(&["model", "show", text(&old)]).succeeds().out.contains("celsius"));
+    assert!(cli(&["model", "show", text(&old)]).succeeds().out.contains("celsius"));
     let id = || {
-        say(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
+        cli(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
     };
-    say(&["model", "back", text(&old)]).fails_with(1, &["has had no other model"]);
-    say(&["model", "swap", text(&old), text(&new)]).succeeds();
+    cli(&["model", "back", text(&old)]).fails_with(1, &["has had no other model"]);
+    cli(&["model", "swap", text(&old), text(&new)]).succeeds();
     assert_eq!(id(), "second");
-    say(&["model", "back", text(&old)]).succeeds();
+    cli(&["model", "back", text(&old)]).succeeds();
     assert_eq!(id(), "first");
-    say(&["model", "back", text(&old)]).succeeds();
+    cli(&["model", "back", text(&old)]).succeeds();
     assert_eq!(id(), "second");
     let quotes = root().join("launch/models/quotes.twm");
-    say(&["model", "swap", text(&old), text(&quotes)]).fails_with(1, &["cannot replace"]);
+    cli(&["model", "swap", text(&old), text(&quotes)]).fails_with(1, &["cannot replace"]);
     assert_eq!(id(), "second");
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, TIMEOUT, say, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, TIMEOUT, cli, text, tidewire};
 
 /// A tank that fills and empties every 24 minutes, and overflows once. Its pump stands still from row 1200 on.
 fn tank(dir: &Path) -> std::path::PathBuf {
@@ -23,10 +23,10 @@ fn tank(dir: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_table_is_looked_through_without_a_model() {
+fn anomalies_are_detected_in_a_csv_file_without_a_model() {
     let dir = tempfile::tempdir().unwrap();
     let file = tank(dir.path());
-    let found = say(&["detect", text(&file), "--json"]).succeeds().json();
+    let found = cli(&["detect", text(&file), "--json"]).succeeds().json();
     let kinds: Vec<&str> =
         found.as_array().unwrap().iter().map(|it| it["kind"].as_str().unwrap()).collect();
     assert_eq!((kinds[0], kinds.contains(&"stuck")), ("unusual", true), "{found}");
@@ -34,34 +34,34 @@ fn a_table_is_looked_through_without_a_model() {
     // 15:00 on the first day.
     assert_eq!(found[0]["start_ns"], 1_772_377_200_000_000_000_i64);
     assert_eq!(found[0]["peak_ns"], found[0]["start_ns"]);
-    let said =
-        say(&["detect", text(&file)]).succeeds().stderr_contains(&["text is not looked at: note"]);
+    let output =
+        cli(&["detect", text(&file)]).succeeds().stderr_contains(&["text is not looked at: note"]);
     assert!(
-        said.out.contains("2026-03-01T15:00:00.000Z") && said.out.contains("1,500 rows"),
+        output.out.contains("2026-03-01T15:00:00.000Z") && output.out.contains("1,500 rows"),
         "{}",
-        said.out
+        output.out
     );
 
     let page = dir.path().join("found.html");
-    let said =
-        say(&["detect", text(&file), "--plot", "--html", text(&page), "--sensitivity", "0.01"]);
-    assert!(said.succeeds().out.contains('▲'));
+    let output =
+        cli(&["detect", text(&file), "--plot", "--html", text(&page), "--sensitivity", "0.01"]);
+    assert!(output.succeeds().out.contains('▲'));
     let page = std::fs::read_to_string(page).unwrap();
     assert!(page.contains("<svg") && page.contains("what was most like it"), "{page}");
 
-    say(&["detect"]).fails_with(2, &["--live TOPIC"]);
-    say(&["detect", text(&file), "--sensitivity", "often"]).fails_with(2, &["such as 1 or 0.1"]);
-    say(&["detect", text(&file), "--field", "levl"]).fails_with(1, &["choose from: level, pump"]);
-    say(&["detect", text(&file), "model.twm"]).fails_with(1, &["one CSV file at a time"]);
+    cli(&["detect"]).fails_with(2, &["--live TOPIC"]);
+    cli(&["detect", text(&file), "--sensitivity", "often"]).fails_with(2, &["such as 1 or 0.1"]);
+    cli(&["detect", text(&file), "--field", "levl"]).fails_with(1, &["choose from: level, pump"]);
+    cli(&["detect", text(&file), "model.twm"]).fails_with(1, &["one CSV file at a time"]);
     std::fs::write(&file, "time;note\n2026-03-01;a\n2026-03-02;b\n").unwrap();
-    say(&["detect", text(&file)]).fails_with(1, &["no column of numbers"]);
+    cli(&["detect", text(&file)]).fails_with(1, &["no column of numbers"]);
 }
 
 #[test]
-fn a_table_goes_on() {
+fn a_csv_file_is_forecast() {
     let dir = tempfile::tempdir().unwrap();
     let file = tank(dir.path());
-    let next = say(&["forecast", text(&file), "--steps", "12", "--json"]).succeeds().json();
+    let next = cli(&["forecast", text(&file), "--steps", "12", "--json"]).succeeds().json();
     // Row 1499 has 11, and pump stands at 7.5.
     let level: Vec<f64> = serde_json::from_value(next[0]["values"].clone()).unwrap();
     assert!(
@@ -74,18 +74,19 @@ fn a_table_goes_on() {
     );
     assert_eq!(next[0]["low"].as_array().unwrap().len(), 12);
     let page = dir.path().join("next.html");
-    let said = say(&["forecast", text(&file), "--field", "pump", "--plot", "--html", text(&page)]);
-    assert!(said.succeeds().out.contains("2026-03-02T01:00:00.000Z"));
+    let output =
+        cli(&["forecast", text(&file), "--field", "pump", "--plot", "--html", text(&page)]);
+    assert!(output.succeeds().out.contains("2026-03-02T01:00:00.000Z"));
     assert!(std::fs::read_to_string(page).unwrap().contains("class=\"ahead\""));
-    say(&["forecast"]).fails_with(2, &["--live TOPIC"]);
-    say(&["forecast", text(&file), "--steps", "0"]).fails_with(2, &["1..=1000"]);
+    cli(&["forecast"]).fails_with(2, &["--live TOPIC"]);
+    cli(&["forecast", text(&file), "--steps", "0"]).fails_with(2, &["1..=1000"]);
 }
 
 #[test]
-fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
+fn detect_and_forecast_work_on_a_live_topic_and_on_its_recording() {
     let dir = tempfile::tempdir().unwrap();
     let (file, idl, run) = (tank(dir.path()), dir.path().join("row.idl"), dir.path().join("run"));
-    say(&["sim", "csv", text(&file), "--head", "--idl-out", text(&idl)]).succeeds();
+    cli(&["sim", "csv", text(&file), "--head", "--idl-out", text(&idl)]).succeeds();
     let domain = free_domain().to_string();
     let bus = ["--domain", &domain, "--types", text(dir.path()), "--json"];
     let start = |args: &[&str]| Child::spawn(tidewire(args).args(bus));
@@ -94,8 +95,8 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
     let mut record = start(&["record", "-o", text(&run)]);
     let names = ["detect", "forecast", "record"].into_iter().flat_map(|name| ["--wait-for", name]);
     let play = ["sim", "csv", text(&file), "--topic", "tank", "--speed", "0", "--domain", &domain];
-    let said = CommandOutput::of(tidewire(&play).args(names));
-    said.succeeds();
+    let output = CommandOutput::of(tidewire(&play).args(names));
+    output.succeeds();
 
     let begins =
         detect.line_where(TIMEOUT, |line| line.contains("begins") && line.contains("level"));
@@ -123,21 +124,21 @@ fn a_topic_is_watched_and_foretold_while_it_is_written_and_afterwards() {
         node.stop(libc::SIGINT);
     }
 
-    let found = say(&["detect", "-d", text(&run), "--json"]).succeeds().json();
+    let found = cli(&["detect", "-d", text(&run), "--json"]).succeeds().json();
     let found = found.as_array().unwrap();
     let same = |it: &&serde_json::Value| it["start_ns"] == begins["start_ns"];
     assert!(found.iter().find(same).is_some_and(overflows), "{found:?}");
     let next =
-        say(&["forecast", "-d", text(&run), "--topic", "tank", "--field", "level", "--json"])
+        cli(&["forecast", "-d", text(&run), "--topic", "tank", "--field", "level", "--json"])
             .succeeds()
             .json();
     assert!((next[0]["values"][0].as_f64().unwrap() - 12.0).abs() < 2.0, "{next}");
-    say(&["detect", "-d", text(&run), "--topic", "tnk"])
+    cli(&["detect", "-d", text(&run), "--topic", "tnk"])
         .fails_with(1, &["no topic or table tnk", "tank"]);
 }
 
 #[test]
-fn ordinary_tables_are_read_as_they_are_meant() {
+fn csv_files_with_several_series_and_gaps_are_understood() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, row: &dyn Fn(u64) -> String| {
         let file = dir.path().join(name);
@@ -160,8 +161,8 @@ fn ordinary_tables_are_read_as_they_are_meant() {
             )
         }
     });
-    let said = say(&["forecast", text(&ovens), "--steps", "4", "--json"]).succeeds();
-    let next = said.json();
+    let output = cli(&["forecast", text(&ovens), "--steps", "4", "--json"]).succeeds();
+    let next = output.json();
     let of = |name: &str| {
         next.as_array().unwrap().iter().find(|it| it["field"] == name).unwrap().clone()
     };
@@ -169,8 +170,8 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     assert!(of("b/celsius")["values"][0].as_f64().unwrap() > 79.0, "{next}");
     assert_eq!(of("a/celsius")["step_ns"], 248_120_300);
     assert!(next.as_array().unwrap().iter().all(|it| it["field"] != "a/dead"), "{next}");
-    say(&["forecast", text(&ovens)]).succeeds().stderr_contains(&["a/dead is left out"]);
-    let found = say(&["detect", text(&ovens), "--json", "--point", "b"]).succeeds().json();
+    cli(&["forecast", text(&ovens)]).succeeds().stderr_contains(&["a/dead is left out"]);
+    let found = cli(&["detect", text(&ovens), "--json", "--point", "b"]).succeeds().json();
     let found = found.as_array().unwrap();
     assert!(
         found.iter().any(|it| it["kind"] == "unusual" && it["fields"][0] == "celsius"),
@@ -178,20 +179,20 @@ fn ordinary_tables_are_read_as_they_are_meant() {
     );
     assert!(found.iter().any(|it| it["kind"] == "stuck" && it["fields"][0] == "dead"), "{found:?}");
 
-    say(&["detect", text(&ovens), "--point", "c"]).fails_with(1, &["choose from: a, b"]);
+    cli(&["detect", text(&ovens), "--point", "c"]).fails_with(1, &["choose from: a, b"]);
     let gap = write("gap.csv", &|at| match at {
         u64::MAX => "time,celsius".into(),
         at => format!("{},{}", 1_772_377_200 + at + if at >= 500 { 300 } else { 0 }, at % 9),
     });
-    let found = say(&["detect", text(&gap), "--json"]).succeeds().json();
+    let found = cli(&["detect", text(&gap), "--json"]).succeeds().json();
     let silent = found.as_array().unwrap().iter().find(|it| it["kind"] == "silent").unwrap();
     assert_eq!(silent["start_ns"], 1_772_377_699_000_000_000_i64);
 
     for command in ["detect", "forecast"] {
-        say(&[command, text(&ovens), "--html", text(&ovens)]).fails_with(1, &["give another file"]);
+        cli(&[command, text(&ovens), "--html", text(&ovens)]).fails_with(1, &["give another file"]);
     }
     assert!(std::fs::read_to_string(&ovens).unwrap().starts_with("time,point"));
     let other = dir.path().join("ovens.dat");
     std::fs::copy(&ovens, &other).unwrap();
-    say(&["detect", text(&other)]).succeeds();
+    cli(&["detect", text(&other)]).succeeds();
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidewire_tests::{
-    CommandOutput, EPOCH, Node, SECRET, TIMEOUT, Web, cluster, files, say, text, tidewire, until,
+    CommandOutput, EPOCH, Node, SECRET, Server, TIMEOUT, cli, cluster, files, text, tidewire, until,
 };
 
 use crate::damage::flip;
@@ -21,7 +21,7 @@ fn start(options: &[&str]) -> ([TempDir; 3], Vec<Node<'static>>) {
 
 fn members(node: &Node<'_>) -> Vec<Value> {
     let (_, status) =
-        Web::client(&node.http).get("/api/v1/cluster", &[("", "")]).unwrap_or_default();
+        Server::client(&node.http).get("/api/v1/cluster", &[("", "")]).unwrap_or_default();
     let status: Value = serde_json::from_slice(&status).unwrap_or_default();
     status["recorders"].as_array().cloned().unwrap_or_default()
 }
@@ -35,7 +35,7 @@ fn write(node: &Node<'_>, rows: std::ops::Range<i64>) {
     let lines: String =
         rows.map(|row| format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + row)).collect();
     until("the write is acknowledged", || {
-        node.place().write(&format!("{}", rand::random::<u64>()), &lines)
+        node.endpoint().write(&format!("{}", rand::random::<u64>()), &lines)
     });
 }
 
@@ -43,7 +43,7 @@ fn await_rows(nodes: &[Node<'_>], rows: u64) {
     let sql = "SELECT count(*) FROM pump WHERE v * v < 2";
     for node in nodes {
         until(&format!("{} has {rows} rows", node.http), || {
-            let response = Web::get_csv(&node.http, sql);
+            let response = Server::get_csv(&node.http, sql);
             response.is_ok_and(|(_, csv)| csv.lines().nth(1) == Some(&rows.to_string()))
         });
     }
@@ -70,9 +70,9 @@ fn a_damaged_file_is_replaced_from_a_replica() {
     let (_dirs, mut nodes) = start(&[]);
     write(&nodes[0], 0..5000);
     await_rows(&nodes, 5000);
-    nodes[2].web.take().unwrap().stop();
+    nodes[2].server.take().unwrap().stop();
     flip(&files(&nodes[2].dir.join("parts"))[0]);
-    say(&["verify", text(&nodes[2].dir)]).fails(1);
+    cli(&["verify", text(&nodes[2].dir)]).fails(1);
     nodes[2].start();
     await_rows(&nodes, 5000);
 }
@@ -82,7 +82,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     let (_dirs, mut nodes) = start(&[]);
     let add = ["token", "add", "plc", "--write", "*", "-d", text(&nodes[1].dir), "--json"];
     let header =
-        format!("authorization: Bearer {}", say(&add).succeeds().json()["token"].as_str().unwrap());
+        format!("authorization: Bearer {}", cli(&add).succeeds().json()["token"].as_str().unwrap());
     // A member restarts briefly when it adopts the cluster's settings.
     let status = |node: &Node<'_>| {
         let url = format!("http://{}/write", node.http);
@@ -106,7 +106,7 @@ fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     });
     until("the token is known", || status(&nodes[2]) == "204");
 
-    say(&["token", "revoke", "plc", "-d", text(&nodes[2].dir)]).succeeds();
+    cli(&["token", "revoke", "plc", "-d", text(&nodes[2].dir)]).succeeds();
     nodes.iter().for_each(|node| until("the token is revoked", || status(node) == "401"));
 }
 
@@ -119,16 +119,16 @@ fn a_cluster_with_tls_is_restored_from_one_backup() {
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     stream.write_all(&[22, 3, 1, 0, 4, 1, 0, 0, 0]).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    assert!(answer.windows(3).any(|record| record == [21, 3, 3]), "{answer:?}");
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    assert!(response.windows(3).any(|record| record == [21, 3, 3]), "{response:?}");
 
-    let place = dirs[0].path().join("backups");
-    with_secret(&["backup", "-d", text(&nodes[2].dir), "--to", text(&place)]).succeeds();
+    let target = dirs[0].path().join("backups");
+    with_secret(&["backup", "-d", text(&nodes[2].dir), "--to", text(&target)]).succeeds();
     drop(nodes);
     let new = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let first: &Path = &new[0].path().join("recording");
-    say(&["restore", "--from", text(&place), "-d", text(first)]).succeeds();
+    cli(&["restore", "--from", text(&target), "-d", text(first)]).succeeds();
     let nodes = cluster(None, &new, &["--cluster-tls"]);
     await_members(&nodes[0], 3);
     write(&nodes[1], 1000..1001);

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_idl::{TypeSupport, decode};
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, Peer, TIMEOUT, Web, participant, query, say, text, tidewire, until};
+use tidewire_tests::{
+    Child, Peer, Server, TIMEOUT, cli, participant, query, text, tidewire, until,
+};
 use tidewire_types::sensor::Temperature;
 
 const RULES: &str = "
@@ -24,58 +26,58 @@ rules:
 const PUMPS: &str = "\u{feff}pump;site\r\n7;Malmö\r\n8;Oslo\r\n";
 
 #[test]
-fn a_server_keeps_what_does_not_do_apart_also_after_a_restart() {
+fn a_server_quarantines_invalid_rows_also_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let (run, rules) = (dir.path().join("run"), dir.path().join("rules.yaml"));
     std::fs::write(dir.path().join("pumps.csv"), PUMPS).unwrap();
     std::fs::write(&rules, RULES.replace("range", "rnage")).unwrap();
     let serve = ["serve", "-d", text(&run), "--http", "127.0.0.1:0", "--rules", text(&rules)];
-    say(&serve).fails_with(1, &["rules.yaml:4:", "did you mean `range`?"]);
+    cli(&serve).fails_with(1, &["rules.yaml:4:", "did you mean `range`?"]);
     assert!(!run.exists(), "invalid rules create no directory");
     std::fs::write(&rules, RULES).unwrap();
 
-    let start = || Web::serve_with(&run, &["--http", "127.0.0.1:0", "--rules", text(&rules)]);
-    let ask = |web: &Web, sql: &str| {
-        let (status, body) = Web::get_csv(&web.http, sql).unwrap();
+    let start = || Server::serve_with(&run, &["--http", "127.0.0.1:0", "--rules", text(&rules)]);
+    let select = |server: &Server, sql: &str| {
+        let (status, body) = Server::get_csv(&server.http, sql).unwrap();
         assert_eq!(status, 200, "{body}");
         body
     };
-    let web = start();
+    let server = start();
     let lines = "pump,pump=7 temperature=212 1000000000\npump,pump=7 temperature=500 2000000000\n\
                  pump,pump=8 temperature=\"hot\" 2000000000\nfan speed=3 1000000000";
-    web.write_lines(lines);
+    server.write_lines(lines);
     let stored = "SELECT site, pump, temperature FROM pump ORDER BY time";
-    assert_eq!(ask(&web, stored), "site,pump,temperature\nMalmö,7,100\n");
+    assert_eq!(select(&server, stored), "site,pump,temperature\nMalmö,7,100\n");
     let failed = "SELECT \"table\", rule, reason, row FROM quarantine ORDER BY time";
-    let found = ask(&web, failed);
+    let found = select(&server, failed);
     assert!(
         found.contains("pump,range of temperature,\"temperature is 260, above 150\""),
         "{found}"
     );
     assert!(found.contains("\"pump,pump=7 temperature=500 2000000000\""), "{found}");
     assert!(found.contains("pump,type,\"temperature is a string here"), "{found}");
-    let (_, figures) = Web::client(&web.http).get("/metrics", &[("", ""); 0]).unwrap();
-    let figures = String::from_utf8(figures).unwrap();
+    let (_, metrics) = Server::client(&server.http).get("/metrics", &[("", ""); 0]).unwrap();
+    let metrics = String::from_utf8(metrics).unwrap();
     assert!(
-        figures.contains("tidewire_rule_failed_total{rule=\"range of temperature\"} 1"),
-        "{figures}"
+        metrics.contains("tidewire_rule_failed_total{rule=\"range of temperature\"} 1"),
+        "{metrics}"
     );
 
-    web.server.signal(libc::SIGKILL);
-    drop(web);
-    let web = start();
+    server.process.signal(libc::SIGKILL);
+    drop(server);
+    let server = start();
     let lines = "pump,pump=7 temperature=284 3000000000\npump,pump=7 temperature=221 4000000000";
-    web.write_lines(lines);
-    assert_eq!(ask(&web, stored), "site,pump,temperature\nMalmö,7,100\nMalmö,7,105\n");
-    let found = ask(&web, failed);
+    server.write_lines(lines);
+    assert_eq!(select(&server, stored), "site,pump,temperature\nMalmö,7,100\nMalmö,7,105\n");
+    let found = select(&server, failed);
     assert!(found.contains("went from 100 to 140 in 2s"), "{found}");
-    web.server.signal(libc::SIGTERM);
-    let end: Value = serde_json::from_str(&web.server.rest(TIMEOUT).concat()).unwrap();
+    server.process.signal(libc::SIGTERM);
+    let end: Value = serde_json::from_str(&server.process.rest(TIMEOUT).concat()).unwrap();
     assert_eq!(end["rules"][2], json!({"rule": "rate of temperature", "changed": 0, "failed": 1}));
 }
 
 #[test]
-fn rules_are_tried_before_they_are_put_to_work() {
+fn rules_test_is_a_dry_run() {
     let dir = tempfile::tempdir().unwrap();
     let (rules, rows) = (dir.path().join("rules.yaml"), dir.path().join("pump.csv"));
     std::fs::write(&rules, "rules: [{table: pump, field: level, range: {max: 9}}]").unwrap();
@@ -85,13 +87,13 @@ fn rules_are_tried_before_they_are_put_to_work() {
     )
     .unwrap();
     let test = ["rules", "test", text(&rules), text(&rows), "--tags", "pump"];
-    let said = say(&[&test[..], &["--json"]].concat()).succeeds().json();
+    let output = cli(&[&test[..], &["--json"]].concat()).succeeds().json();
     let row = "pump,pump=7 level=12.5 1767323046000000000";
     let failures = json!([{"rule": "range of level", "reason": "level is 12.5, above 9"}]);
-    assert_eq!(said["rows"], json!([{"before": row, "after": null, "failures": failures}]));
-    assert_eq!((&said["read"], &said["touched"]), (&json!(2), &json!(1)));
-    let said = say(&test).succeeds();
-    assert!(said.out.contains(row) && said.out.contains("is not stored"), "{}", said.out);
+    assert_eq!(output["rows"], json!([{"before": row, "after": null, "failures": failures}]));
+    assert_eq!((&output["read"], &output["touched"]), (&json!(2), &json!(1)));
+    let output = cli(&test).succeeds();
+    assert!(output.out.contains(row) && output.out.contains("is not stored"), "{}", output.out);
 }
 
 /// Files of tables and of messages.
@@ -117,35 +119,35 @@ fn imports_have_the_same_rules() {
     assert!(written.unwrap().success());
     let plain = at("plain");
     let (csv, parquet) = (at("a.csv"), at("e.parquet"));
-    say(&["import", text(&csv), "-d", text(&plain), "--table", "tank"]).succeeds();
-    say(&["export", "-d", text(&plain), "--table", "tank", "-o", text(&parquet)]).succeeds();
+    cli(&["import", text(&csv), "-d", text(&plain), "--table", "tank"]).succeeds();
+    cli(&["export", "-d", text(&plain), "--table", "tank", "-o", text(&parquet)]).succeeds();
     let (run, rules) = (at("run"), at("rules.yaml"));
     let lines = at("c.lp");
     let mut import = vec!["import", "-d", text(&run), "--rules", text(&rules)];
-    say(&[&import[..], &[text(&lines)]].concat())
+    cli(&[&import[..], &[text(&lines)]].concat())
         .succeeds()
         .stderr_contains(&["the rules found 1 error"]);
     let files = ["a.csv", "b.jsonl", "d.mcap", "e.parquet"].map(at);
     import.extend(["--table", "tank", "--tag", "way"]);
     import.extend(files.iter().map(|file| text(file)));
-    say(&import).succeeds().stderr_contains(&["the rules found 5 errors", "FROM quarantine"]);
+    cli(&import).succeeds().stderr_contains(&["the rules found 5 errors", "FROM quarantine"]);
 
-    let ask = |sql: &str| query(&run, sql);
-    let answer = ask("SELECT DISTINCT CAST(level AS DOUBLE) AS level FROM tank");
-    assert_eq!(answer, json!([{"level": 5.0}]));
-    let answer = ask(r#"SELECT max("position.x") AS x, count(*) AS n FROM "rt/place""#);
-    assert_eq!(answer, json!([{"x": 7.0, "n": 8}]));
-    let answer = ask("SELECT \"table\", count(*) AS n FROM quarantine GROUP BY 1 ORDER BY 1");
-    assert_eq!(answer, json!([{"table": "rt/place", "n": 2}, {"table": "tank", "n": 4}]));
+    let select = |sql: &str| query(&run, sql);
+    let result = select("SELECT DISTINCT CAST(level AS DOUBLE) AS level FROM tank");
+    assert_eq!(result, json!([{"level": 5.0}]));
+    let result = select(r#"SELECT max("position.x") AS x, count(*) AS n FROM "rt/place""#);
+    assert_eq!(result, json!([{"x": 7.0, "n": 8}]));
+    let result = select("SELECT \"table\", count(*) AS n FROM quarantine GROUP BY 1 ORDER BY 1");
+    assert_eq!(result, json!([{"table": "rt/place", "n": 2}, {"table": "tank", "n": 4}]));
 
     // The rules can be tried on a recording, too.
     write(
         "rules.yaml",
         "rules: [{topic: rt/place, script: 'if position.x < 3 { fail(\"slow\"); }'}]",
     );
-    let said = say(&["rules", "test", text(&rules), text(&run), "--json"]).succeeds().json();
-    assert_eq!((&said["read"], &said["touched"]), (&json!(8), &json!(3)), "{said}");
-    assert_eq!(said["rows"][0]["failures"], json!([{"rule": "script", "reason": "slow"}]));
+    let output = cli(&["rules", "test", text(&rules), text(&run), "--json"]).succeeds().json();
+    assert_eq!((&output["read"], &output["touched"]), (&json!(8), &json!(3)), "{output}");
+    assert_eq!(output["rows"][0]["failures"], json!([{"rule": "script", "reason": "slow"}]));
 }
 
 /// What comes over the bus: samples of a type, and lines of an ingress.
@@ -171,11 +173,11 @@ rules:
     .unwrap();
     let domain = free_domain();
     let number = domain.to_string();
-    let mut record = tidewire(&["record", "--json", "--name", "keeper", "--domain", &number]);
+    let mut record = tidewire(&["record", "--json", "--name", "recorder", "--domain", &number]);
     let mut recorder = Child::spawn(record.args(["--rules", text(&rules), "-o", text(&run)]));
     let listen = format!("line+unix://{}", socket.display());
     let args =
-        ["ingress", "--json", "--wait-for", "keeper", "--domain", &number, "--listen", &listen];
+        ["ingress", "--json", "--wait-for", "recorder", "--domain", &number, "--listen", &listen];
     let mut ingress = Child::spawn(&mut tidewire(&args));
     let bus = participant(domain, "test");
     let writer = bus.writer::<Temperature>("oven", &Qos::event()).unwrap();
@@ -189,30 +191,31 @@ rules:
     lines.write_all(b"tank level=5 1\ntank level=50 2\n").unwrap();
     lines.shutdown(std::net::Shutdown::Write).unwrap();
     let _ = lines.read_to_end(&mut Vec::new());
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]);
+    let select = |sql: &str| cli(&["query", "-d", text(&run), sql, "--json"]);
     let all = "SELECT count(*) AS n FROM quarantine";
     until("three in quarantine", || {
-        let said = ask(all);
-        said.code == Some(0) && said.json()[0]["n"] == 3
+        let output = select(all);
+        output.code == Some(0) && output.json()[0]["n"] == 3
     });
     ingress.stop(libc::SIGINT);
     recorder.stop(libc::SIGINT);
-    let answer = ask("SELECT celsius FROM oven ORDER BY time").succeeds().json();
+    let result = select("SELECT celsius FROM oven ORDER BY time").succeeds().json();
     assert_eq!(
-        answer,
+        result,
         json!([20.0, 30.0, 100.0, 110.0].map(|celsius| json!({"celsius": celsius})))
     );
-    assert_eq!(ask("SELECT level FROM tank").succeeds().json(), json!([{"level": 5.0}]));
+    assert_eq!(select("SELECT level FROM tank").succeeds().json(), json!([{"level": 5.0}]));
     let failed =
         "SELECT reason, row, point, payload FROM quarantine WHERE \"table\" = 'oven' ORDER BY time";
-    let failed = ask(failed).succeeds().json();
-    let told = |at: usize| ["reason", "row", "point"].map(|column| failed[at][column].clone());
+    let failed = select(failed).succeeds().json();
+    let quarantined =
+        |at: usize| ["reason", "row", "point"].map(|column| failed[at][column].clone());
     let hot = ["celsius is 900, above 300", r#"{"point":"kiln","celsius":900.0}"#, "kiln"];
-    assert_eq!(told(0), hot.map(Value::from));
+    assert_eq!(quarantined(0), hot.map(Value::from));
     // The quarantine keeps the whole payload.
     let payload = STANDARD.decode(failed[0]["payload"].as_str().unwrap()).unwrap();
     let sample = decode(&Temperature::descriptor(), &payload).unwrap();
     assert_eq!(sample.get("celsius").and_then(|celsius| celsius.as_f64()), Some(900.0));
-    assert_eq!(told(1)[0], "kiln jumps");
+    assert_eq!(quarantined(1)[0], "kiln jumps");
     assert_eq!((&failed[1]["payload"], &failed[2]), (&Value::Null, &Value::Null));
 }

@@ -14,7 +14,7 @@ use tidewire_bus::{KeyHash, now_ns};
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsSample, Sink};
 use tidewire_idl::{Encoding, KeyReader};
 use tidewire_qos::{Durability, Qos};
-use tidewire_tests::interop::{NativePeer, Vendor, Work, by_instance};
+use tidewire_tests::interop::{Model, NativePeer, Vendor, by_instance};
 use tidewire_tests::{text, tidewire, until};
 use tidewire_transport::EndpointSpec;
 
@@ -63,7 +63,7 @@ fn secured(vendor: Vendor, domain: u16, folder: &std::path::Path) -> Option<Nati
         command += &format!(" plugins={}", plugins.display());
     }
     let peer = NativePeer::spawn(&mut std::process::Command::new(program));
-    peer.tell(&command, "joined");
+    peer.request(&command, "joined");
     Some(peer)
 }
 
@@ -80,49 +80,49 @@ fn both_ways(vendor: Vendor, rtps: &str) {
     let mut options = DdsOptions::new(domain, "us");
     options.security = Some(keys.of("us"));
     let us = DdsParticipant::start(options).unwrap();
-    let work = Work::of("Valve");
+    let model = Model::of("Valve");
     let spec = |topic: &str| {
-        let mut spec = EndpointSpec::new(topic, &*work.type_name, work.keyed);
+        let mut spec = EndpointSpec::new(topic, &*model.type_name, model.keyed);
         // A VOLATILE reader of Cyclone takes up with a writer at its first HEARTBEAT, which may follow
         // some samples.
         spec.qos = Qos { durability: Durability::TransientLocal, ..Qos::reliable() };
         spec
     };
-    let keys_of = || KeyReader::new(&work.ty).expect("a type with a key");
+    let keys_of = || KeyReader::new(&model.ty).expect("a type with a key");
     let got = Arc::new(Collect { keys: keys_of(), samples: Mutex::default() });
     let reader = us.reader(&spec("theirs"), got.clone()).unwrap();
     let writer = us.writer(&spec("ours")).unwrap();
     for peer in [&stranger, &peer] {
-        peer.tell("writer w theirs Valve xcdr1 transient_local", "created");
-        peer.tell("reader r ours Valve xcdr1 transient_local", "created");
+        peer.request("writer w theirs Valve xcdr1 transient_local", "created");
+        peer.request("reader r ours Valve xcdr1 transient_local", "created");
     }
-    stranger.tell("write w 1000 3", "written");
-    peer.tell("await w 1", "matched");
-    peer.tell("await r 1", "matched");
+    stranger.request("write w 1000 3", "written");
+    peer.request("await w 1", "matched");
+    peer.request("await r 1", "matched");
     until("their endpoints match", || !reader.matched().is_empty() && !writer.matched().is_empty());
 
-    peer.tell(&format!("write w 0 {COUNT}"), "written");
+    peer.request(&format!("write w 0 {COUNT}"), "written");
     until("their samples arrive", || got.samples.lock().len() >= COUNT as usize);
     for i in 0..COUNT {
-        let payload = work.payload(i, 64, Encoding::XCDR1);
+        let payload = model.payload(i, 64, Encoding::XCDR1);
         let key = keys_of().key_hash(&payload).unwrap();
         assert_eq!(writer.write(payload.into(), key, now_ns()).unwrap(), u64::from(i) + 1);
     }
-    let told = peer.received(COUNT as usize).into_iter().map(|line| line["value"].clone());
-    let wanted = by_instance(&work, (0..COUNT).map(|i| work.json(i, 64)));
-    assert_eq!(by_instance(&work, told), wanted);
-    stranger.tell("write w 1000 3", "written");
-    peer.tell("write w 100 1", "written");
+    let printed = peer.received(COUNT as usize).into_iter().map(|line| line["value"].clone());
+    let expected = by_instance(&model, (0..COUNT).map(|i| model.json(i, 64)));
+    assert_eq!(by_instance(&model, printed), expected);
+    stranger.request("write w 1000 3", "written");
+    peer.request("write w 100 1", "written");
     until("one more arrives", || got.samples.lock().len() > COUNT as usize);
     let samples = got.samples.lock();
     for (i, sample) in samples.iter().enumerate() {
         assert_eq!(sample.sequence, i as u64 + 1);
-        assert_eq!(work.decode(&sample.payload), work.json(i as u32, 64));
+        assert_eq!(model.decode(&sample.payload), model.json(i as u32, 64));
     }
     // The peer without a certificate has received nothing, and none of its samples was delivered.
     assert_eq!(samples.len(), COUNT as usize + 1);
-    let heard = stranger.said();
-    assert!(heard.iter().all(|line| line["event"] != "received"), "{heard:?}");
+    let received = stranger.unread_events();
+    assert!(received.iter().all(|line| line["event"] != "received"), "{received:?}");
     assert_eq!((reader.matched().len(), writer.matched().len()), (1, 1));
     stranger.quit();
     peer.quit();
@@ -141,7 +141,7 @@ fn a_secured_fast_dds_exchanges_samples_with_us() {
 }
 
 #[test]
-fn a_build_without_it_refuses_the_profile_and_joins_nothing() {
+fn rustdds_refuses_a_security_profile_and_joins_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("secure.xml");
     let properties = tidewire_qos::Security::in_folder(dir.path());
@@ -162,9 +162,12 @@ fn a_build_without_it_refuses_the_profile_and_joins_nothing() {
         &["record", "-o", text(&dir.path().join("run")), "--domain", &domain, "--qos", qos],
     ] {
         let output = tidewire(command).env("TIDEWIRE_DDS", "rustdds").output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "{command:?}");
-        assert!(said.contains("DDS Security is not supported by the RustDDS backend"), "{said}");
-        assert!(said.contains("--dds cyclone"), "{said}");
+        assert!(
+            stderr.contains("DDS Security is not supported by the RustDDS backend"),
+            "{stderr}"
+        );
+        assert!(stderr.contains("--dds cyclone"), "{stderr}");
     }
 }

@@ -7,17 +7,17 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{
-    Child, CommandOutput, TIMEOUT, Web, free_port, say, scratch, text, tidewire, until,
+    Child, CommandOutput, Server, TIMEOUT, cli, free_port, scratch, text, tidewire, until,
 };
 
 /// The tables that `info` lists for a recording.
 fn tables(dir: &std::path::Path) -> Vec<Value> {
-    let info = say(&["info", text(dir), "--json"]).succeeds().json();
+    let info = cli(&["info", text(dir), "--json"]).succeeds().json();
     info["tables"].as_array().unwrap().clone()
 }
 
 /// The lines that a command has written to a file, once one of them has `word`.
-fn told(log: &std::path::Path, word: &str) -> String {
+fn await_log(log: &std::path::Path, word: &str) -> String {
     let read = || std::fs::read_to_string(log).unwrap_or_default();
     until(&format!("{word} is logged"), || read().contains(word));
     read()
@@ -30,73 +30,77 @@ fn the_commands_to_try_work_as_printed() {
     let mut serve =
         tidewire(&["serve", "-d", text(&dir.path().join("run")), "--http", "localhost:0"]);
     let mut serve = Child::spawn(serve.stderr(std::fs::File::create(&log).unwrap()));
-    let lines = told(&log, "/query\n");
+    let lines = await_log(&log, "/query\n");
     let commands: Vec<&str> = lines.lines().filter(|line| line.starts_with("  curl ")).collect();
     assert_eq!(commands.len(), 2, "{lines}");
-    let answers = commands
+    let responses = commands
         .iter()
         .map(|line| CommandOutput::of(Command::new("sh").args(["-c", line])).succeeds().out);
-    let answers: Vec<String> = answers.collect();
-    assert!(answers[1].contains("0.75"), "{answers:?}");
+    let responses: Vec<String> = responses.collect();
+    assert!(responses[1].contains("0.75"), "{responses:?}");
     serve.signal(libc::SIGINT);
     let end = serve.rest(TIMEOUT).concat();
     assert!(serve.wait(TIMEOUT).success() && end.starts_with("1 row"), "{end}");
 }
 
 #[test]
-fn killed_and_started_again_it_has_every_row_that_was_answered_for() {
+fn every_acknowledged_row_survives_a_kill() {
     let dir = scratch();
-    let web = Web::serve(dir.path());
-    let (next, taken, stop) = (AtomicU64::new(0), AtomicU64::new(0), AtomicBool::new(false));
+    let server = Server::serve(dir.path());
+    let (next, acknowledged, stop) = (AtomicU64::new(0), AtomicU64::new(0), AtomicBool::new(false));
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                let mut client = Web::client(&web.http);
+                let mut client = Server::client(&server.http);
                 while !stop.load(Ordering::Relaxed) {
                     let row = next.fetch_add(1, Ordering::Relaxed);
                     let line = format!("load,host=h{} value={row} {row}000000000", row % 7);
-                    if Web::write(&mut client, &line) {
-                        taken.fetch_add(1, Ordering::Relaxed);
+                    if Server::write(&mut client, &line) {
+                        acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
                 }
             });
         }
-        until("writes are acknowledged", || taken.load(Ordering::Relaxed) > 300);
-        web.server.signal(libc::SIGKILL);
+        until("writes are acknowledged", || acknowledged.load(Ordering::Relaxed) > 300);
+        server.process.signal(libc::SIGKILL);
         // From now on the kernel refuses the clients' connections.
         std::thread::sleep(Duration::from_millis(100));
         stop.store(true, Ordering::Relaxed);
     });
-    let taken = taken.into_inner();
+    let acknowledged = acknowledged.into_inner();
     let rows = |dir| tables(dir)[0]["rows"].as_u64().unwrap();
     // Each client had at most one write in flight.
-    assert!((taken..=taken + 4).contains(&rows(dir.path())), "{taken} {}", rows(dir.path()));
+    assert!(
+        (acknowledged..=acknowledged + 4).contains(&rows(dir.path())),
+        "{acknowledged} {}",
+        rows(dir.path())
+    );
 
-    let mut again = Web::serve(dir.path());
+    let mut again = Server::serve(dir.path());
     let before = rows(dir.path());
     again.write_lines("load,host=h0 value=1 4000000000000000000");
-    let end = again.server.finish(libc::SIGTERM);
+    let end = again.process.finish(libc::SIGTERM);
     assert_eq!((&end["rows"], &end["tables"]), (&json!(before + 1), &json!(1)), "{end}");
-    let verify = say(&["verify", text(dir.path()), "--json"]).succeeds().json();
+    let verify = cli(&["verify", text(dir.path()), "--json"]).succeeds().json();
     assert_eq!((&verify["ok"], &verify["rows"]), (&json!(true), &json!(before + 1)), "{verify}");
 }
 
 #[test]
 fn a_folder_has_one_server() {
     let dir = scratch();
-    let first = Web::serve(dir.path());
-    let holder = format!("process {} is recording", first.server.pid());
+    let first = Server::serve(dir.path());
+    let holder = format!("process {} is recording", first.process.pid());
     let second = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0"];
-    say(&second).fails_with(1, &[&holder, "stop that one first"]);
+    cli(&second).fails_with(1, &[&holder, "stop that one first"]);
     let elsewhere = scratch();
     let new = elsewhere.path().join("run");
     for command in [["serve", "-d"], ["record", "-o"]] {
         let same_port = [&command[..], &[text(&new), "--http", &first.http]].concat();
-        say(&same_port).fails_with(1, &[&first.http]);
+        cli(&same_port).fails_with(1, &[&first.http]);
         assert!(!new.exists(), "nothing is made for a server that does not start");
     }
     assert!(
-        Web::write(&mut Web::client(&first.http), "load value=1"),
+        Server::write(&mut Server::client(&first.http), "load value=1"),
         "the first server keeps running"
     );
 }
@@ -104,8 +108,8 @@ fn a_folder_has_one_server() {
 #[test]
 fn info_lists_tables_with_what_they_hold() {
     let dir = scratch();
-    let web = Web::serve(dir.path());
-    web.write_lines(
+    let server = Server::serve(dir.path());
+    server.write_lines(
         "cpu,host=a,rack=1 usage=0.5,cores=4i 1000000000\n\
          cpu,host=b usage=0.7,busy=true 3000000000\n\
          disk,host=a free=\"much\" 2000000000",
@@ -121,13 +125,13 @@ fn info_lists_tables_with_what_they_hold() {
             "first": 1_000_000_000, "last": 3_000_000_000_i64,
         })
     );
-    let said = say(&["info", text(dir.path())]).succeeds();
-    let disk = said.out.lines().find(|line| line.starts_with("disk ")).unwrap();
-    assert!(disk.contains("free") && disk.contains("1970-01-01T00:00:02"), "{said}");
+    let output = cli(&["info", text(dir.path())]).succeeds();
+    let disk = output.out.lines().find(|line| line.starts_with("disk ")).unwrap();
+    assert!(disk.contains("free") && disk.contains("1970-01-01T00:00:02"), "{output}");
 }
 
 #[test]
-fn a_recorder_may_have_the_same_door() {
+fn a_recorder_serves_the_same_http_api() {
     let dir = scratch();
     let (run, log, domain) = (dir.path().join("run"), dir.path().join("log"), free_domain());
     let domain = domain.to_string();
@@ -135,14 +139,14 @@ fn a_recorder_may_have_the_same_door() {
     let mut record = tidewire(&args);
     let mut record = Child::spawn(record.stderr(std::fs::File::create(&log).unwrap()));
     let pump = ["sim", "pump", "--faults", "none", "--for", "1s", "--domain", &domain];
-    say(&pump).succeeds();
-    let lines = told(&log, "listening on http://");
+    cli(&pump).succeeds();
+    let lines = await_log(&log, "listening on http://");
     let http = lines.split("listening on http://").nth(1).and_then(|rest| rest.lines().next());
-    assert!(Web::write(&mut Web::client(http.unwrap()), "cpu usage=0.5"));
+    assert!(Server::write(&mut Server::client(http.unwrap()), "cpu usage=0.5"));
     let end = record.finish(libc::SIGINT);
     let recorded = end["topics"]["vibration"]["recorded"].as_u64();
     assert!(recorded > Some(0), "{end}");
-    let info = say(&["info", text(&run), "--json"]).succeeds().json();
+    let info = cli(&["info", text(&run), "--json"]).succeeds().json();
     let cpu = info["tables"].as_array().unwrap().iter().find(|table| table["table"] == "cpu");
     assert_eq!(cpu.unwrap()["rows"], 1, "{info}");
     let topics = info["topics"].as_array().unwrap();
@@ -163,18 +167,18 @@ fn a_launch_file_may_have_a_server() {
            client: {{run: [sh, -c, \"{post}; sleep 60\"], needs: store}}\n"
     );
     std::fs::write(&file, yaml).unwrap();
-    say(&["check", text(&file)]).succeeds();
-    let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
-    assert!(said.out.contains("store: 1 row"), "{said}");
+    cli(&["check", text(&file)]).succeeds();
+    let output = cli(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
+    assert!(output.out.contains("store: 1 row"), "{output}");
     assert_eq!(tables(&out.join("store"))[0]["rows"], 1);
 
     let wrong = "nodes:\n  store: {kind: serve, params: {keep: 30}}\n";
     std::fs::write(&file, wrong).unwrap();
-    say(&["check", text(&file)]).fails_with(1, &["web.yaml:2:", "write 30d"]);
+    cli(&["check", text(&file)]).fails_with(1, &["web.yaml:2:", "write 30d"]);
 }
 
 #[test]
-fn what_to_keep_is_checked_before_anything_is_opened() {
+fn retention_options_are_validated_before_anything_is_opened() {
     let dir = scratch();
     let run = dir.path().join("run");
     for (option, value, word) in [
@@ -186,38 +190,43 @@ fn what_to_keep_is_checked_before_anything_is_opened() {
     ] {
         for command in [&["serve", "-d"][..], &["record", "-o"]] {
             let args = [command, &[text(&run), option, value]].concat();
-            say(&args).fails_with(2, &[option, word]);
+            cli(&args).fails_with(2, &[option, word]);
         }
     }
     assert!(!run.exists());
 }
 
 #[test]
-fn a_bench_of_databases_says_whether_they_agree() {
+fn the_tsdb_bench_reports_whether_results_agree() {
     let dir = scratch();
     let load = ["--hosts", "3", "--hours", "0.5", "--step", "30", "--batch", "20"];
     let few = ["--questions", "1", "--rest", "1s", "--json", "--dir", text(dir.path())];
-    let said = say(&[&["bench", "tsdb"][..], &load, &few].concat()).succeeds();
-    let lines = said.json_lines();
-    assert!(lines.iter().all(|line| line["ours"].as_f64() > Some(0.0)), "{said}");
-    let asked: Vec<&Value> = lines.iter().filter(|line| line["unit"] == "ms").collect();
-    assert!(asked.len() == 17 && asked.iter().all(|line| line["agree"] == true), "{said}");
+    let output = cli(&[&["bench", "tsdb"][..], &load, &few].concat()).succeeds();
+    let lines = output.json_lines();
+    assert!(lines.iter().all(|line| line["ours"].as_f64() > Some(0.0)), "{output}");
+    let queries: Vec<&Value> = lines.iter().filter(|line| line["unit"] == "ms").collect();
+    assert!(queries.len() == 17 && queries.iter().all(|line| line["agree"] == true), "{output}");
     // Those that are not installed are named.
     for (peer, program) in [("VictoriaMetrics", "victoria-metrics"), ("InfluxDB", "influxd")] {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let there = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-        assert_eq!(lines[0]["peers"][peer].is_f64(), there, "{said}");
-        assert_eq!(said.err.contains(&format!("{peer} is left out")), !there, "{said}");
+        assert_eq!(lines[0]["peers"][peer].is_f64(), there, "{output}");
+        assert_eq!(output.err.contains(&format!("{peer} is left out")), !there, "{output}");
     }
     assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "it removes its files");
 }
 
 #[test]
-fn a_key_that_was_used_for_another_database_is_refused() {
+fn an_idempotency_key_of_another_database_is_refused() {
     let dir = scratch();
-    let web = Web::serve(dir.path());
+    let server = Server::serve(dir.path());
     let write = |bucket: &str| {
-        web.call(&format!("POST /api/v2/write?bucket={bucket}"), &["idempotency-key: k"], "m v=1 1")
+        server
+            .call(
+                &format!("POST /api/v2/write?bucket={bucket}"),
+                &["idempotency-key: k"],
+                "m v=1 1",
+            )
             .0
     };
     assert_eq!([write("a"), write("a"), write("b"), write("tidewire")], [204, 204, 422, 422]);

@@ -6,7 +6,7 @@ use rand::seq::SliceRandom;
 use rand::{SeedableRng, rngs::StdRng};
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, TIMEOUT, participant, query, say, text, tidewire, until};
+use tidewire_tests::{Child, TIMEOUT, cli, participant, query, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const SECOND: i64 = 1_000_000_000;
@@ -19,7 +19,7 @@ const SQL: [&str; 2] = [
 ];
 
 #[test]
-fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
+fn results_match_the_recording_despite_disorder_late_rows_and_kills() {
     let (dir, domain) = (tempfile::tempdir().unwrap(), free_domain());
     let (run, domain_text) = (dir.path().join("run"), domain.to_string());
     let start =
@@ -67,15 +67,15 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
         writer.write_at(&sample, START + at * SECOND / 10).unwrap();
     }
 
-    let ask = |sql: &str| query(&run, sql);
+    let select = |sql: &str| query(&run, sql);
     let tables = [("tumbling", "time, point, mean, n"), ("hopping", "time, point, most")];
     for (sql, (table, columns)) in SQL.into_iter().zip(tables) {
         until("the rows are the same", || {
-            let select = format!("SELECT {columns} FROM {table} ORDER BY time, point");
-            let told = say(&["query", "-d", text(&run), "--json", &select]);
-            told.code == Some(0) && told.json() == ask(&format!("{sql} ORDER BY 1, 2"))
+            let emitted = format!("SELECT {columns} FROM {table} ORDER BY time, point");
+            let output = cli(&["query", "-d", text(&run), "--json", &emitted]);
+            output.code == Some(0) && output.json() == select(&format!("{sql} ORDER BY 1, 2"))
         });
-        assert!(ask(&format!("SELECT * FROM {table}")).as_array().unwrap().len() > 40);
+        assert!(select(&format!("SELECT * FROM {table}")).as_array().unwrap().len() > 40);
     }
     for node in streams.iter_mut().chain([&mut recorder]) {
         node.stop(libc::SIGINT);
@@ -83,12 +83,12 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
 }
 
 #[test]
-fn a_late_row_before_the_first_one_is_told() {
+fn a_late_row_before_the_first_one_is_emitted() {
     let dir = tempfile::tempdir().unwrap();
-    let web = tidewire_tests::Web::serve(dir.path());
+    let server = tidewire_tests::Server::serve(dir.path());
     let write = |second: i64| {
         let line = format!("level v={second} {}", START + second * SECOND);
-        web.write_lines(line);
+        server.write_lines(line);
     };
     write(50);
     write(60);
@@ -102,7 +102,7 @@ fn a_late_row_before_the_first_one_is_told() {
 }
 
 #[test]
-fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
+fn a_topic_is_queried_without_a_recording_and_errors_are_reported() {
     let domain = free_domain();
     let sql = "SELECT time, point, celsius FROM temperature WHERE celsius > 40";
     let domain_text = domain.to_string();
@@ -119,6 +119,6 @@ fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
 
     let dir = tempfile::tempdir().unwrap();
     tidewire_tests::Recording::open(dir.path()).close().unwrap();
-    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails_with(1, &["SELEC"]);
-    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails_with(1, &["date_bin"]);
+    cli(&["stream", "SELEC 1", "-d", text(dir.path())]).fails_with(1, &["SELEC"]);
+    cli(&["stream", "SELECT 1", "-d", text(dir.path())]).fails_with(1, &["date_bin"]);
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidewire_store::{Kind, TableName};
 use tidewire_tests::{
-    Child, CommandOutput, EPOCH, Peer, Recording, TIMEOUT, Web, files, text, tidewire, until,
+    Child, CommandOutput, EPOCH, Peer, Recording, Server, TIMEOUT, files, text, tidewire, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -38,7 +38,7 @@ fn record(dir: &Path) {
     store.close().unwrap();
 }
 
-const QUESTIONS: [&str; 6] = [
+const QUERIES: [&str; 6] = [
     "SELECT count(*) AS n, min(time) AS first, max(time) AS last FROM weather",
     "SELECT gauge, date_trunc('day', time) AS day, avg(level) AS level, count(note) AS notes FROM weather GROUP BY 1, 2 ORDER BY 1, 2",
     "SELECT * FROM tide WHERE time BETWEEN '2026-01-02T10:00:00Z' AND '2026-01-02T14:00:00Z' ORDER BY time",
@@ -64,10 +64,10 @@ fn run(args: &[&str], bucket: Option<&str>) -> CommandOutput {
     CommandOutput::of(&mut command)
 }
 
-fn answers(dir: &Path, bucket: Option<&str>) -> Vec<Value> {
-    let ask =
+fn results(dir: &Path, bucket: Option<&str>) -> Vec<Value> {
+    let select =
         |sql: &&str| run(&["query", "-d", text(dir), sql, "--json"], bucket).succeeds().json();
-    QUESTIONS.iter().map(ask).collect()
+    QUERIES.iter().map(select).collect()
 }
 
 /// The number of Parquet files in a tier.
@@ -76,7 +76,7 @@ fn objects(archive: &Path) -> usize {
 }
 
 #[test]
-fn a_bucket_has_what_is_old_and_every_command_reads_it() {
+fn every_command_reads_data_tiered_to_s3() {
     let dir = tempfile::tempdir().unwrap();
     let plant = dir.path().join("plant");
     record(&plant);
@@ -86,18 +86,18 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
         std::fs::read(file).unwrap()
     };
     let samples = export("before.mcap", None);
-    let before = answers(&plant, None);
+    let before = results(&plant, None);
     let info = run(&["info", text(&plant), "--json"], None).succeeds().json();
 
-    let server = Child::spawn(Peer::python("object_peer.py").args(["serve", "archive"]));
-    let url = server.line(TIMEOUT);
+    let object_store = Child::spawn(Peer::python("object_peer.py").args(["serve", "archive"]));
+    let url = object_store.line(TIMEOUT);
     let keys = || -> Vec<String> {
-        server.say("");
-        serde_json::from_str(&server.line(TIMEOUT)).unwrap()
+        object_store.send_line("");
+        serde_json::from_str(&object_store.line(TIMEOUT)).unwrap()
     };
-    let place = "s3://archive/plant/line1";
-    let send = ["tier", "-d", text(&plant), "--to", place, "--older", "1d", "--json"];
-    run(&send, None).fails_with(1, &[place, "AWS_ACCESS_KEY_ID"]);
+    let target = "s3://archive/plant/line1";
+    let send = ["tier", "-d", text(&plant), "--to", target, "--older", "1d", "--json"];
+    run(&send, None).fails_with(1, &[target, "AWS_ACCESS_KEY_ID"]);
     let moved = run(&send, Some(&url)).succeeds().json();
     // Four days of each; the second one is a rest.
     assert_eq!(
@@ -113,13 +113,13 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
     assert_eq!(sent.len(), 13, "and a list of them: {sent:?}");
 
     // The catalog is available without the bucket; objects are fetched once.
-    let told = run(&["info", text(&plant), "--json"], None).succeeds().json();
-    assert_eq!((&told["topics"], &told["tables"]), (&info["topics"], &info["tables"]));
-    assert_eq!(told["moved"][0]["place"], place);
-    let lacking = run(&["query", "-d", text(&plant), QUESTIONS[1]], None).fails(1);
-    lacking.stderr_contains(&[place, "AWS_ACCESS_KEY_ID"]);
-    assert_eq!(answers(&plant, Some(&url)), before);
-    assert_eq!(answers(&plant, None), before, "now it is in the cache");
+    let report = run(&["info", text(&plant), "--json"], None).succeeds().json();
+    assert_eq!((&report["topics"], &report["tables"]), (&info["topics"], &info["tables"]));
+    assert_eq!(report["moved"][0]["place"], target);
+    let lacking = run(&["query", "-d", text(&plant), QUERIES[1]], None).fails(1);
+    lacking.stderr_contains(&[target, "AWS_ACCESS_KEY_ID"]);
+    assert_eq!(results(&plant, Some(&url)), before);
+    assert_eq!(results(&plant, None), before, "now it is in the cache");
     run(&["verify", text(&plant)], Some(&url)).succeeds();
     let secret = files(&plant)
         .into_iter()
@@ -130,15 +130,15 @@ fn a_bucket_has_what_is_old_and_every_command_reads_it() {
 
     run(&["tier", "-d", text(&plant), "--back"], Some(&url)).succeeds();
     assert_eq!(keys(), [""; 0]);
-    assert_eq!(answers(&plant, None), before);
+    assert_eq!(results(&plant, None), before);
 }
 
 #[test]
-fn a_killed_move_loses_and_doubles_nothing() {
+fn a_killed_move_loses_and_duplicates_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let (plant, archive) = (dir.path().join("plant"), dir.path().join("archive"));
     record(&plant);
-    let before = answers(&plant, None);
+    let before = results(&plant, None);
     let send = ["tier", "-d", text(&plant), "--to", text(&archive), "--older", "1d", "--json"];
     let mut interrupted = 0;
     for attempt in 0..40 {
@@ -150,14 +150,14 @@ fn a_killed_move_loses_and_doubles_nothing() {
         child.wait().unwrap();
         interrupted += usize::from(!ended && !files(&archive).is_empty());
         if attempt % 4 == 0 {
-            assert_eq!(answers(&plant, None), before, "after attempt {attempt}");
+            assert_eq!(results(&plant, None), before, "after attempt {attempt}");
         }
         if ended || interrupted == 4 {
             break;
         }
     }
     run(&send, None).succeeds();
-    assert_eq!(answers(&plant, None), before);
+    assert_eq!(results(&plant, None), before);
     // Nothing is there that the recording does not know.
     let held = run(&["tier", "-d", text(&plant), "--json"], None).succeeds().json();
     assert_eq!(held["places"][0]["objects"], objects(&archive));
@@ -165,14 +165,14 @@ fn a_killed_move_loses_and_doubles_nothing() {
     let tables = Peer::run_python("object_peer.py", &["read", text(&archive)]);
     let names: Vec<&str> = tables.iter().filter_map(|table| table["table"].as_str()).collect();
     assert_eq!(names, ["table=plant%2Fvibration", "table=tide", "table=weather"]);
-    let weather = &tables[2];
+    let impairment = &tables[2];
     assert_eq!(
-        (&weather["rows"], &weather["first"], &weather["compression"]),
+        (&impairment["rows"], &impairment["first"], &impairment["compression"]),
         (&json!(840), &json!(EPOCH), &json!("ZSTD"))
     );
-    assert_eq!(weather["statistics"], true);
+    assert_eq!(impairment["statistics"], true);
     assert_eq!(
-        weather["columns"],
+        impairment["columns"],
         json!({
             "time": "timestamp[ns, tz=UTC]",
             "gauge": "dictionary<values=string, indices=int32, ordered=0>",
@@ -184,41 +184,41 @@ fn a_killed_move_loses_and_doubles_nothing() {
 }
 
 #[test]
-fn a_server_moves_what_is_old_and_lets_go_of_what_is_older_than_it_is_kept() {
+fn a_server_tiers_old_rows_and_deletes_expired_objects() {
     let dir = tempfile::tempdir().unwrap();
     let (plant, archive) = (dir.path().join("plant"), dir.path().join("archive"));
     let tier = format!("{}=1s", text(&archive));
-    let mut web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
+    let mut server = Server::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
     let lines = |day: i64| -> String {
         (0..50)
             .map(|at| format!("pump,site=oslo bar={at} {}\n", EPOCH + 24 * HOUR * day + at))
             .collect()
     };
     let sql = "SELECT count(*) AS n, sum(bar) AS bar FROM pump";
-    let ask = |web: &Web| Web::get_csv(&web.http, sql).unwrap().1;
-    web.write_lines(lines(0));
+    let select = |server: &Server| Server::get_csv(&server.http, sql).unwrap().1;
+    server.write_lines(lines(0));
     // Rows go to files when there are enough, or when the server ends.
-    web.server.signal(libc::SIGINT);
-    web.server.wait(TIMEOUT);
-    drop(web);
-    let web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
+    server.process.signal(libc::SIGINT);
+    server.process.wait(TIMEOUT);
+    drop(server);
+    let server = Server::serve_with(&plant, &["--http", "127.0.0.1:0", "--tier", &tier]);
     until("old rows are moved", || objects(&archive) == 1);
     until("the local files are evicted", || plant.join("tiers/1.json").exists());
-    web.write_lines(lines(2));
-    assert_eq!(ask(&web), "n,bar\n100,2450\n");
-    drop(web);
+    server.write_lines(lines(2));
+    assert_eq!(select(&server), "n,bar\n100,2450\n");
+    drop(server);
 
-    let web = Web::serve_with(&plant, &["--http", "127.0.0.1:0", "--keep", "30d"]);
+    let server = Server::serve_with(&plant, &["--http", "127.0.0.1:0", "--keep", "30d"]);
     until("expired objects are deleted", || objects(&archive) == 0);
-    until("results leave them out", || !ask(&web).contains("100"));
-    drop(web);
+    until("results leave them out", || !select(&server).contains("100"));
+    drop(server);
     let cluster =
         ["serve", "-d", text(&plant), "--cluster", "127.0.0.1:0", "--tier", &tier, "--for", "1s"];
     run(&cluster, None).fails_with(1, &["leave out --tier"]);
 }
 
 #[test]
-fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
+fn tiered_rows_survive_a_second_import_a_lost_index_and_a_lost_object() {
     let dir = tempfile::tempdir().unwrap();
     let [file, recording, archive] =
         ["tide.lp", "run", "archive"].map(|name| dir.path().join(name));
@@ -234,8 +234,8 @@ fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
     for moved in [30, 0] {
         run(&["import", file, "-d", at]).succeeds();
         run(&["tier", "-d", at, "--to", file, "--older", "1d"]).fails_with(1, &["it is a file"]);
-        let told = run(&["tier", "-d", at, "--to", text(&archive), "--older", "30d", "--json"]);
-        assert_eq!(told.succeeds().json()["rows"], moved);
+        let report = run(&["tier", "-d", at, "--to", text(&archive), "--older", "30d", "--json"]);
+        assert_eq!(report.succeeds().json()["rows"], moved);
     }
 
     std::fs::remove_dir_all(recording.join("index")).unwrap();

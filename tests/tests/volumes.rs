@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::ops::Range;
 
 use serde_json::Value;
-use tidewire_tests::{Node, Web, cluster, say, text, until};
+use tidewire_tests::{Node, Server, cli, text, until};
 
 /// Rows of each part, one a second.
 const ROWS: u64 = 60_000;
@@ -15,25 +15,25 @@ fn value(row: u64) -> u64 {
     (mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 44
 }
 
-struct Group<'a> {
+struct Cluster<'a> {
     nodes: Vec<Node<'a>>,
     /// The Raft address of each.
-    places: Vec<String>,
+    addresses: Vec<String>,
 }
 
-impl Group<'_> {
+impl Cluster<'_> {
     /// Starts four recorders in `dir`, and waits until they accept writes.
     fn start(dir: &std::path::Path, keep_log: &str) -> Self {
         let dirs = ["n0", "n1", "n2", "n3"].map(|name| dir.join(name));
-        let nodes = cluster(None, &dirs, &["--keep-log", keep_log]);
-        until("the cluster accepts writes", || nodes[3].place().write("first", "other value=1"));
-        let places = nodes.iter().map(|node| node.options[3].clone()).collect();
-        Self { nodes, places }
+        let nodes = tidewire_tests::cluster(None, &dirs, &["--keep-log", keep_log]);
+        until("the cluster accepts writes", || nodes[3].endpoint().write("first", "other value=1"));
+        let addresses = nodes.iter().map(|node| node.options[3].clone()).collect();
+        Self { nodes, addresses }
     }
 
-    fn say(&self, at: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
-        let server = format!("http://{}", self.nodes[at].http);
-        say(&[&["cluster"], args, &["--server", &server]].concat())
+    fn cli(&self, at: usize, args: &[&str]) -> tidewire_tests::CommandOutput {
+        let url = format!("http://{}", self.nodes[at].http);
+        cli(&[&["cluster"], args, &["--server", &url]].concat())
     }
 
     /// Writes rows of 2020 to the first recorder.
@@ -48,14 +48,15 @@ impl Group<'_> {
                     .unwrap();
             }
             let params = [("db", "tidewire"), ("precision", "s")];
-            let answer = Web::client(&self.nodes[0].http).post("/write", &params, lines.as_bytes());
-            assert_eq!(answer.unwrap().0, 204);
+            let response =
+                Server::client(&self.nodes[0].http).post("/write", &params, lines.as_bytes());
+            assert_eq!(response.unwrap().0, 204);
         }
     }
 
     fn volumes(&self, at: usize) -> Vec<Value> {
-        let said = self.say(at, &["volumes", "--json"]).succeeds().json();
-        said["volumes"].as_array().unwrap().clone()
+        let output = self.cli(at, &["volumes", "--json"]).succeeds().json();
+        output["volumes"].as_array().unwrap().clone()
     }
 
     /// Waits until rebalancing has ended, and each volume has `copies` replicas.
@@ -65,9 +66,9 @@ impl Group<'_> {
         until("a volume is created", || !self.volumes(at).is_empty());
         until("rebalancing ends", || {
             volumes = self.volumes(at);
-            let status = self.say(at, &["status", "--json"]).json();
+            let status = self.cli(at, &["status", "--json"]).json();
             let recorders = status["recorders"].as_array().unwrap();
-            let kept = |share: &Value| share["keepers"].as_array().unwrap().len() == copies;
+            let kept = |placement: &Value| placement["keepers"].as_array().unwrap().len() == copies;
             !volumes.is_empty()
                 && volumes.iter().all(kept)
                 && recorders.iter().all(|it| it["moving"] == 0)
@@ -78,142 +79,144 @@ impl Group<'_> {
     /// Checks that each running recorder returns all rows, in SQL and InfluxQL.
     fn check(&self, rows: &[u64], what: &str) {
         let (count, sum) = (rows.len() as u64, rows.iter().map(|row| value(*row)).sum::<u64>());
-        for node in self.nodes.iter().filter(|node| node.web.is_some()) {
+        for node in self.nodes.iter().filter(|node| node.server.is_some()) {
             let sql = "SELECT count(*) AS n, sum(value) AS s FROM load";
-            let (status, body) = Web::get_csv(&node.http, sql).unwrap();
+            let (status, body) = Server::get_csv(&node.http, sql).unwrap();
             assert_eq!((status, &*body), (200, &*format!("n,s\n{count},{sum}\n")), "{what}");
-            let answer = node.ask("SELECT count(value), sum(value) FROM load");
-            let values = &answer[0]["values"][0];
+            let response = node.influxql("SELECT count(value), sum(value) FROM load");
+            let values = &response[0]["values"][0];
             assert_eq!((&values[1], &values[2]), (&count.into(), &sum.into()), "{what}");
         }
     }
 }
 
 #[test]
-fn old_rows_are_kept_by_some_and_answered_by_all() {
+fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
     let dir = tempfile::tempdir().unwrap();
-    let mut group = Group::start(dir.path(), "1MB");
-    group.say(0, &["copies", "0"]).fails(2);
-    group.say(0, &["copies", "2", "--after", "1s"]).succeeds();
-    group.write_old(0..3 * ROWS);
+    let mut cluster = Cluster::start(dir.path(), "1MB");
+    cluster.cli(0, &["copies", "0"]).fails(2);
+    cluster.cli(0, &["copies", "2", "--after", "1s"]).succeeds();
+    cluster.write_old(0..3 * ROWS);
     let mut rows: Vec<u64> = (0..3 * ROWS).collect();
-    let volumes = group.settle(0, 2);
+    let volumes = cluster.settle(0, 2);
     println!("{volumes:#?}");
-    group.check(&rows, "shared");
-    let table = group.say(1, &["volumes"]).succeeds().out;
+    cluster.check(&rows, "shared");
+    let table = cluster.cli(1, &["volumes"]).succeeds().out;
     assert!(table.contains("KEPT BY") && table.contains("2020-09-13"), "{table}");
 
     // A delete also applies on recorders that had fetched the rows from others.
-    group.nodes[2].ask("DELETE FROM load WHERE host = 'h1' AND time < 1600030000s");
+    cluster.nodes[2].influxql("DELETE FROM load WHERE host = 'h1' AND time < 1600030000s");
     rows.retain(|row| row % 3 != 1 || *row >= 30_000);
     until("all have applied the delete", || {
-        group.nodes.iter().all(|node| {
-            let counted = node.ask("SELECT count(value) FROM load");
+        cluster.nodes.iter().all(|node| {
+            let counted = node.influxql("SELECT count(value) FROM load");
             counted[0]["values"][0][1] == rows.len()
         })
     });
-    group.check(&rows, "after a deletion");
+    cluster.check(&rows, "after a deletion");
 
     // A replica dies after others have fetched a part of its files.
     let others = |http: &str| {
-        let (status, body) = Web::get_csv(http, "SELECT sum(other) AS s FROM load").unwrap();
+        let (status, body) = Server::get_csv(http, "SELECT sum(other) AS s FROM load").unwrap();
         let sum: u64 = rows.iter().map(|row| value(row + 7)).sum();
         assert_eq!((status, &*body), (200, &*format!("s\n{sum}\n")));
     };
     for at in 0..4 {
-        group.nodes[at].kill();
-        let living = group.nodes.iter().filter(|node| node.web.is_some());
+        cluster.nodes[at].kill();
+        let living = cluster.nodes.iter().filter(|node| node.server.is_some());
         living.for_each(|node| others(&node.http));
-        group.nodes[at].start();
+        cluster.nodes[at].start();
         // What was fetched is cached until the next change.
-        group.nodes[at].ask("DELETE FROM other");
-        group.settle(at, 2);
-        group.check(&rows, "one is back");
-        group.nodes[at].kill();
-        group.check(&rows, &format!("without recorder {at}"));
-        group.nodes[at].start();
-        until("it serves queries again", || group.nodes[at].place().ask("SHOW DATABASES").is_ok());
+        cluster.nodes[at].influxql("DELETE FROM other");
+        cluster.settle(at, 2);
+        cluster.check(&rows, "one is back");
+        cluster.nodes[at].kill();
+        cluster.check(&rows, &format!("without recorder {at}"));
+        cluster.nodes[at].start();
+        until("it serves queries again", || {
+            cluster.nodes[at].endpoint().influxql("SHOW DATABASES").is_ok()
+        });
     }
-    group.settle(0, 2);
-    group.check(&rows, "after all have died once");
+    cluster.settle(0, 2);
+    cluster.check(&rows, "after all have died once");
 
     // Manual moves, valid and invalid.
-    let keepers = |share: &Value| -> Vec<String> {
-        let keepers = share["keepers"].as_array().unwrap().iter();
-        keepers.map(|it| it.as_str().unwrap().to_owned()).collect()
+    let replicas = |placement: &Value| -> Vec<String> {
+        let replicas = placement["keepers"].as_array().unwrap().iter();
+        replicas.map(|it| it.as_str().unwrap().to_owned()).collect()
     };
-    let volume = &group.volumes(0)[0];
-    let (id, from) = (volume["volume"].to_string(), keepers(volume)[0].clone());
-    let to = group.places.iter().find(|place| !keepers(volume).contains(place)).unwrap();
-    group.say(0, &["move", &id, &from, to]).succeeds();
-    group.say(0, &["move", &id, &from, to]).fails_with(1, &["does not keep volume"]);
-    group.say(0, &["move", "1", &from, to]).fails_with(1, &["no volume 1"]);
-    group.say(0, &["drain", "127.0.0.1:1"]).fails_with(1, &["no recorder at 127.0.0.1:1"]);
-    group.settle(0, 2);
-    group.check(&rows, "after a move");
+    let volume = &cluster.volumes(0)[0];
+    let (id, from) = (volume["volume"].to_string(), replicas(volume)[0].clone());
+    let to = cluster.addresses.iter().find(|address| !replicas(volume).contains(address)).unwrap();
+    cluster.cli(0, &["move", &id, &from, to]).succeeds();
+    cluster.cli(0, &["move", &id, &from, to]).fails_with(1, &["does not keep volume"]);
+    cluster.cli(0, &["move", "1", &from, to]).fails_with(1, &["no volume 1"]);
+    cluster.cli(0, &["drain", "127.0.0.1:1"]).fails_with(1, &["no recorder at 127.0.0.1:1"]);
+    cluster.settle(0, 2);
+    cluster.check(&rows, "after a move");
 
     // One leaves for good.
-    let gone = group.places[3].clone();
-    group.say(0, &["drain", &gone]).succeeds();
+    let gone = cluster.addresses[3].clone();
+    cluster.cli(0, &["drain", &gone]).succeeds();
     until("nothing is left on it", || {
-        let volumes = group.settle(0, 2);
-        volumes.iter().all(|share| !keepers(share).contains(&gone))
+        let volumes = cluster.settle(0, 2);
+        volumes.iter().all(|placement| !replicas(placement).contains(&gone))
     });
-    assert!(group.say(0, &["status"]).succeeds().out.contains("none left: it may go"));
-    group.nodes[3].kill();
-    until("the removal is committed", || group.say(0, &["remove", &gone]).code == Some(0));
-    group.check(&rows, "without one for good");
+    assert!(cluster.cli(0, &["status"]).succeeds().out.contains("none left: it may go"));
+    cluster.nodes[3].kill();
+    until("the removal is committed", || cluster.cli(0, &["remove", &gone]).code == Some(0));
+    cluster.check(&rows, "without one for good");
 
     // A query on its directory alone reports what is missing.
-    let alone = say(&["query", "-d", text(&group.nodes[3].dir), "SELECT count(*) FROM load"]);
+    let alone = cli(&["query", "-d", text(&cluster.nodes[3].dir), "SELECT count(*) FROM load"]);
     alone.fails_with(1, &["on other recorders of the cluster", "2020-09-13", "/api/v1/sql"]);
-    say(&["verify", text(&group.nodes[3].dir)]).succeeds();
+    cli(&["verify", text(&cluster.nodes[3].dir)]).succeeds();
 }
 
 #[test]
-fn the_only_copy_outlives_files_from_others() {
+fn the_only_replica_of_a_volume_survives_installing_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let mut group = Group::start(dir.path(), "1KB");
-    let dirs: Vec<_> = group.nodes.iter().map(|node| node.dir.join("cluster")).collect();
-    group.say(0, &["copies", "1", "--after", "1s"]).succeeds();
-    group.write_old(0..ROWS * 3);
-    let volume = &group.settle(0, 1)[0];
-    let keeper = volume["keepers"][0].as_str().unwrap();
-    let keeper = group.places.iter().position(|place| place == keeper).unwrap();
+    let mut cluster = Cluster::start(dir.path(), "1KB");
+    let dirs: Vec<_> = cluster.nodes.iter().map(|node| node.dir.join("cluster")).collect();
+    cluster.cli(0, &["copies", "1", "--after", "1s"]).succeeds();
+    cluster.write_old(0..ROWS * 3);
+    let volume = &cluster.settle(0, 1)[0];
+    let replica = volume["keepers"][0].as_str().unwrap();
+    let replica = cluster.addresses.iter().position(|address| address == replica).unwrap();
     let index = |file: &str| {
-        let text = std::fs::read(dirs[(keeper + 1) % 4].join(file));
+        let text = std::fs::read(dirs[(replica + 1) % 4].join(file));
         let json = serde_json::from_slice::<Value>(&text.unwrap_or_default()).unwrap_or_default();
         json["index"].as_u64().or_else(|| json["applied"]["index"].as_u64()).unwrap_or(0)
     };
     let rows: Vec<u64> = (0..ROWS * 3).collect();
-    group.check(&rows, "one has it");
-    group.nodes[keeper].kill();
-    let asked = (keeper + 1) % 4;
+    cluster.check(&rows, "one has it");
+    cluster.nodes[replica].kill();
+    let other = (replica + 1) % 4;
     // After this change, only files that are fetched anew are valid.
     until("a quorum commits the delete", || {
-        group.nodes[asked].place().ask("DELETE FROM other").is_ok()
+        cluster.nodes[other].endpoint().influxql("DELETE FROM other").is_ok()
     });
-    let answer = Web::client(&group.nodes[asked].http)
+    let response = Server::client(&cluster.nodes[other].http)
         .get("/api/v1/sql", &[("q", "SELECT count(*) FROM load")])
         .unwrap();
-    let text = String::from_utf8_lossy(&answer.1).into_owned();
-    assert!(answer.0 == 503 && text.contains("are unavailable now"), "{} {text}", answer.0);
+    let text = String::from_utf8_lossy(&response.1).into_owned();
+    assert!(response.0 == 503 && text.contains("are unavailable now"), "{} {text}", response.0);
 
     // It misses more of the log than is kept.
     let (known, mut row) = (index("applied.json"), 0);
     until("the log is purged", || {
         row += 1;
-        group.nodes[asked].place().write(&format!("k{row}"), "other value=1");
+        cluster.nodes[other].endpoint().write(&format!("k{row}"), "other value=1");
         index("purged.json") > known + 100
     });
-    group.nodes[keeper].start();
-    let (before, mut was_there) = (dirs[keeper].join("before"), false);
+    cluster.nodes[replica].start();
+    let (before, mut was_there) = (dirs[replica].join("before"), false);
     until("the volume is back", || {
         was_there |= before.exists();
-        let counted = group.nodes[asked].place().ask("SELECT count(value) FROM load");
+        let counted = cluster.nodes[other].endpoint().influxql("SELECT count(value) FROM load");
         counted.is_ok_and(|counted| counted[0]["values"][0][1] == rows.len())
     });
-    group.settle(0, 1);
-    group.check(&rows, "after it has installed a snapshot");
+    cluster.settle(0, 1);
+    cluster.check(&rows, "after it has installed a snapshot");
     assert!(was_there && !before.exists(), "it kept its own files while it installed the snapshot");
 }

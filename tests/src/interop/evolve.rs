@@ -2,11 +2,11 @@ use serde_json::Value;
 use tidewire_qos::Qos;
 
 use super::exchange::{default_like, write};
-use super::{Load, Meeting, Vendor, Work, assert_same, by_instance, in_encoding, option, take};
+use super::{Load, Model, Session, Vendor, assert_same, by_instance, in_encoding, option, take};
 use crate::TIMEOUT;
 
 /// Sample number `i` of `written`, as a reader of version `read` sees it.
-fn seen(written: &Work, read: &Work, i: u32) -> Value {
+fn seen(written: &Model, read: &Model, i: u32) -> Value {
     let (from, to) = (written.json(i, 0), read.json(i, 0));
     let members = to.as_object().expect("a struct").iter();
     // Zero elements would hide what a default looks like.
@@ -27,21 +27,21 @@ pub fn we_read_another_version(
     ours: &'static str,
     load: Load,
 ) {
-    let Some(meeting) = Meeting::with(vendor) else { return };
-    let (theirs, ours) = (Work::of(theirs), Work::of(ours));
+    let Some(session) = Session::with(vendor) else { return };
+    let (theirs, ours) = (Model::of(theirs), Model::of(ours));
     assert_eq!(theirs.type_name, ours.type_name);
-    let reader = meeting.reader(&ours, "evolution", &Qos::reliable());
-    let peer = &meeting.peer;
-    let create = format!("writer w evolution {} {}", theirs.word, option(load.encoding));
-    peer.tell(&create, "created");
-    peer.tell("await w 1", "matched");
+    let reader = session.reader(&ours, "evolution", &Qos::reliable());
+    let peer = &session.peer;
+    let create = format!("writer w evolution {} {}", theirs.alias, option(load.encoding));
+    peer.request(&create, "created");
+    peer.request("await w 1", "matched");
     reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
-    peer.tell(&format!("write w 0 {}", load.count), "written");
+    peer.request(&format!("write w 0 {}", load.count), "written");
     let samples = take(&reader, load.count as usize);
     let got = by_instance(&ours, samples.iter().map(|sample| ours.decode(&sample.payload)));
-    let wanted = by_instance(&ours, (0..load.count).map(|i| seen(&theirs, &ours, i)));
-    assert_same(&got, &wanted);
-    meeting.peer.quit();
+    let expected = by_instance(&ours, (0..load.count).map(|i| seen(&theirs, &ours, i)));
+    assert_same(&got, &expected);
+    session.peer.quit();
 }
 
 /// Tidewire writes one version of a type, and the peer reads it as another.
@@ -54,21 +54,21 @@ pub fn they_read_another_version(
     theirs: &'static str,
     load: Load,
 ) {
-    let Some(meeting) = Meeting::with(vendor) else { return };
-    let (theirs, ours) = (Work::of(theirs), Work::of(ours));
+    let Some(session) = Session::with(vendor) else { return };
+    let (theirs, ours) = (Model::of(theirs), Model::of(ours));
     let qos = in_encoding(Qos::reliable(), load.encoding);
-    let writer = meeting.writer(&ours, "evolution", &qos);
-    let peer = &meeting.peer;
-    let create = format!("reader r evolution {} {}", theirs.word, option(load.encoding));
-    peer.tell(&create, "created");
+    let writer = session.writer(&ours, "evolution", &qos);
+    let peer = &session.peer;
+    let create = format!("reader r evolution {} {}", theirs.alias, option(load.encoding));
+    peer.request(&create, "created");
     writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
-    peer.tell("await r 1", "matched");
+    peer.request("await r 1", "matched");
     for i in 0..load.count {
         write(&writer, &ours.payload(i, 0, load.encoding));
     }
     let printed = peer.received(load.count as usize);
     let got = by_instance(&theirs, printed.iter().map(|line| line["value"].clone()));
-    let wanted = by_instance(&theirs, (0..load.count).map(|i| seen(&ours, &theirs, i)));
-    assert_same(&got, &wanted);
-    meeting.peer.quit();
+    let expected = by_instance(&theirs, (0..load.count).map(|i| seen(&ours, &theirs, i)));
+    assert_same(&got, &expected);
+    session.peer.quit();
 }

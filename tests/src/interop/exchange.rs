@@ -5,7 +5,7 @@ use tidewire_bus::{InstanceState, RawWriter, Sample, WriteError, now_ns};
 use tidewire_idl::Encoding;
 use tidewire_qos::{Qos, Reliability};
 
-use super::{Meeting, Vendor, Work, assert_same, by_instance, in_encoding, option, take};
+use super::{Model, Session, Vendor, assert_same, by_instance, in_encoding, option, take};
 use crate::TIMEOUT;
 
 /// How many bytes the encapsulation header takes (RTPS 2.5, 10.2).
@@ -43,65 +43,65 @@ impl Load {
 ///
 /// # Panics
 /// Anything differs.
-pub fn both_ways(vendor: Vendor, word: &'static str, load: Load) {
-    to_and_fro(vendor, word, load, load);
+pub fn both_ways(vendor: Vendor, alias: &'static str, load: Load) {
+    both_ways_with(vendor, alias, load, load);
 }
 
 /// As [`both_ways`], with a separate load for each direction.
 ///
 /// # Panics
 /// Anything differs.
-pub fn to_and_fro(vendor: Vendor, word: &'static str, from_them: Load, from_us: Load) {
-    let Some(meeting) = Meeting::with(vendor) else { return };
-    let work = Work::of(word);
-    theirs(&meeting, &work, from_them);
-    ours(&meeting, &work, from_us);
-    meeting.peer.quit();
+pub fn both_ways_with(vendor: Vendor, alias: &'static str, from_them: Load, from_us: Load) {
+    let Some(session) = Session::with(vendor) else { return };
+    let model = Model::of(alias);
+    check_incoming(&session, &model, from_them);
+    check_outgoing(&session, &model, from_us);
+    session.peer.quit();
 }
 
 /// Checks the peer's samples at a Tidewire reader.
 ///
 /// # Panics
 /// Any differs.
-pub fn theirs(meeting: &Meeting, work: &Work, load: Load) {
-    let topic = format!("theirs/{}_{}", work.word, load.size);
-    let reader = meeting.reader(work, &topic, &Qos::reliable());
-    let peer = &meeting.peer;
-    peer.tell(&format!("writer w {topic} {} {}", work.word, option(load.encoding)), "created");
-    peer.tell("await w 1", "matched");
+pub fn check_incoming(session: &Session, model: &Model, load: Load) {
+    let topic = format!("theirs/{}_{}", model.alias, load.size);
+    let reader = session.reader(model, &topic, &Qos::reliable());
+    let peer = &session.peer;
+    peer.request(&format!("writer w {topic} {} {}", model.alias, option(load.encoding)), "created");
+    peer.request("await w 1", "matched");
     reader.wait_for_writers(1, TIMEOUT).expect("their writer is found");
     peer.send(&format!("write w 0 {} size={}", load.count, load.size));
     let samples = take(&reader, load.count as usize);
-    peer.answer("written", TIMEOUT);
-    check(work, &samples, load);
+    peer.expect_event("written", TIMEOUT);
+    check(model, &samples, load);
     assert_eq!(reader.lost(), 0);
-    peer.tell("close w", "closed");
+    peer.request("close w", "closed");
 }
 
 /// Asserts that `samples` are those of `load`, including bytes and keys.
 ///
 /// # Panics
 /// They are not.
-pub fn check(work: &Work, samples: &[Sample], load: Load) {
-    let wanted = by_instance(work, (0..load.count).map(|i| work.json(i, load.size)));
-    let got = by_instance(work, samples.iter().map(|sample| work.decode(&sample.payload)));
-    assert_same(&got, &wanted);
+pub fn check(model: &Model, samples: &[Sample], load: Load) {
+    let expected = by_instance(model, (0..load.count).map(|i| model.json(i, load.size)));
+    let got = by_instance(model, samples.iter().map(|sample| model.decode(&sample.payload)));
+    assert_same(&got, &expected);
 
     // Their serialiser and ours agree byte for byte.
     let mut numbers = BTreeMap::<String, Vec<u32>>::new();
     for i in (0..load.count).rev() {
-        numbers.entry(work.key(&work.json(i, 0))).or_default().push(i);
+        numbers.entry(model.key(&model.json(i, 0))).or_default().push(i);
     }
     let mut hashes = BTreeMap::new();
     for sample in samples {
         assert_eq!(sample.info.state, InstanceState::Alive);
         assert!(sample.info.source_time > 1_700_000_000_000_000_000, "{}", sample.info.source_time);
-        let key = work.key(&work.decode(&sample.payload));
+        let key = model.key(&model.decode(&sample.payload));
         let i = numbers.get_mut(&key).and_then(Vec::pop).expect("as many as were written");
-        let same = work.payload(i, load.size, load.encoding);
+        let same = model.payload(i, load.size, load.encoding);
         // A parameter list may be written in more than one way.
-        if !work.mutable() {
-            assert_bytes(work, &sample.payload, &same, i);
+        if !model.mutable() {
+            assert_bytes(model, &sample.payload, &same, i);
         }
         // Each instance has one key hash, and no other has it.
         let hash = *hashes.entry(key.clone()).or_insert(sample.info.key);
@@ -122,22 +122,22 @@ fn unpadded(bytes: &[u8], length: usize) -> Vec<u8> {
 }
 
 /// Asserts that sample `i` has the expected bytes, ignoring padding.
-pub(super) fn assert_bytes(work: &Work, got: &[u8], same: &[u8], i: u32) {
-    let differs = differing(work, &unpadded(got, same.len()), same);
+pub(super) fn assert_bytes(model: &Model, got: &[u8], same: &[u8], i: u32) {
+    let differs = differing(model, &unpadded(got, same.len()), same);
     assert!(differs.is_empty(), "bytes {differs:?} of sample {i} differ");
 }
 
 /// The offsets at which `got` differs from `same`, ignoring alignment padding, in which Fast CDR leaves stale buffer contents.
-fn differing(work: &Work, got: &[u8], same: &[u8]) -> Vec<usize> {
+fn differing(model: &Model, got: &[u8], same: &[u8]) -> Vec<usize> {
     let different = (0..same.len()).filter(|at| got[*at] != same[*at]);
-    different.filter(|at| !is_padding(work, same, *at)).collect()
+    different.filter(|at| !is_padding(model, same, *at)).collect()
 }
 
 /// Whether a byte is padding: the decoded value does not depend on it.
-fn is_padding(work: &Work, payload: &[u8], at: usize) -> bool {
+fn is_padding(model: &Model, payload: &[u8], at: usize) -> bool {
     let mut other = payload.to_vec();
     other[at] = !other[at];
-    let value = |payload| tidewire_idl::decode(&work.ty, payload).ok();
+    let value = |payload| tidewire_idl::decode(&model.ty, payload).ok();
     at >= ENCAPSULATION && value(&other) == value(payload)
 }
 
@@ -151,27 +151,28 @@ fn reliable_qos() -> Qos {
 ///
 /// # Panics
 /// Any differs.
-pub fn ours(meeting: &Meeting, work: &Work, load: Load) {
-    let topic = format!("ours/{}_{}", work.word, load.size);
-    let writer = meeting.writer(work, &topic, &in_encoding(reliable_qos(), load.encoding));
-    let peer = &meeting.peer;
-    peer.tell(&format!("reader r {topic} {} {}", work.word, option(load.encoding)), "created");
+pub fn check_outgoing(session: &Session, model: &Model, load: Load) {
+    let topic = format!("ours/{}_{}", model.alias, load.size);
+    let writer = session.writer(model, &topic, &in_encoding(reliable_qos(), load.encoding));
+    let peer = &session.peer;
+    peer.request(&format!("reader r {topic} {} {}", model.alias, option(load.encoding)), "created");
     writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
-    peer.tell("await r 1", "matched");
+    peer.request("await r 1", "matched");
     for i in 0..load.count {
-        write(&writer, &work.payload(i, load.size, load.encoding));
+        write(&writer, &model.payload(i, load.size, load.encoding));
     }
     // Lost fragments are repaired a few at a time.
     let timeout = if load.size > 1 << 20 { 4 * TIMEOUT } else { TIMEOUT };
-    let printed: Vec<Value> = (0..load.count).map(|_| peer.answer("received", timeout)).collect();
-    let got = by_instance(work, printed.iter().map(|line| line["value"].clone()));
-    let wanted = by_instance(work, (0..load.count).map(|i| work.json(i, load.size)));
-    assert_same(&got, &wanted);
+    let printed: Vec<Value> =
+        (0..load.count).map(|_| peer.expect_event("received", timeout)).collect();
+    let got = by_instance(model, printed.iter().map(|line| line["value"].clone()));
+    let expected = by_instance(model, (0..load.count).map(|i| model.json(i, load.size)));
+    assert_same(&got, &expected);
     for line in printed.iter().filter(|line| line["bytes"].is_string()) {
         let length = line["length"].as_u64().unwrap_or_default();
         assert_eq!(line["bytes"].as_str().map_or(0, str::len) as u64, 2 * length);
     }
-    peer.tell("close r", "closed");
+    peer.request("close r", "closed");
 }
 
 /// Writes a sample, and retries while a reader's queue is full.
@@ -206,17 +207,17 @@ mod tests {
 
     #[test]
     fn only_padding_may_differ() {
-        let work = Work::of("Valve");
-        let same = work.payload(184, 0, Encoding::XCDR1);
+        let model = Model::of("Valve");
+        let same = model.payload(184, 0, Encoding::XCDR1);
         // "line-1" ends one byte before `number` is aligned; 4 bytes lie between the empty sequence and `opened`.
-        let gaps: Vec<_> = (0..same.len()).filter(|at| is_padding(&work, &same, *at)).collect();
+        let gaps: Vec<_> = (0..same.len()).filter(|at| is_padding(&model, &same, *at)).collect();
         assert_eq!(gaps, [15_usize, 32, 33, 34, 35]);
         let mut got = same.clone();
         for at in gaps {
             got[at] = 0xa5;
         }
-        assert!(differing(&work, &got, &same).is_empty());
+        assert!(differing(&model, &got, &same).is_empty());
         got[16] ^= 1;
-        assert_eq!(differing(&work, &got, &same), [16_usize]);
+        assert_eq!(differing(&model, &got, &same), [16_usize]);
     }
 }

@@ -6,10 +6,10 @@
 mod evolve;
 mod exchange;
 mod late;
+mod model;
 mod peer;
 mod ros;
 pub mod tools;
-mod work;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,19 +21,19 @@ use tidewire_idl::{Encoding, Representation};
 use tidewire_qos::{DataRepresentation, Qos};
 
 pub use evolve::{they_read_another_version, we_read_another_version};
-pub use exchange::{Load, both_ways, check, ours, theirs, to_and_fro, write};
+pub use exchange::{Load, both_ways, both_ways_with, check, check_incoming, check_outgoing, write};
 pub use late::{
     disposes_go_both_ways, disposes_of_the_last_instance_go_both_ways, late_joiners_get_history,
 };
+pub use model::{Model, octets, pattern};
 pub use peer::{NativePeer, Vendor, compile_c};
-pub use ros::{a_ros_talker_is_understood, we_talk_to_a_ros_listener};
-pub use tools::{the_tools_serve_their_topics, unknown_types_are_recorded_and_replayed};
-pub use work::{Work, octets, pattern};
+pub use ros::{a_ros_listener_receives_our_samples, a_ros_talker_is_understood};
+pub use tools::{the_tools_list_and_echo_their_topics, unknown_types_are_recorded_and_replayed};
 
 use crate::TIMEOUT;
 
 /// A Tidewire participant and a vendor's program in a private domain.
-pub struct Meeting {
+pub struct Session {
     /// The domain.
     pub domain: u16,
     /// The Tidewire participant, on DDS alone.
@@ -42,7 +42,7 @@ pub struct Meeting {
     pub peer: NativePeer,
 }
 
-impl Meeting {
+impl Session {
     /// `None` where the vendor's packages do not exist.
     pub fn with(vendor: Vendor) -> Option<Self> {
         let domain = free_domain();
@@ -54,16 +54,16 @@ impl Meeting {
     ///
     /// # Panics
     /// The bus refuses.
-    pub fn reader(&self, work: &Work, topic: &str, qos: &Qos) -> RawReader {
-        reader(&self.bus, work, topic, qos)
+    pub fn reader(&self, model: &Model, topic: &str, qos: &Qos) -> RawReader {
+        reader(&self.bus, model, topic, qos)
     }
 
     /// Our writer of a type.
     ///
     /// # Panics
     /// The bus refuses.
-    pub fn writer(&self, work: &Work, topic: &str, qos: &Qos) -> RawWriter {
-        writer(&self.bus, work, topic, qos)
+    pub fn writer(&self, model: &Model, topic: &str, qos: &Qos) -> RawWriter {
+        writer(&self.bus, model, topic, qos)
     }
 }
 
@@ -90,17 +90,17 @@ pub fn participant_with_peers(domain: u16) -> Participant {
 ///
 /// # Panics
 /// The bus refuses.
-pub fn reader(bus: &Participant, work: &Work, topic: &str, qos: &Qos) -> RawReader {
-    let topic = RawTopic::new(topic, &work.type_name, work.keyed);
-    bus.raw_reader_of(&topic, &work.ty, qos).expect("a reader")
+pub fn reader(bus: &Participant, model: &Model, topic: &str, qos: &Qos) -> RawReader {
+    let topic = RawTopic::new(topic, &model.type_name, model.keyed);
+    bus.raw_reader_of(&topic, &model.ty, qos).expect("a reader")
 }
 
 /// A writer of `bus`.
 ///
 /// # Panics
 /// The bus refuses.
-pub fn writer(bus: &Participant, work: &Work, topic: &str, qos: &Qos) -> RawWriter {
-    let topic = RawTopic::new(topic, &work.type_name, work.keyed);
+pub fn writer(bus: &Participant, model: &Model, topic: &str, qos: &Qos) -> RawWriter {
+    let topic = RawTopic::new(topic, &model.type_name, model.keyed);
     bus.raw_writer(&topic, qos).expect("a writer")
 }
 
@@ -110,27 +110,30 @@ pub fn writer(bus: &Participant, work: &Work, topic: &str, qos: &Qos) -> RawWrit
 /// Fewer arrive.
 pub fn take(reader: &RawReader, count: usize) -> Vec<Sample> {
     let mut samples = Vec::new();
-    let mut heard = Instant::now();
+    let mut last_arrival = Instant::now();
     while samples.len() < count {
         let sample = reader.recv_timeout(Duration::from_millis(100)).expect("samples are readable");
         if let Some(sample) = sample {
             samples.push(sample);
-            heard = Instant::now();
+            last_arrival = Instant::now();
         }
         let (came, lost) = (samples.len(), reader.lost());
-        assert!(heard.elapsed() < TIMEOUT, "only {came} of {count} samples came, {lost} lost");
+        assert!(
+            last_arrival.elapsed() < TIMEOUT,
+            "only {came} of {count} samples came, {lost} lost"
+        );
     }
     samples
 }
 
 /// Samples of each instance in their order, which is what DDS promises of order.
 pub fn by_instance(
-    work: &Work,
+    model: &Model,
     samples: impl IntoIterator<Item = Value>,
 ) -> BTreeMap<String, Vec<Value>> {
     let mut instances = BTreeMap::<String, Vec<Value>>::new();
     for sample in samples {
-        instances.entry(work.key(&sample)).or_default().push(sample);
+        instances.entry(model.key(&sample)).or_default().push(sample);
     }
     instances
 }
@@ -153,15 +156,15 @@ fn in_encoding(qos: Qos, encoding: Encoding) -> Qos {
 }
 
 /// Asserts that both hold the same samples, and reports the first difference.
-fn assert_same(got: &BTreeMap<String, Vec<Value>>, wanted: &BTreeMap<String, Vec<Value>>) {
+fn assert_same(got: &BTreeMap<String, Vec<Value>>, expected: &BTreeMap<String, Vec<Value>>) {
     let instances = |map: &BTreeMap<String, Vec<Value>>| map.keys().cloned().collect::<Vec<_>>();
-    assert_eq!(instances(got), instances(wanted), "instances differ");
-    for (key, wanted) in wanted {
+    assert_eq!(instances(got), instances(expected), "instances differ");
+    for (key, expected) in expected {
         let got = &got[key];
-        let differs = got.iter().zip(wanted).position(|(got, wanted)| got != wanted);
+        let differs = got.iter().zip(expected).position(|(got, expected)| got != expected);
         if let Some(n) = differs {
-            panic!("sample {n} of `{key}` is {} and not {}", got[n], wanted[n]);
+            panic!("sample {n} of `{key}` is {} and not {}", got[n], expected[n]);
         }
-        assert_eq!(got.len(), wanted.len(), "samples of `{key}`");
+        assert_eq!(got.len(), expected.len(), "samples of `{key}`");
     }
 }

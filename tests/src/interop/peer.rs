@@ -61,7 +61,7 @@ impl Vendor {
     /// The package exists but is not installed; the program does not compile.
     pub fn start(self, domain: u16) -> Option<NativePeer> {
         let peer = NativePeer::spawn(&mut Command::new(self.build()?));
-        peer.tell(&format!("participant {domain}"), "joined");
+        peer.request(&format!("participant {domain}"), "joined");
         Some(peer)
     }
 
@@ -71,7 +71,7 @@ impl Vendor {
     /// As [`Vendor::start`].
     pub fn start_ros(self, domain: u16) -> Option<NativePeer> {
         let peer = NativePeer::spawn(&mut Command::new(self.build()?));
-        peer.tell(&format!("participant {domain} name=/ user_data=enclave=/;"), "joined");
+        peer.request(&format!("participant {domain} name=/ user_data=enclave=/;"), "joined");
         Some(peer)
     }
 
@@ -213,23 +213,23 @@ impl NativePeer {
     /// # Panics
     /// The program has ended.
     pub fn send(&self, command: &str) {
-        self.child.say(command);
+        self.child.send_line(command);
     }
 
     /// Sends a command and waits for its response.
     ///
     /// # Panics
     /// The response is wrong or missing.
-    pub fn tell(&self, command: &str, answer: &str) -> Value {
+    pub fn request(&self, command: &str, event: &str) -> Value {
         self.send(command);
-        self.answer(answer, TIMEOUT)
+        self.expect_event(event, TIMEOUT)
     }
 
     /// The next line with this `event`, skipping any samples before it.
     ///
     /// # Panics
     /// The program reports an error, or prints nothing for `limit`.
-    pub fn answer(&self, event: &str, limit: Duration) -> Value {
+    pub fn expect_event(&self, event: &str, limit: Duration) -> Value {
         let is = |line: &str| {
             let value: Value = serde_json::from_str(line).unwrap_or_default();
             assert!(value["event"] != "error", "the peer says: {line}");
@@ -244,11 +244,11 @@ impl NativePeer {
     /// # Panics
     /// Fewer arrive.
     pub fn received(&self, count: usize) -> Vec<Value> {
-        (0..count).map(|_| self.answer("received", TIMEOUT)).collect()
+        (0..count).map(|_| self.expect_event("received", TIMEOUT)).collect()
     }
 
     /// The output that has not been read yet.
-    pub fn said(&self) -> Vec<Value> {
+    pub fn unread_events(&self) -> Vec<Value> {
         let lines = self.child.lines_so_far();
         lines.iter().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }

@@ -6,7 +6,7 @@ use tidewire_qos::Qos;
 
 use super::tools::recorded;
 use super::{Vendor, participant};
-use crate::{Child, TIMEOUT, say, text, tidewire, until};
+use crate::{Child, TIMEOUT, cli, text, tidewire, until};
 
 impl Vendor {
     /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
@@ -28,8 +28,8 @@ pub fn a_ros_talker_is_understood(vendor: Vendor) {
     // process now and then when participants come and go quickly: that proves nothing about us.
     for _ in 0..3 {
         let Err(panic) = std::panic::catch_unwind(|| talker(vendor)) else { return };
-        let said = panic.downcast_ref::<String>().map_or("", String::as_str);
-        if vendor != Vendor::FastDds || !said.ends_with("its output ended") {
+        let message = panic.downcast_ref::<String>().map_or("", String::as_str);
+        if vendor != Vendor::FastDds || !message.ends_with("its output ended") {
             std::panic::resume_unwind(panic);
         }
         eprintln!("the Fast DDS program has aborted; once more");
@@ -42,20 +42,20 @@ fn talker(vendor: Vendor) {
     let Some(peer) = vendor.start_ros(domain) else { return };
     let number = domain.to_string();
     let on = ["--domain", &number];
-    let tool = |args: &[&str]| say(&[args, &on].concat()).succeeds();
+    let tool = |args: &[&str]| cli(&[args, &on].concat()).succeeds();
     let json = |args: &[&str]| tool(&[args, &["--json"]].concat()).json();
-    peer.tell("writer chatter rt/chatter String keep_last=20", "created");
-    peer.tell("writer imu rt/imu Imu best_effort keep_last=5", "created");
-    peer.tell("reader cmd rt/cmd String keep_last=10", "created");
+    peer.request("writer chatter rt/chatter String keep_last=20", "created");
+    peer.request("writer imu rt/imu Imu best_effort keep_last=5", "created");
+    peer.request("reader cmd rt/cmd String keep_last=10", "created");
     let create =
         format!("writer graph ros_discovery_info {} transient_local keep_last=1", vendor.graph());
-    peer.tell(&create, "created");
-    peer.tell("node / talker writers=chatter readers=cmd", "noted");
-    peer.tell("node /arm driver writers=imu", "noted");
-    peer.tell("write graph 0 1", "written");
+    peer.request(&create, "created");
+    peer.request("node / talker writers=chatter readers=cmd", "noted");
+    peer.request("node /arm driver writers=imu", "noted");
+    peer.request("write graph 0 1", "written");
 
     let (string, imu) = (json!("std_msgs/msg/String"), json!("sensor_msgs/msg/Imu"));
-    let wanted = [
+    let expected = [
         json!({ "topic": "/chatter", "type": string, "known": true }),
         json!({ "topic": "/cmd", "type": string, "known": true }),
         json!({ "topic": "/imu", "type": imu, "known": true }),
@@ -66,7 +66,7 @@ fn talker(vendor: Vendor) {
         let topics = list.as_array().into_iter().flatten();
         let printed = topics
             .map(|t| json!({ "topic": t["topic"], "type": t["type"], "known": t["type_known"] }));
-        printed.eq(wanted.iter().cloned())
+        printed.eq(expected.iter().cloned())
     });
 
     let info = json(&["topic", "info", "rt/chatter"]);
@@ -95,9 +95,9 @@ fn talker(vendor: Vendor) {
     let start = |args: &[&str]| Child::spawn(tidewire(args).args(on));
     let mut recorder = start(&["record", "--ros", "/chatter", "-o", text(&dir)]);
     let echo = start(&["topic", "echo", "--ros", "/chatter", "-n", "20", "--json"]);
-    peer.tell("await chatter 2", "matched");
+    peer.request("await chatter 2", "matched");
     std::thread::sleep(std::time::Duration::from_millis(500));
-    peer.tell("write chatter 0 20 gap_us=1000", "written");
+    peer.request("write chatter 0 20 gap_us=1000", "written");
     for i in 0..20 {
         let line = echo.json_line();
         assert_eq!(line["value"], json!({ "data": format!("Hello World: {i}") }));
@@ -108,8 +108,8 @@ fn talker(vendor: Vendor) {
     assert_eq!(crate::query(&dir, sql), json!([{ "n": 20, "last": "Hello World: 9" }]));
 
     let echo = start(&["topic", "echo", "rt/imu", "-n", "1", "--json"]);
-    peer.tell("await imu 1", "matched");
-    peer.tell("write imu 0 300 gap_us=5000", "written");
+    peer.request("await imu 1", "matched");
+    peer.request("write imu 0 300 gap_us=5000", "written");
     let line = echo.json_line();
     let imu = &line["value"];
     let i = imu["header"]["stamp"]["sec"].as_i64().unwrap_or(-1);
@@ -126,7 +126,7 @@ fn talker(vendor: Vendor) {
 ///
 /// # Panics
 /// One differs.
-pub fn we_talk_to_a_ros_listener(vendor: Vendor) {
+pub fn a_ros_listener_receives_our_samples(vendor: Vendor) {
     let domain = free_domain();
     let Some(peer) = vendor.start_ros(domain) else { return };
     let bus = participant(domain);
@@ -134,9 +134,9 @@ pub fn we_talk_to_a_ros_listener(vendor: Vendor) {
     let string = types.get("std_msgs/msg/String").expect("shipped");
     let topic = RawTopic::new("rt/chatter", &string.name, false);
     let writer = bus.raw_writer(&topic, &Qos::reliable()).expect("a writer");
-    peer.tell("reader r rt/chatter String keep_last=10", "created");
+    peer.request("reader r rt/chatter String keep_last=10", "created");
     writer.wait_for_readers(1, TIMEOUT).expect("their reader is found");
-    peer.tell("await r 1", "matched");
+    peer.request("await r 1", "matched");
     for i in 0..20 {
         let json = json!({ "data": format!("Hello ROS: {i}") });
         let value = tidewire_idl::Value::from_json(&string, &json).expect("a string");

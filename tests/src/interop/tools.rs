@@ -6,8 +6,8 @@ use tidewire_idl::Encoding;
 use tidewire_store::StoreReader;
 
 use super::exchange::assert_bytes;
-use super::{Vendor, Work, assert_same, by_instance};
-use crate::{Child, root, say, text, tidewire, until};
+use super::{Model, Vendor, assert_same, by_instance};
+use crate::{Child, cli, root, text, tidewire, until};
 use tidewire_bus::testing::free_domain;
 
 /// The payload of every recorded sample of a topic, in time order.
@@ -34,15 +34,15 @@ pub fn record(domain: u16, topic: &str, dir: &Path, types: Option<&Path>) -> Chi
 ///
 /// # Panics
 /// A tool does not see what is there.
-pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
+pub fn the_tools_list_and_echo_their_topics(vendor: Vendor, name: &str) {
     let domain = free_domain();
     let Some(peer) = vendor.start(domain) else { return };
-    let work = Work::of("Valve");
+    let model = Model::of("Valve");
     let number = domain.to_string();
     let types = root().join("tests/interop/works.idl");
     let on = ["--domain", &number, "--types", text(&types)];
-    let json = |args: &[&str]| say(&[args, &on, &["--json"]].concat()).succeeds().json();
-    peer.tell("writer w works/valve Valve transient_local", "created");
+    let json = |args: &[&str]| cli(&[args, &on, &["--json"]].concat()).succeeds().json();
+    peer.request("writer w works/valve Valve transient_local", "created");
 
     // Discovery may take longer than the tools wait.
     let mut listed = Value::Null;
@@ -68,7 +68,7 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
 
     let mut nodes = Value::Null;
     until("its participant is listed", || {
-        nodes = say(&["node", "list", "--domain", &number, "--json"]).succeeds().json();
+        nodes = cli(&["node", "list", "--domain", &number, "--json"]).succeeds().json();
         nodes.as_array().is_some_and(|nodes| !nodes.is_empty())
     });
     let vendors: Vec<&Value> =
@@ -77,10 +77,10 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
 
     let echo = ["topic", "echo", "works/valve", "-n", "20", "--json"];
     let echo = Child::spawn(tidewire(&echo).args(on));
-    peer.tell("write w 0 20", "written");
+    peer.request("write w 0 20", "written");
     let values = (0..20).map(|_| echo.json_line()["value"].take());
-    let wanted = by_instance(&work, (0..20).map(|i| work.json(i, 0)));
-    assert_same(&by_instance(&work, values), &wanted);
+    let expected = by_instance(&model, (0..20).map(|i| model.json(i, 0)));
+    assert_same(&by_instance(&model, values), &expected);
     peer.quit();
 }
 
@@ -88,44 +88,44 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
 ///
 /// # Panics
 /// A byte differs.
-pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, word: &'static str) {
+pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, alias: &'static str) {
     const COUNT: u32 = 100;
     let domain = free_domain();
     let Some(peer) = vendor.start(domain) else { return };
-    let work = Work::of(word);
+    let model = Model::of(alias);
     let scratch = tempfile::tempdir().expect("the temporary directory can be written");
     let dir = scratch.path().join("recording");
     let mut recorder = record(domain, "works", &dir, None);
-    peer.tell(&format!("writer w works {word}"), "created");
-    peer.tell("await w 1", "matched");
+    peer.request(&format!("writer w works {alias}"), "created");
+    peer.request("await w 1", "matched");
     // The recorder's side may match a moment later than theirs.
     std::thread::sleep(Duration::from_millis(500));
-    peer.tell(&format!("write w 0 {COUNT}"), "written");
+    peer.request(&format!("write w 0 {COUNT}"), "written");
     until("all samples are recorded", || recorded(&dir, "works").len() >= COUNT as usize);
     peer.quit();
     recorder.stop(libc::SIGINT);
-    say(&["verify", text(&dir)]).succeeds();
+    cli(&["verify", text(&dir)]).succeeds();
 
-    let wanted = by_instance(&work, (0..COUNT).map(|i| work.json(i, 0)));
+    let expected = by_instance(&model, (0..COUNT).map(|i| model.json(i, 0)));
     let kept = recorded(&dir, "works");
     // Their exit unregisters instances, which is recorded too.
-    let kept: Vec<Value> = kept.iter().take(COUNT as usize).map(|p| work.decode(p)).collect();
-    assert_same(&by_instance(&work, kept), &wanted);
+    let kept: Vec<Value> = kept.iter().take(COUNT as usize).map(|p| model.decode(p)).collect();
+    assert_same(&by_instance(&model, kept), &expected);
 
     let domain = free_domain();
     let Some(peer) = vendor.start(domain) else { return };
-    peer.tell(&format!("reader r works {word}"), "created");
+    peer.request(&format!("reader r works {alias}"), "created");
     let domain = domain.to_string();
-    say(&["replay", text(&dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
+    cli(&["replay", text(&dir), "--domain", &domain, "--rate", "10", "--wait", "20"]).succeeds();
     let printed = peer.received(COUNT as usize);
-    let got = by_instance(&work, printed.iter().map(|line| line["value"].clone()));
-    assert_same(&got, &wanted);
+    let got = by_instance(&model, printed.iter().map(|line| line["value"].clone()));
+    assert_same(&got, &expected);
     for line in &printed {
-        let i = (0..COUNT).find(|i| work.json(*i, 0) == line["value"]).expect("compared above");
+        let i = (0..COUNT).find(|i| model.json(*i, 0) == line["value"]).expect("compared above");
         let hex = line["bytes"].as_str().expect("the peer shows bytes");
         let octet = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
         let got: Vec<u8> = (0..hex.len()).step_by(2).map(octet).collect();
-        assert_bytes(&work, &got, &work.payload(i, 0, Encoding::XCDR1), i);
+        assert_bytes(&model, &got, &model.payload(i, 0, Encoding::XCDR1), i);
     }
     peer.quit();
 }

@@ -27,11 +27,11 @@ impl Drop for Load {
 }
 
 #[test]
-fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
+fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     let Some(stress) = Peer::program("stress-ng") else { return };
-    let (scene, domain) = (Scene::new(), free_domain());
-    let run = scene.up("run", &plant(domain), "");
-    let frozen = scene.up(
+    let (sandbox, domain) = (Sandbox::new(), free_domain());
+    let run = sandbox.up("run", &plant(domain), "");
+    let frozen = sandbox.up(
         "frozen",
         "nodes: {eyes: {run: [sleep, '600'], resources: {class: view}}}",
         "--frozen",
@@ -41,7 +41,7 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
     let load = Load(Child::spawn(
         Command::new(stress)
             .args(["-q", "-t", "300", "--cpu", &workers.to_string()])
-            .current_dir(&scene.dir),
+            .current_dir(&sandbox.dir),
     ));
     let order = [
         "viewer shows 1 of 2",
@@ -53,7 +53,7 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
 
     // Each step is on the bus and on the page, with its reason.
     let echo = Child::spawn(
-        &mut scene.command(&format!("topic echo _tidewire/resources --json --domain {domain}")),
+        &mut sandbox.command(&format!("topic echo _tidewire/resources --json --domain {domain}")),
     );
     let line = echo.line_where(TIMEOUT, |line| line.contains("1 of 8 samples"));
     assert!(line.contains(r#""node":"viewer""#) && line.contains("CPU"), "{line}");
@@ -75,6 +75,6 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
     drop(load);
     let back = ["detector waiting sleeps: all keep up", "viewer shows all samples: all keep up"];
     assert!(back.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
-    let (summary, said, is_fine) = run.end();
-    assert!(is_fine && summary["topics"].as_array().unwrap().len() >= 3, "{summary}\n{said}");
+    let (summary, stderr, succeeded) = run.end();
+    assert!(succeeded && summary["topics"].as_array().unwrap().len() >= 3, "{summary}\n{stderr}");
 }

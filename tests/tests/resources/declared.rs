@@ -16,9 +16,9 @@ fn plant() -> String {
 }
 
 #[test]
-fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
-    let scene = Scene::new();
-    if !scene.allows(&[
+fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
+    let sandbox = Sandbox::new();
+    if !sandbox.allows(&[
         "real-time priority",
         "priorities",
         "processor shares",
@@ -27,7 +27,7 @@ fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
     ]) {
         return;
     }
-    let run = scene.up("run", &plant(), "--frozen");
+    let run = sandbox.up("run", &plant(), "--frozen");
     run.await_step("pump priority real-time 20");
     let base = priority(std::process::id()).0;
     let [recorder, pump, plain, eyes] =
@@ -61,10 +61,10 @@ fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
     });
     assert_eq!(weights[0] / weights[1], 9, "{weights:?}");
     assert_eq!(group(plain, "cpu"), group(run.launcher.pid() as u32, "cpu"));
-    let (_, said, is_fine) = run.end();
-    assert!(is_fine && !groups.iter().any(|dir| dir.exists()), "{said}");
+    let (_, stderr, succeeded) = run.end();
+    assert!(succeeded && !groups.iter().any(|dir| dir.exists()), "{stderr}");
 
-    let run = scene.up("bare", &plant(), "--unmanaged");
+    let run = sandbox.up("bare", &plant(), "--unmanaged");
     until("the pump works", || status(run.pid("pump"), "Threads") != "1");
     assert_eq!(["pump", "eyes"].map(|node| priority(run.pid(node))), [(base, 0); 2]);
     assert_eq!(
@@ -76,21 +76,21 @@ fn nodes_get_what_their_class_says_and_nothing_stays_behind() {
 
 #[test]
 fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
-    let scene = Scene::new();
-    if !scene.allows(&["real-time priority", "processor shares"]) {
+    let sandbox = Sandbox::new();
+    if !sandbox.allows(&["real-time priority", "processor shares"]) {
         return;
     }
     let file = "nodes:\n  \
                   busy: {run: [sh, -c, 'while :; do :; done'], resources: {cpu: 10%}}\n  \
                   runaway: {run: [sh, -c, 'until [ -e go ]; do sleep 0.1; done; while :; do seq 99999 > /dev/null; done'], resources: {class: control}}\n";
-    let run = scene.up("run", file, "--frozen");
+    let run = sandbox.up("run", file, "--frozen");
     until("the kernel throttles it", || {
         let stat = read(group(run.pid("busy"), "cpu").join("cpu.stat"));
         stat.contains("nr_throttled") && !stat.contains("nr_throttled 0")
     });
     run.await_step("runaway priority real-time 20");
     assert_eq!(priority(run.pid("runaway")).1, 20);
-    scene.write("go", "");
+    sandbox.write("go", "");
     until("the demotion is reported", || {
         run.steps().last().unwrap().contains("real-time threads may use 0.5")
     });
@@ -99,16 +99,16 @@ fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
 }
 
 #[test]
-fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
-    let scene = Scene::without_root();
-    if scene.user.is_none() {
+fn without_root_the_permitted_settings_apply_and_the_rest_is_reported() {
+    let sandbox = Sandbox::without_root();
+    if sandbox.user.is_none() {
         return tidewire_skip::skip!("it takes root to become a user without privileges");
     }
     let file = format!(
         "{}  driver: {{run: [sleep, '600'], resources: {{class: control, cpu: 0.5, pin: 999}}}}\n",
         plant()
     );
-    let run = scene.up("run", &file, "");
+    let run = sandbox.up("run", &file, "");
     run.await_step("pump priority nice");
     let base = priority(std::process::id()).0;
     assert_eq!(
@@ -123,14 +123,14 @@ fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
         "memory cannot be locked",
     ];
     until("it reports what is missing", || lacks.iter().all(|it| read(&run.err).contains(it)));
-    let (_, said, is_fine) = run.end();
-    assert!(is_fine, "{said}");
-    scene
-        .say("check run.yaml")
+    let (_, stderr, succeeded) = run.end();
+    assert!(succeeded, "{stderr}");
+    sandbox
+        .cli("check run.yaml")
         .succeeds()
         .stderr_contains(&lacks)
         .stderr_contains(&["run.yaml:7:", "LimitRTPRIO=20"]);
-    let doctor = scene.say("doctor");
+    let doctor = sandbox.cli("doctor");
     assert!(
         ["warn  real-time priority", "warn  processor shares", "Delegate=yes"]
             .iter()
@@ -140,24 +140,24 @@ fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
 }
 
 #[test]
-fn what_a_program_has_started_ends_with_it() {
-    let scene = Scene::new();
+fn child_processes_end_with_their_node() {
+    let sandbox = Sandbox::new();
     let script = r#"(trap "" TERM; exec sleep 600) & echo $! > child; wait"#;
-    let run = scene.up(
+    let run = sandbox.up(
         "run",
         &format!("nodes: {{parent: {{run: [sh, -c, '{script}'], resources: {{class: compute}}}}}}"),
         "",
     );
-    until("it has a child", || scene.read("child").ends_with('\n'));
-    let child = scene.read("child").trim().parse().unwrap();
+    until("it has a child", || sandbox.read("child").ends_with('\n'));
+    let child = sandbox.read("child").trim().parse().unwrap();
     run.end();
     until("that has ended", || !status(child, "State").starts_with('S'));
 }
 
 #[test]
-fn mistakes_are_told_with_place_and_remedy() {
-    let scene = Scene::new();
-    for (keys, told) in [
+fn errors_are_reported_with_location_and_remedy() {
+    let sandbox = Sandbox::new();
+    for (keys, message) in [
         ("resources: {class: contrl}", "did you mean `control`"),
         ("resources: {cpu: [0, 1]}", "CPUs by number are `pin`"),
         ("resources: {cpu: 0}", "0.5, 50% or 500m"),
@@ -167,10 +167,10 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("cpu: 0, resources: {pin: 1}", "keep one of them"),
         ("host: edge", "declare it: `hosts: {edge:"),
     ] {
-        scene.write("a.yaml", &format!("nodes:\n  pump: {{kind: pump, {keys}}}\n"));
-        scene.say("check a.yaml").fails_with(1, &["a.yaml:2:", told]);
+        sandbox.write("a.yaml", &format!("nodes:\n  pump: {{kind: pump, {keys}}}\n"));
+        sandbox.cli("check a.yaml").fails_with(1, &["a.yaml:2:", message]);
     }
-    for (host, told) in [
+    for (host, message) in [
         ("edge: {}", "either `ssh` or `agent`"),
         ("edge: {agent: 'edge:99999', key: k}", "a port up to 65535"),
         ("edge: {agent: edge}", "launchers that hold its key"),
@@ -180,7 +180,7 @@ fn mistakes_are_told_with_place_and_remedy() {
         ("edge: {ssh: edge, timeout: 1ms}", "from 2s"),
         ("local: {ssh: edge}", "cannot name a host"),
     ] {
-        scene.write("a.yaml", &format!("hosts:\n  {host}\nnodes: {{pump: {{kind: pump}}}}\n"));
-        scene.say("check a.yaml").fails_with(1, &["a.yaml:2:", told]);
+        sandbox.write("a.yaml", &format!("hosts:\n  {host}\nnodes: {{pump: {{kind: pump}}}}\n"));
+        sandbox.cli("check a.yaml").fails_with(1, &["a.yaml:2:", message]);
     }
 }

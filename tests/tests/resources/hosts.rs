@@ -7,7 +7,7 @@ use tidewire_tests::{HOSTS, Impairment, Mesh, Namespace, Peer, TwoHosts, free_po
 
 use super::*;
 
-impl Scene {
+impl Sandbox {
     fn on(&self, host: &Namespace, words: &str) -> Command {
         let mut command = host.command(self.path("tidewire"));
         command.args(words.split(' ')).current_dir(&self.dir);
@@ -26,8 +26,8 @@ impl Scene {
 }
 
 /// Each node with its host and its number of restarts.
-fn places(summary: &Value) -> Vec<String> {
-    let told = |it: &Value| {
+fn placements(summary: &Value) -> Vec<String> {
+    let describe = |it: &Value| {
         format!(
             "{} {} {}",
             it["node"].as_str().unwrap(),
@@ -35,16 +35,16 @@ fn places(summary: &Value) -> Vec<String> {
             it["restarts"]
         )
     };
-    summary["nodes"].as_array().unwrap().iter().map(told).collect()
+    summary["nodes"].as_array().unwrap().iter().map(describe).collect()
 }
 
 #[test]
-fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts() {
+fn an_agent_requires_its_key_and_sample_counts_match_across_hosts() {
     let Some(hosts) = TwoHosts::joined(Impairment::default()) else { return };
-    let scene = Scene::new();
-    let _agent = scene.agent(&hosts.right, "edge", HOSTS[1]);
+    let sandbox = Sandbox::new();
+    let _agent = sandbox.agent(&hosts.right, "edge", HOSTS[1]);
     // The agent's folder has no model: it comes with the node. The pump shares no memory with the other host.
-    fs::copy(root().join("launch/models/vibration.twm"), scene.path("vibration.twm")).unwrap();
+    fs::copy(root().join("launch/models/vibration.twm"), sandbox.path("vibration.twm")).unwrap();
     let file = format!(
         "hosts: {{edge: {{agent: {}, key: '${{key}}'}}}}\nargs: {{key: edge.key}}\nsites: {{plant: {{domain: {}}}}}\nsite: plant\nnodes:\n  \
            recorder: {{kind: record, host: edge}}\n  \
@@ -54,43 +54,46 @@ fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts(
         HOSTS[1],
         free_domain()
     );
-    scene.write("run.yaml", &file);
+    sandbox.write("run.yaml", &file);
 
-    let other = Child::spawn(&mut scene.on(&hosts.left, "agent --key other.key"));
+    let other = Child::spawn(&mut sandbox.on(&hosts.left, "agent --key other.key"));
     other.line_where(TIMEOUT, |line| line.contains("127.0.0.1:7350, for this host only"));
-    CommandOutput::of(&mut scene.on(&hosts.left, "up run.yaml key:=other.key"))
+    CommandOutput::of(&mut sandbox.on(&hosts.left, "up run.yaml key:=other.key"))
         .fails_with(1, &["nowhere to run", "has another key"]);
     let mut stranger = hosts.left.enter(|| std::net::TcpStream::connect((HOSTS[1], 7350))).unwrap();
     stranger.write_all(b"{\"start\":{}}\n").unwrap();
-    assert!(!scene.path("edge/was-here").exists());
+    assert!(!sandbox.path("edge/was-here").exists());
 
-    let said = CommandOutput::of(
-        &mut scene.on(&hosts.left, "up run.yaml --json --latency --for 3s -o run"),
+    let output = CommandOutput::of(
+        &mut sandbox.on(&hosts.left, "up run.yaml --json --latency --for 3s -o run"),
     )
     .succeeds();
-    let summary = said.json();
-    assert_eq!(places(&summary)[..2], ["plant/recorder edge 0", "plant/detector edge 0"]);
-    let book =
+    let summary = output.json();
+    assert_eq!(placements(&summary)[..2], ["plant/recorder edge 0", "plant/detector edge 0"]);
+    let counts =
         summary["topics"].as_array().unwrap().iter().find(|it| it["topic"] == "vibration").unwrap();
-    assert!(book["queried"].as_u64() > Some(0) && book["queried"] == book["written"], "{book}");
+    assert!(
+        counts["queried"].as_u64() > Some(0) && counts["queried"] == counts["written"],
+        "{counts}"
+    );
     assert!(summary["latency"].as_array().unwrap().iter().any(|it| it["node"] == "plant/detector"));
     assert_eq!(
-        scene.read("run/logs/plant-witness.log").trim(),
-        format!("I am at {}", text(&scene.path("edge")))
+        sandbox.read("run/logs/plant-witness.log").trim(),
+        format!("I am at {}", text(&sandbox.path("edge")))
     );
-    assert!(scene.path("edge/was-here").exists() && !scene.path("run/plant").exists());
+    assert!(sandbox.path("edge/was-here").exists() && !sandbox.path("run/plant").exists());
 
-    fs::set_permissions(scene.path("edge.key"), Permissions::from_mode(0o644)).unwrap();
-    scene.say("check run.yaml").fails_with(1, &["chmod 600"]);
+    fs::set_permissions(sandbox.path("edge.key"), Permissions::from_mode(0o644)).unwrap();
+    sandbox.cli("check run.yaml").fails_with(1, &["chmod 600"]);
 }
 
 #[test]
-fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
+fn nodes_are_placed_by_capacity_and_fail_over_when_their_host_dies() {
     let Some(mesh) = Mesh::of(3, Impairment::default()) else { return };
-    let scene = Scene::new();
+    let sandbox = Sandbox::new();
     let [a, b] = [1, 2].map(Mesh::address);
     let (_one, other) =
-        (scene.agent(&mesh.hosts[1], "a", &a), scene.agent(&mesh.hosts[2], "b", &b));
+        (sandbox.agent(&mesh.hosts[1], "a", &a), sandbox.agent(&mesh.hosts[2], "b", &b));
     // Two of one name cannot run at once: the second would find the lock taken.
     let node = |name: &str, hosts: &str| {
         let script = format!(
@@ -101,7 +104,7 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
     let hosts = format!(
         "hosts:\n  a: {{agent: {a}, key: edge.key, timeout: 4s}}\n  b: {{agent: {b}, key: edge.key}}\n"
     );
-    scene.write(
+    sandbox.write(
         "run.yaml",
         &[
             hosts,
@@ -113,10 +116,10 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
         .concat(),
     );
     let run =
-        scene.start("run", &mut scene.on(&mesh.hosts[0], "up run.yaml --json --for 0 -o run"));
+        sandbox.start("run", &mut sandbox.on(&mesh.hosts[0], "up run.yaml --json --for 0 -o run"));
     let ways = || {
         let way = |name| {
-            scene
+            sandbox
                 .read(&format!("run/logs/{name}.log"))
                 .lines()
                 .filter(|it| !it.contains("launcher"))
@@ -139,51 +142,51 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
     // Now the old processes may still be ending.
     let ways = || ways().map(|way| way.replace("twice, ", ""));
     until("both have moved", || ways() == ["on a, on b, on a", "on b, on a", "on a, on a"]);
-    let (summary, said, is_fine) = run.end();
-    assert!(is_fine && said.contains("its host `b` was lost"), "{said}");
-    assert!(places(&summary).iter().all(|it| it.contains(" a ")), "{summary}");
+    let (summary, output, succeeded) = run.end();
+    assert!(succeeded && output.contains("its host `b` was lost"), "{output}");
+    assert!(placements(&summary).iter().all(|it| it.contains(" a ")), "{summary}");
 }
 
 #[test]
-fn a_node_that_its_agent_has_stopped_in_a_short_silence_comes_back() {
-    let scene = Scene::new();
+fn a_node_that_its_agent_stopped_during_a_short_outage_restarts() {
+    let sandbox = Sandbox::new();
     let agent =
-        Child::spawn(&mut scene.command("agent --json --key edge.key --listen 127.0.0.1:0"));
+        Child::spawn(&mut sandbox.command("agent --json --key edge.key --listen 127.0.0.1:0"));
     let address = serde_json::from_str::<Value>(&agent.line(TIMEOUT)).unwrap()["listen"].clone();
     let script = r#"trap "echo down >> life; exit 0" TERM; echo up >> life; sleep 600 & wait"#;
     let file = format!(
         "hosts: {{edge: {{agent: {address}, key: edge.key, timeout: 4s}}}}\nnodes: {{a: {{run: [sh, -c, '{script}'], host: edge}}}}"
     );
-    let run = scene.up("run", &file, "");
-    until("it runs", || scene.read("life") == "up\n" && read(&run.err).contains("on edge"));
+    let run = sandbox.up("run", &file, "");
+    until("it runs", || sandbox.read("life") == "up\n" && read(&run.err).contains("on edge"));
     run.launcher.signal(libc::SIGSTOP);
-    until("the agent has stopped it", || scene.read("life") == "up\ndown\n");
+    until("the agent has stopped it", || sandbox.read("life") == "up\ndown\n");
     run.launcher.signal(libc::SIGCONT);
-    until("it is back", || scene.read("life") == "up\ndown\nup\n");
-    assert_eq!(places(&run.end().0), ["a edge 1"]);
+    until("it is back", || sandbox.read("life") == "up\ndown\nup\n");
+    assert_eq!(placements(&run.end().0), ["a edge 1"]);
 }
 
 #[test]
 fn nodes_start_over_ssh_and_end_with_their_launcher() {
     let Some(sshd) = Peer::program("sshd").filter(|_| Namespace::new().is_some()) else { return };
-    let (scene, port) = (Scene::new(), free_port());
-    let dir = text(scene.dir.path());
+    let (sandbox, port) = (Sandbox::new(), free_port());
+    let dir = text(sandbox.dir.path());
     for key in ["host", "user", "other"] {
         CommandOutput::of(
             Command::new("ssh-keygen")
                 .args(["-q", "-t", "ed25519", "-N", "", "-f"])
-                .arg(scene.path(key)),
+                .arg(sandbox.path(key)),
         )
         .succeeds();
     }
     let config = format!(
         "ListenAddress 127.0.0.1:{port}\nHostKey {dir}/host\nAuthorizedKeysFile {dir}/user.pub\nStrictModes no\nPidFile none\n"
     );
-    scene.write("sshd_config", &config);
+    sandbox.write("sshd_config", &config);
     // sshd needs a user and a directory of its own, which it gets in a private mount namespace.
-    scene
+    sandbox
         .write("passwd", &format!("root:x:0:0::{dir}:/bin/sh\nsshd:x:65534:65534::/:/bin/false\n"));
-    scene.write("shadow", "root:*:1::::::\n");
+    sandbox.write("shadow", "root:*:1::::::\n");
     let line = format!(
         "mount --bind passwd /etc/passwd && mount --bind shadow /etc/shadow && mount -t tmpfs run /run && mkdir /run/sshd && \
          exec {} -D -f {dir}/sshd_config -E {dir}/sshd.log",
@@ -191,7 +194,7 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
     );
     let _server =
         Child::spawn(Command::new("unshare").args(["--mount", "sh", "-c", &line]).current_dir(dir));
-    until("it listens", || scene.read("sshd.log").contains("listening"));
+    until("it listens", || sandbox.read("sshd.log").contains("listening"));
     let file = format!(
         "args: {{key: user, program: '~/tidewire'}}\nhosts:\n  edge:\n    ssh: ssh://root@127.0.0.1:{port}\n    program: ${{program}}\n    dir: far away\n    \
            options: [-F, none, -i, '${{key}}', -o, StrictHostKeyChecking=no, -o, UserKnownHostsFile=/dev/null]\n\
@@ -201,22 +204,22 @@ fn nodes_start_over_ssh_and_end_with_their_launcher() {
            witness: {{run: [sh, -c, 'echo $$ > pid; exec sleep 600'], host: edge}}\n",
         free_domain()
     );
-    scene.write("run.yaml", &file);
-    scene
-        .say("up run.yaml key:=other")
+    sandbox.write("run.yaml", &file);
+    sandbox
+        .cli("up run.yaml key:=other")
         .fails_with(1, &["the host `edge` cannot be reached", "Permission denied"]);
-    scene.say("up run.yaml program:=nothing").fails_with(1, &["nothing: not found"]);
-    let summary = scene.say("up run.yaml --json --for 2s").succeeds().json();
-    assert_eq!(places(&summary), ["recorder local 0", "pump edge 0", "witness edge 0"]);
+    sandbox.cli("up run.yaml program:=nothing").fails_with(1, &["nothing: not found"]);
+    let summary = sandbox.cli("up run.yaml --json --for 2s").succeeds().json();
+    assert_eq!(placements(&summary), ["recorder local 0", "pump edge 0", "witness edge 0"]);
     assert!(
         summary["topics"].as_array().unwrap().iter().any(|it| it["queried"].as_u64() > Some(0)),
         "{summary}"
     );
 
-    fs::remove_file(scene.path("far away/pid")).unwrap();
-    let run = scene.up("killed", &file, "");
-    until("it runs", || scene.read("far away/pid").ends_with('\n'));
-    let witness: u32 = scene.read("far away/pid").trim().parse().unwrap();
+    fs::remove_file(sandbox.path("far away/pid")).unwrap();
+    let run = sandbox.up("killed", &file, "");
+    until("it runs", || sandbox.read("far away/pid").ends_with('\n'));
+    let witness: u32 = sandbox.read("far away/pid").trim().parse().unwrap();
     run.launcher.signal(libc::SIGKILL);
     until("it has ended", || status(witness, "Name").is_empty());
 }

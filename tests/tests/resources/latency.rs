@@ -7,7 +7,7 @@ use super::*;
 
 #[test]
 fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
-    let scene = Scene::new();
+    let sandbox = Sandbox::new();
     let file = format!(
         "domain: {}\nnodes:\n  \
            recorder: {{kind: record, resources: {{deadline: 1h}}}}\n  \
@@ -16,9 +16,9 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
         free_domain(),
         root().join("launch/models/vibration.twm").display()
     );
-    let run = scene.up("run", &file, "--latency");
+    let run = sandbox.up("run", &file, "--latency");
     let recorded = || {
-        tidewire_store::StoreReader::open(scene.path("run/recorder"))
+        tidewire_store::StoreReader::open(sandbox.path("run/recorder"))
             .map_or(0, |it| it.topics().iter().map(|it| it.samples).sum())
     };
     until("samples are recorded", || recorded() > 500u64);
@@ -30,8 +30,8 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
     }
     let before = recorded();
     until("more are", || recorded() > before + 1000);
-    let (summary, said, is_fine) = run.end();
-    assert!(is_fine && said.contains("pump missed its deadline for"), "{said}");
+    let (summary, stderr, succeeded) = run.end();
+    assert!(succeeded && stderr.contains("pump missed its deadline for"), "{stderr}");
     let find = |all: &Value, keys: &[(&str, &str)]| {
         all.as_array()
             .unwrap()
@@ -60,37 +60,37 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
             .is_sorted()
     );
 
-    assert_eq!(scene.say("latency run --json").succeeds().json(), summary["latency"]);
-    let table = scene.say("latency run").succeeds().out;
+    assert_eq!(sandbox.cli("latency run --json").succeeds().json(), summary["latency"]);
+    let table = sandbox.cli("latency run").succeeds().out;
     assert!(
         ["P99.99", "TOO LATE", "until it was on disk"].iter().all(|it| table.contains(it)),
         "{table}"
     );
-    assert!(scene.read("run/latency.html").contains("<rect"));
-    let alone = scene.say("latency run/recorder --json --html alone.html").succeeds().json();
+    assert!(sandbox.read("run/latency.html").contains("<rect"));
+    let alone = sandbox.cli("latency run/recorder --json --html alone.html").succeeds().json();
     assert_eq!(find(&alone, &[("topic", "vibration")])["samples"], written);
-    assert!(scene.read("alone.html").contains("vibration"));
-    scene.say("latency run/logs").fails_with(1, &["neither the folder of a run nor a recording"]);
+    assert!(sandbox.read("alone.html").contains("vibration"));
+    sandbox.cli("latency run/logs").fails_with(1, &["neither the folder of a run nor a recording"]);
 }
 
 #[test]
-fn the_bench_has_every_figure_of_both_sides() {
-    let scene = Scene::new();
-    let figures = tidewire_bench::path::run(
+fn the_bench_has_every_metric_of_both_sides() {
+    let sandbox = Sandbox::new();
+    let metrics = tidewire_bench::path::run(
         &binary(),
-        scene.dir.path(),
+        sandbox.dir.path(),
         1,
         "idle: ",
         &mut |_| {},
         &mut |_| {},
     );
-    let figures = serde_json::to_value(figures.unwrap()).unwrap();
-    let [timed @ .., lost] = &figures.as_array().unwrap()[..] else { panic!("{figures}") };
+    let metrics = serde_json::to_value(metrics.unwrap()).unwrap();
+    let [timed @ .., lost] = &metrics.as_array().unwrap()[..] else { panic!("{metrics}") };
     assert_eq!(timed.len(), 7);
-    for figure in timed {
+    for metric in timed {
         assert!(
-            ["ours", "theirs"].iter().all(|side| figure[side].as_f64() > Some(0.0)),
-            "{figure}"
+            ["ours", "theirs"].iter().all(|side| metric[side].as_f64() > Some(0.0)),
+            "{metric}"
         );
     }
     assert_eq!(lost["ours"], 0.0);

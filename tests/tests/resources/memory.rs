@@ -5,17 +5,19 @@ use super::*;
 /// Takes 1 MiB more every 25 ms in a child of the node, and never more than 512 MiB.
 const LEAK: &str = r#"[sh, -c, 'echo begun; perl -e "for (1..512) { push @a, q(x) x (1<<20); select undef, undef, undef, 0.025 }"; sleep 600']"#;
 
-fn is_restarted(scene: &Scene, run: Run, why: &str) {
+fn is_restarted(sandbox: &Sandbox, run: Run, why: &str) {
     let beside = run.pid("beside");
-    until("it has begun again", || scene.read("run/logs/leaks.log").matches("begun").count() >= 2);
+    until("it has begun again", || {
+        sandbox.read("run/logs/leaks.log").matches("begun").count() >= 2
+    });
     assert_eq!(run.pid("beside"), beside);
     let steps = run.steps();
     assert!(
         steps.iter().any(|it| it.starts_with("leaks memory stopped") && it.contains(why)),
         "{steps:?}"
     );
-    let (_, said, is_fine) = run.end();
-    assert!(is_fine && said.contains("leaks was stopped"), "{said}");
+    let (_, stderr, succeeded) = run.end();
+    assert!(succeeded && stderr.contains("leaks was stopped"), "{stderr}");
 }
 
 fn file(resources: &str) -> String {
@@ -26,30 +28,30 @@ fn file(resources: &str) -> String {
 }
 
 #[test]
-fn a_node_past_its_memory_is_stopped_and_started_again() {
-    for scene in [Scene::new, Scene::without_root] {
-        let scene = scene();
-        is_restarted(&scene, scene.up("run", &file("{memory: 40MiB}"), ""), "40 MiB");
+fn a_node_over_its_memory_limit_is_restarted() {
+    for sandbox in [Sandbox::new, Sandbox::without_root] {
+        let sandbox = sandbox();
+        is_restarted(&sandbox, sandbox.up("run", &file("{memory: 40MiB}"), ""), "40 MiB");
     }
 }
 
 #[test]
 fn pages_that_workers_share_with_their_parent_count_once() {
-    let scene = Scene::new();
+    let sandbox = Sandbox::new();
     let forks = r#"[perl, -e, '$a = q(x) x (20<<20); fork; fork; fork; open F, ">>forked"; print F "x"; close F; sleep 600']"#;
-    let run = scene.up("run", &format!("nodes:\n  forks: {{run: {forks}, resources: {{memory: 100MiB}}}}\n  leaks: {{run: {LEAK}, resources: {{memory: 100MiB}}}}\n"), "");
-    until("all workers are there", || scene.read("forked").len() >= 8);
+    let run = sandbox.up("run", &format!("nodes:\n  forks: {{run: {forks}, resources: {{memory: 100MiB}}}}\n  leaks: {{run: {LEAK}, resources: {{memory: 100MiB}}}}\n"), "");
+    until("all workers are there", || sandbox.read("forked").len() >= 8);
     run.await_step("leaks memory stopped");
     assert!(!run.steps().iter().any(|step| step.starts_with("forks")), "{:?}", run.steps());
     run.end();
 }
 
 #[test]
-fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_rests() {
-    let scene = Scene::new();
-    let run = scene.up(
+fn a_server_refuses_an_oversized_result_and_releases_memory_when_idle() {
+    let sandbox = Sandbox::new();
+    let run = sandbox.up(
         "run",
-        "nodes: {door: {kind: serve, params: {http: '127.0.0.1:0'}, resources: {memory: 128MiB}}}",
+        "nodes: {server: {kind: serve, params: {http: '127.0.0.1:0'}, resources: {memory: 128MiB}}}",
         "",
     );
     let page = wait_for("the server listens", || run.dashboard_url());
@@ -59,13 +61,13 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
                 .arg("-s")
                 .arg(page.clone() + path)
                 .args(words)
-                .current_dir(&scene.dir),
+                .current_dir(&sandbox.dir),
         )
         .out
     };
     curl("query", &["--data-urlencode", "q=create database x"]);
     for part in 0..6 {
-        scene.write(
+        sandbox.write(
             "lines",
             &(0..100_000)
                 .map(|row| format!("m v={row} {}\n", part * 100_000 + row))
@@ -73,29 +75,29 @@ fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_r
         );
         assert_eq!(curl("write?db=x", &["--data-binary", "@lines"]), "");
     }
-    let answer = curl("query?db=x", &["--data-urlencode", "q=select v, v, v, v, v, v from m"]);
+    let response = curl("query?db=x", &["--data-urlencode", "q=select v, v, v, v, v, v from m"]);
     assert!(
-        answer.contains("error") && answer.len() < 1000,
+        response.contains("error") && response.len() < 1000,
         "{}",
-        &answer[..answer.len().min(300)]
+        &response[..response.len().min(300)]
     );
     // This step is reported only when the node's memory has shrunk.
-    run.await_step("door memory");
+    run.await_step("server memory");
     assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
-    scene.write("small.yaml", "nodes: {door: {kind: serve, resources: {memory: 16MiB}}}");
-    scene.say("check small.yaml").succeeds().stderr_contains(&["with less than 128 MiB"]);
+    sandbox.write("small.yaml", "nodes: {server: {kind: serve, resources: {memory: 16MiB}}}");
+    sandbox.cli("check small.yaml").succeeds().stderr_contains(&["with less than 128 MiB"]);
 }
 
 #[test]
 fn shared_memory_is_no_way_around_a_limit() {
-    let scene = Scene::new();
+    let sandbox = Sandbox::new();
     let shared = tempfile::tempdir_in("/dev/shm").unwrap();
-    if scene.allows(&["memory limits"]) {
+    if sandbox.allows(&["memory limits"]) {
         let script = format!(
             "for n in $(seq 60); do head -c 1M /dev/zero > {}/$n; done; sleep 600",
             shared.path().display()
         );
-        let run = scene.up(
+        let run = sandbox.up(
             "run",
             &format!(
                 "nodes: {{fills: {{run: [sh, -c, '{script}'], resources: {{memory: 16MiB}}}}}}"
@@ -109,7 +111,7 @@ fn shared_memory_is_no_way_around_a_limit() {
 
 #[test]
 fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
-    let scene = Scene::new();
+    let sandbox = Sandbox::new();
     // The host is a control group inside our own.
     let host =
         group(std::process::id(), "memory").join(format!("small-host-{}", std::process::id()));
@@ -118,13 +120,14 @@ fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
         let _ = fs::remove_dir(&host);
         return tidewire_skip::skip!("it takes root and cgroup v1 to make a small host");
     }
-    scene.write("run.yaml", &file("{}"));
+    sandbox.write("run.yaml", &file("{}"));
     let line = format!(
         "echo $$ > {}/cgroup.procs && exec ./tidewire up run.yaml --json --for 0 -o run",
         host.display()
     );
-    let run = scene.start("run", Command::new("sh").args(["-c", &line]).current_dir(&scene.dir));
-    is_restarted(&scene, run, "the host has only");
+    let run =
+        sandbox.start("run", Command::new("sh").args(["-c", &line]).current_dir(&sandbox.dir));
+    is_restarted(&sandbox, run, "the host has only");
     assert!(read(host.join("memory.oom_control")).contains("oom_kill 0"));
     until("the host is empty", || fs::remove_dir(&host).is_ok());
 }

@@ -20,16 +20,16 @@ use tidewire_tests::{Child, CommandOutput, TIMEOUT, binary, until, wait_for};
 const NOBODY: u32 = 65534;
 
 /// A world-writable directory with the binary in it. Tests run one at a time, since each measures CPU scheduling.
-struct Scene {
+struct Sandbox {
     dir: tempfile::TempDir,
     user: Option<u32>,
-    _turn: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, ()>,
 }
 
-impl Scene {
+impl Sandbox {
     fn new() -> Self {
-        static TURN: Mutex<()> = Mutex::new(());
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        static LOCK: Mutex<()> = Mutex::new(());
+        let _lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(&dir, Permissions::from_mode(0o777)).unwrap();
         // The build's folder may be closed to others.
@@ -37,7 +37,7 @@ impl Scene {
         fs::hard_link(binary(), &program)
             .or_else(|_| fs::copy(binary(), &program).map(drop))
             .unwrap();
-        Self { dir, user: None, _turn }
+        Self { dir, user: None, _lock }
     }
 
     fn without_root() -> Self {
@@ -63,22 +63,22 @@ impl Scene {
         command
     }
 
-    fn say(&self, words: &str) -> CommandOutput {
+    fn cli(&self, words: &str) -> CommandOutput {
         CommandOutput::of(&mut self.command(words))
     }
 
     /// Whether these checks of `doctor` pass.
     fn allows(&self, names: &[&str]) -> bool {
-        let checks = self.say("doctor --json").json();
+        let checks = self.cli("doctor --json").json();
         let verdict = |name: &&str| {
             checks.as_array().unwrap().iter().find(|it| it["name"] == *name).unwrap()["verdict"]
                 .clone()
         };
-        let is_fine = names.iter().all(|name| verdict(name) == "ok");
-        if !is_fine {
+        let is_allowed = names.iter().all(|name| verdict(name) == "ok");
+        if !is_allowed {
             tidewire_skip::skip!("this host does not allow all of {names:?}");
         }
-        is_fine
+        is_allowed
     }
 
     /// Runs a launch file into the folder `name` until it is ended.
@@ -114,7 +114,7 @@ impl Run {
 
     /// Each as `node setting after: reason`.
     fn steps(&self) -> Vec<String> {
-        let told = |step: Value| {
+        let describe = |step: Value| {
             let [node, setting, after, reason] = ["node", "setting", "after", "reason"]
                 .map(|key| step[key].as_str().unwrap().to_owned());
             format!("{node} {setting} {after}: {reason}")
@@ -122,19 +122,19 @@ impl Run {
         read(self.dir.join("steps.jsonl"))
             .lines()
             .filter_map(|line| serde_json::from_str(line).ok())
-            .map(told)
+            .map(describe)
             .collect()
     }
 
     /// Waits for a step with this prefix, and returns its index.
     fn await_step(&self, begins: &str) -> usize {
-        let place = || self.steps().iter().position(|step| step.starts_with(begins));
+        let index = || self.steps().iter().position(|step| step.starts_with(begins));
         // A controller takes a second or more for each.
         let deadline = std::time::Instant::now() + 4 * TIMEOUT;
-        while place().is_none() && std::time::Instant::now() < deadline {
+        while index().is_none() && std::time::Instant::now() < deadline {
             std::thread::sleep(TIMEOUT / 600);
         }
-        place().unwrap_or_else(|| panic!("no `{begins}` in {:#?}", self.steps()))
+        index().unwrap_or_else(|| panic!("no `{begins}` in {:#?}", self.steps()))
     }
 
     /// The process of a node on the launcher's host, or of its controller.
@@ -158,8 +158,8 @@ impl Run {
     fn end(mut self) -> (Value, String, bool) {
         self.launcher.signal(libc::SIGINT);
         let lines = self.launcher.rest(2 * TIMEOUT);
-        let (is_fine, said) = (self.launcher.wait(TIMEOUT).success(), read(&self.err));
-        (serde_json::from_str(lines.last().expect(&said)).unwrap(), said, is_fine)
+        let (succeeded, stderr) = (self.launcher.wait(TIMEOUT).success(), read(&self.err));
+        (serde_json::from_str(lines.last().expect(&stderr)).unwrap(), stderr, succeeded)
     }
 }
 

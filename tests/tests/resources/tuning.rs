@@ -9,8 +9,8 @@ use super::*;
 fn node(kind: &str, domain: u16, params: &Value, tuning: &Value) -> Launched {
     let mut node =
         Launched::start(&json!({"name": kind, "kind": kind, "domain": domain, "params": params}));
-    node.tell(&json!({ "tune": tuning }));
-    node.hear("ready", |_| true);
+    node.send(&json!({ "tune": tuning }));
+    node.receive("ready", |_| true);
     node
 }
 
@@ -24,33 +24,33 @@ fn pump(domain: u16) -> Launched {
 }
 
 fn stop(mut node: Launched) -> Value {
-    node.tell(&json!({"stop": "drain"}));
-    let last = node.hear("final", |_| true);
+    node.send(&json!({"stop": "drain"}));
+    let last = node.receive("final", |_| true);
     assert!(node.child.wait(TIMEOUT).success());
     last
 }
 
 #[test]
-fn a_recorder_commits_as_seldom_as_it_is_told_and_keeps_all() {
-    let (scene, domain) = (Scene::new(), free_domain());
-    let params = json!({"dir": scene.path("recording")});
+fn a_recorder_applies_its_commit_interval_and_loses_nothing() {
+    let (sandbox, domain) = (Sandbox::new(), free_domain());
+    let params = json!({"dir": sandbox.path("recording")});
     let mut recorder = node("record", domain, &params, &json!({"commit_ms": 3_600_000}));
     let pump = pump(domain);
     let count = |report: &Value, name| report["topics"]["vibration"][name].as_u64().unwrap_or(0);
-    recorder.hear("stats", |it| count(it, "received") > count(it, "recorded") + 2000);
+    recorder.receive("stats", |it| count(it, "received") > count(it, "recorded") + 2000);
     stop(pump);
     let last = stop(recorder);
     assert_eq!(count(&last, "recorded"), count(&last, "received"));
 }
 
 #[test]
-fn a_viewer_draws_as_few_samples_as_it_is_told() {
-    let (scene, domain) = (Scene::new(), free_domain());
+fn a_viewer_applies_its_decimation() {
+    let (sandbox, domain) = (Sandbox::new(), free_domain());
     let viewers = [("all.rrd", 1), ("few.rrd", 8)].map(|(file, shows)| {
-        let params = json!({"target": format!("save:{}", scene.path(file).display())});
+        let params = json!({"target": format!("save:{}", sandbox.path(file).display())});
         node("view", domain, &params, &json!({ "shows": shows }))
     });
-    let size = |file| fs::metadata(scene.path(file)).map_or(0, |it| it.len());
+    let size = |file| fs::metadata(sandbox.path(file)).map_or(0, |it| it.len());
     let pump = pump(domain);
     until("much is drawn", || size("all.rrd") > 400_000);
     stop(pump);
@@ -59,13 +59,13 @@ fn a_viewer_draws_as_few_samples_as_it_is_told() {
 }
 
 #[test]
-fn a_detector_lets_samples_gather() {
-    let (_scene, domain) = (Scene::new(), free_domain());
+fn a_detector_batches_samples() {
+    let (_sandbox, domain) = (Sandbox::new(), free_domain());
     let mut detector = detector(domain, &json!({"gather": {"ms": 40}}));
     let pump = pump(domain);
     // In four reports in a row, most samples have waited for their batch.
     let mut in_a_row = 0;
-    detector.hear("latency", |measured| {
+    detector.receive("latency", |measured| {
         let taken = measured.as_array().unwrap().iter().filter(|it| it["stage"] == "bus");
         let pairs = taken.flat_map(|it| it["times"]["counts"].as_array().unwrap());
         let vote = |pair: &Value| {
@@ -79,13 +79,13 @@ fn a_detector_lets_samples_gather() {
 
 #[test]
 fn a_detector_spins_and_sleeps_again() {
-    let _scene = Scene::new();
+    let _sandbox = Sandbox::new();
     let mut detector = detector(free_domain(), &json!("spin"));
     let pid = detector.child.pid() as u32;
     // Waits until, in three reports in a row, its main thread has slept (or has not) since the report before.
     let comes_to = |detector: &mut Launched, sleeps: bool| {
         let (mut before, mut in_a_row) = (String::new(), 0);
-        detector.hear("stats", |_| {
+        detector.receive("stats", |_| {
             let now = status(pid, "voluntary_ctxt_switches");
             in_a_row = if (now != before) == sleeps { in_a_row + 1 } else { 0 };
             before = now;
@@ -93,7 +93,7 @@ fn a_detector_spins_and_sleeps_again() {
         });
     };
     comes_to(&mut detector, false);
-    detector.tell(&json!({"tune": {"waiting": "sleep"}}));
+    detector.send(&json!({"tune": {"waiting": "sleep"}}));
     comes_to(&mut detector, true);
     stop(detector);
 }

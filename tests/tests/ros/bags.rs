@@ -1,7 +1,7 @@
 //! Bags that other programs wrote, and the types that Tidewire ships.
 
 use serde_json::{Value, json};
-use tidewire_tests::{Peer, Web, query, say, text, until};
+use tidewire_tests::{Peer, Server, cli, query, text, until};
 
 use super::{bag, imported};
 
@@ -10,9 +10,9 @@ fn messages_of_one_time_keep_the_order_of_the_file() {
     let scratch = tempfile::tempdir().unwrap();
     let (file, copy) = (bag(scratch.path(), "ties"), scratch.path().join("copy.mcap"));
     let dir = scratch.path().join("run");
-    say(&["import", &file, "-d", text(&dir)]).succeeds();
+    cli(&["import", &file, "-d", text(&dir)]).succeeds();
     let exported = |more: &[&str]| -> Vec<u32> {
-        say(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).succeeds();
+        cli(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).succeeds();
         let read = Peer::run_python("mcap_peer.py", &["read", text(&copy)]);
         read.iter().map(|it| it["value"]["data"].as_str().unwrap().parse().unwrap()).collect()
     };
@@ -21,10 +21,10 @@ fn messages_of_one_time_keep_the_order_of_the_file() {
 }
 
 #[test]
-fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
+fn a_schema_that_leaves_most_of_a_message_unread_is_rejected() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)])
+    cli(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)])
         .stderr_contains(&["does not fit"]);
     let line = query(&dir, r#"SELECT level, msg FROM "/rosout""#);
     assert_eq!(line, json!([{ "level": 20, "msg": "hello" }]));
@@ -33,10 +33,10 @@ fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
 #[test]
 fn retention_keeps_the_static_transforms() {
     let (_scratch, dir) = imported("mounts");
-    say(&["compact", text(&dir)]).succeeds();
+    cli(&["compact", text(&dir)]).succeeds();
     let count =
         |topic: &str| query(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
-    let _server = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--keep", "/*=1d"]);
+    let _server = Server::serve_with(&dir, &["--http", "127.0.0.1:0", "--keep", "/*=1d"]);
     until("the strings have expired", || count("/chatter") == 0);
     assert_eq!(count("/tf_static"), 2);
 }
@@ -46,7 +46,7 @@ fn a_part_of_a_bag_has_the_static_transforms() {
     let (scratch, dir) = imported("mounts");
     let part = scratch.path().join("part");
     let from = "2023-11-14T22:13:21Z";
-    say(&["export", "-d", text(&dir), "-o", text(&part), "--bag", "--from", from]).succeeds();
+    cli(&["export", "-d", text(&dir), "-o", text(&part), "--bag", "--from", from]).succeeds();
     let topics: Vec<Value> = Peer::run_python("bag_peer.py", &["read", text(&part)])
         .iter()
         .map(|it| it[0].clone())
@@ -85,7 +85,7 @@ fn the_shipped_messages_have_the_hashes_of_ros() {
 #[test]
 fn every_query_language_takes_the_name_that_ros_has_for_a_topic() {
     let (_scratch, dir) = imported("latched");
-    let web = Web::serve(&dir);
+    let server = Server::serve(&dir);
     let count = r#"SELECT count(data) FROM "/chatter""#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)
         |> filter(fn: (r) => r._measurement == "/chatter" and r._field == "data")
@@ -95,7 +95,7 @@ fn every_query_language_takes_the_name_that_ros_has_for_a_topic() {
         ("POST /query?db=tidewire", "application/vnd.influxql", count, ",20]"),
         ("POST /api/v2/query", "application/vnd.flux", flux, "20,/chatter"),
     ] {
-        let (status, body) = web.call(request, &[&format!("content-type: {kind}")], query);
+        let (status, body) = server.call(request, &[&format!("content-type: {kind}")], query);
         assert!(status == 200 && body.contains(expected), "{request}: {body}");
     }
 }

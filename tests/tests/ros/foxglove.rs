@@ -5,21 +5,21 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, TIMEOUT, Web, free_address, say, text};
+use tidewire_tests::{Child, Peer, Server, TIMEOUT, cli, free_address, text};
 
-use super::{ask, imported, on};
+use super::{imported, on, request};
 
 /// Of the first message in the bag `latched`; its texts follow 50 ms apart.
 const START: i64 = 1_700_000_000_000_000_000;
 
 /// The status of the response to a browser's handshake.
-fn handshake(web: &Web, path: &str, origin: &str) -> u16 {
-    let mut stream = TcpStream::connect(&web.http).unwrap();
+fn handshake(server: &Server, path: &str, origin: &str) -> u16 {
+    let mut stream = TcpStream::connect(&server.http).unwrap();
     let head = format!(
         "GET {path} HTTP/1.1\r\nhost: {}\r\norigin: {origin}\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
          sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\
          sec-websocket-protocol: foxglove.sdk.v1\r\n\r\n",
-        web.http
+        server.http
     );
     stream.write_all(head.as_bytes()).unwrap();
     let mut status = [0; 12];
@@ -58,7 +58,7 @@ fn a_client_gets_live_topics_and_what_is_latched() {
     let (client, ready) = connect(&http, &["/chatter", "/imu", "/tf_static"]);
     assert_eq!(ready["server"]["capabilities"], json!([]));
     assert_eq!(messages(&client, 1)[0][1]["transforms"][1]["child_frame_id"], "camera");
-    let sent = ask(&robot, "publish /chatter /imu", "published")["messages"].take();
+    let sent = request(&robot, "publish /chatter /imu", "published")["messages"].take();
     let got = messages(&client, 120);
     for topic in ["/chatter", "/imu"] {
         let own: Vec<&Value> = got.iter().filter(|it| it[0] == topic).map(|it| &it[1]).collect();
@@ -69,44 +69,45 @@ fn a_client_gets_live_topics_and_what_is_latched() {
 #[test]
 fn a_recording_is_played_with_seeking() {
     let (_scratch, dir) = imported("latched");
-    let web = Web::serve(&dir);
-    let (client, ready) = connect(&web.http, &["/chatter", "/tf_static"]);
+    let server = Server::serve(&dir);
+    let (client, ready) = connect(&server.http, &["/chatter", "/tf_static"]);
     assert_eq!(ready["server"]["dataEndTime"], json!({ "sec": 1_700_000_001, "nsec": 0 }));
     let latched = json!(["/tf_static", { "transforms": [] }]);
     assert_eq!(messages(&client, 1), std::slice::from_ref(&latched));
-    client.say("play");
+    client.send_line("play");
     assert_eq!(messages(&client, 20), texts(1..21));
     client.event("ended", TIMEOUT);
 
     // A seek brings the last message of each topic.
     let time = START + 725_000_000;
-    let state = ask(&client, &format!("seek {time}"), "paused");
+    let state = request(&client, &format!("seek {time}"), "paused");
     assert_eq!(
         state,
         json!({ "event": "paused", "time": time, "did_seek": true, "request": "seek" })
     );
     let last = messages(&client, 2);
     assert!(last.contains(&latched) && last.contains(&texts(14..15)[0]), "{last:?}");
-    client.say("play");
+    client.send_line("play");
     assert_eq!(messages(&client, 6), texts(15..21));
 }
 
 #[test]
 fn tokens_and_origins_apply() {
     let (_scratch, dir) = imported("latched");
-    let web = Web::serve(&dir);
-    assert_eq!(handshake(&web, "/", "https://app.foxglove.dev"), 101);
-    assert_eq!(handshake(&web, "/", "https://example.com"), 403);
-    assert_eq!(handshake(&web, "/?p=tw_guessed", "https://example.com"), 401);
+    let server = Server::serve(&dir);
+    assert_eq!(handshake(&server, "/", "https://app.foxglove.dev"), 101);
+    assert_eq!(handshake(&server, "/", "https://example.com"), 403);
+    assert_eq!(handshake(&server, "/?p=tw_guessed", "https://example.com"), 401);
 
     let add = ["token", "add", "viewer", "-d", text(&dir), "--json", "--read", "/chat*"];
-    let token = say(&add).succeeds().json()["token"].take();
+    let token = cli(&add).succeeds().json()["token"].take();
     let path = format!("/?p={}", token.as_str().unwrap());
-    assert_eq!(handshake(&web, &path, "https://example.com"), 101);
-    let (_client, ready) = connect(&format!("{}{path}", web.http), &[]);
+    assert_eq!(handshake(&server, &path, "https://example.com"), 101);
+    let (_client, ready) = connect(&format!("{}{path}", server.http), &[]);
     assert_eq!(ready["topics"], json!(["/chatter"]));
     let header = format!("authorization: Bearer {}", token.as_str().unwrap());
-    let status =
-        |topic| web.call("POST /api/v1/sql", &[&header], format!(r#"SELECT * FROM "{topic}""#)).0;
+    let status = |topic| {
+        server.call("POST /api/v1/sql", &[&header], format!(r#"SELECT * FROM "{topic}""#)).0
+    };
     assert_eq!(["/chatter", "/tf_static"].map(status), [200, 400]);
 }

@@ -10,12 +10,12 @@ use tidewire_bus::{Backend, Participant, RawTopic, now_ns};
 use tidewire_idl::{Codec, Encoding};
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, CommandOutput, Peer, TIMEOUT, free_port, query, say, text, tidewire, until,
+    Child, CommandOutput, Peer, TIMEOUT, cli, free_port, query, text, tidewire, until,
 };
 
 const TOPICS: [&str; 6] = ["/chatter", "/imu", "/joint_states", "/custom", "/camera", "/tf_static"];
 
-macro_rules! beside_both_releases {
+macro_rules! on_both_releases {
     ($($test:ident),* $(,)?) => {
         mod kilted {
             $(#[test] fn $test() { super::$test("kilted") })*
@@ -32,7 +32,7 @@ mod record;
 mod replay;
 mod view;
 
-beside_both_releases!(
+on_both_releases!(
     a_robot_is_recorded_queried_and_replayed,
     a_robot_that_keeps_to_localhost_is_found,
     sequences_of_rust_programs_and_topic_pub_arrive,
@@ -45,8 +45,8 @@ fn on(domain: u16, args: &[&str]) -> Command {
     command
 }
 
-fn ask(node: &Child, command: &str, event: &str) -> Value {
-    node.say(command);
+fn request(node: &Child, command: &str, event: &str) -> Value {
+    node.send_line(command);
     node.event(event, 2 * TIMEOUT)
 }
 
@@ -65,23 +65,23 @@ fn bag(scratch: &Path, case: &str) -> String {
 fn imported(case: &str) -> (tempfile::TempDir, PathBuf) {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
-    say(&["import", &bag(scratch.path(), case), "-d", text(&dir)]).succeeds();
+    cli(&["import", &bag(scratch.path(), case), "-d", text(&dir)]).succeeds();
     (scratch, dir)
 }
 
 fn call(panel: &Child) {
-    let called = ask(panel, "call", "called");
+    let called = request(panel, "call", "called");
     assert_eq!((&called["braked"], &called["counted"]), (&json!(true), &json!([0, 1, 1, 2])));
 }
 
 /// The listener of `topics` has exactly the messages in `sent`.
-fn assert_heard(listener: &Child, topics: &[&str], sent: &Value) {
+fn assert_received(listener: &Child, topics: &[&str], sent: &Value) {
     let count = |messages: &Value, topic: &str| messages[topic].as_array().unwrap().len();
     let counts: Vec<String> = topics.iter().map(|it| count(sent, it).to_string()).collect();
-    let heard = &ask(listener, &format!("take {}", counts.join(" ")), "taken")["messages"];
+    let received = &request(listener, &format!("take {}", counts.join(" ")), "taken")["messages"];
     for topic in topics {
-        assert_eq!(count(heard, topic), count(sent, topic), "messages on {topic}");
-        assert_eq!(heard[topic], sent[topic], "{topic}");
+        assert_eq!(count(received, topic), count(sent, topic), "messages on {topic}");
+        assert_eq!(received[topic], sent[topic], "{topic}");
     }
 }
 
@@ -107,7 +107,7 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     let robot = Peer::ros(release, domain, &["robot"]);
     let panel = Peer::ros(release, domain, &["panel"]);
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
-    let sent = ask(&robot, "publish", "published")["messages"].take();
+    let sent = request(&robot, "publish", "published")["messages"].take();
     call(&panel);
     stop(recorder);
 
@@ -122,22 +122,22 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     let custom = r#"SELECT point, sum(alignment_check) n FROM "/custom" GROUP BY point"#;
     assert_eq!(query(&dir, custom), json!([{ "point": "/robot", "n": 190 }]));
     assert_exports_open(&dir, &sent);
-    let listed = say(&["info", text(&dir), "--json"]).succeeds().out;
+    let listed = cli(&["info", text(&dir), "--json"]).succeeds().out;
     assert!(!listed.contains("\"rq/") && !listed.contains("\"rr/"), "{listed}");
 
-    ask(&robot, "silence", "silent");
+    request(&robot, "silence", "silent");
     let listener = Peer::ros(release, domain, &[&["listener"], &TOPICS[..]].concat());
     CommandOutput::of(&mut on(domain, &["replay", text(&dir)])).succeeds();
-    assert_heard(&listener, &TOPICS, &sent);
+    assert_received(&listener, &TOPICS, &sent);
     call(&panel);
-    let calls = ask(&robot, "calls", "calls");
+    let calls = request(&robot, "calls", "calls");
     assert_eq!(calls["calls"], json!(["brake", "count", "brake", "count"]), "the panel's alone");
 }
 
 /// In `mcap-ros2-support` and in `rosbags`, with nothing but the definitions in the files.
 fn assert_exports_open(dir: &Path, sent: &Value) {
     let (file, bag) = (dir.with_extension("mcap"), dir.with_file_name("bag"));
-    say(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).succeeds();
+    cli(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).succeeds();
     let read = Peer::run_python("bag_peer.py", &["read", text(&bag)]);
     for topic in TOPICS {
         let own: Vec<&Value> = read.iter().filter(|message| message[0] == topic).collect();
@@ -145,11 +145,11 @@ fn assert_exports_open(dir: &Path, sent: &Value) {
         assert!(own[0][2].as_str().unwrap().starts_with("RIHS01_"), "{}", own[0]);
     }
     let (again, feedback) = (dir.with_file_name("again"), "/count/_action/feedback");
-    say(&["import", text(&bag), "-d", text(&again)]).succeeds();
+    cli(&["import", text(&bag), "-d", text(&again)]).succeeds();
     let all = format!(r#"SELECT * FROM "{feedback}""#);
     assert_eq!(query(&again, &all), query(dir, &all));
     let topics = ["--topic", "/custom", "--topic", "/imu"];
-    say(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).succeeds();
+    cli(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).succeeds();
     let read = Peer::run_python("mcap_peer.py", &["read", text(&file)]);
     let values = |topic| read.iter().filter(move |it| it["topic"] == topic).map(|it| &it["value"]);
     assert_eq!(json!(values("/imu").collect::<Vec<_>>()), sent["/imu"]);
@@ -167,7 +167,7 @@ fn a_robot_that_keeps_to_localhost_is_found(release: &str) {
     let robot = Child::spawn(&mut robot);
     robot.event("ready", TIMEOUT);
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
-    let sent = ask(&robot, "publish /chatter", "published")["messages"].take();
+    let sent = request(&robot, "publish /chatter", "published")["messages"].take();
     stop(recorder);
     assert_eq!(query(&dir, r#"SELECT data FROM "rt/chatter" ORDER BY time"#), sent["/chatter"]);
 }
@@ -186,9 +186,9 @@ fn recorded_requests_are_replayed_only_by_name() {
     let client = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
     client.wait_for_readers(2, TIMEOUT).unwrap();
     client.write(b"\0\x01\0\0\x01\0\0\0", now_ns(), None).unwrap();
-    let calls = || ask(&robot, "calls", "calls")["calls"].as_array().unwrap().len();
+    let calls = || request(&robot, "calls", "calls")["calls"].as_array().unwrap().len();
     until("the service is called", || calls() == 1);
-    ask(&robot, "publish /tf_static", "published");
+    request(&robot, "publish /tf_static", "published");
     stop(recorder);
     drop(client);
 
@@ -244,18 +244,18 @@ fn sequences_of_rust_programs_and_topic_pub_arrive(release: &str) {
             "header": header, "height": 240, "width": 320, "encoding": "rgb8", "is_bigendian": 0, "step": 960, "data": data,
         })
     };
-    let heard_image = image(json!({ "bytes": pixels.len(), "crc32": crc32fast::hash(&pixels) }));
+    let received_image = image(json!({ "bytes": pixels.len(), "crc32": crc32fast::hash(&pixels) }));
     let mut sent = json!({ "/joint_states": [], "/camera": [] });
     let mut note = |topic: &str, message: &Value| {
         sent[topic].as_array_mut().unwrap().push(message.clone());
-        assert_heard(&listener, &topics, &sent);
+        assert_received(&listener, &topics, &sent);
     };
 
     for backend in [Backend::Cyclone, Backend::RustDds] {
         let bus = join(domain, backend);
-        for (topic, ty, written, heard) in [
+        for (topic, ty, written, received) in [
             (topics[0], "sensor_msgs/msg/JointState", &joints, &joints),
-            (topics[1], "sensor_msgs/msg/Image", &image(json!(pixels)), &heard_image),
+            (topics[1], "sensor_msgs/msg/Image", &image(json!(pixels)), &received_image),
         ] {
             let ty = tidewire_types::registry().get(ty).unwrap();
             let codec = Codec::new(&ty).unwrap();
@@ -266,7 +266,7 @@ fn sequences_of_rust_programs_and_topic_pub_arrive(release: &str) {
             writer
                 .write(&codec.encode(&value, Encoding::default()).unwrap(), now_ns(), None)
                 .unwrap();
-            note(topic, heard);
+            note(topic, received);
         }
     }
     let (ty, message) = ("sensor_msgs/msg/JointState", joints.to_string());
@@ -293,10 +293,10 @@ fn sequences_cross_a_bridge_and_services_do_not(release: &str) {
         let bridges = [bridge(there, "office", "--listen"), bridge(here, "robot", "--connect")];
         // The latched message shows that the bridges are connected.
         until("the first message crosses", || {
-            ask(&listener, "take 0 0 0 0", "taken")["messages"]["/tf_static"] != json!([])
+            request(&listener, "take 0 0 0 0", "taken")["messages"]["/tf_static"] != json!([])
         });
-        let sent = ask(&robot, &format!("publish {}", topics.join(" ")), "published");
-        assert_heard(&listener, &topics, &sent["messages"]);
+        let sent = request(&robot, &format!("publish {}", topics.join(" ")), "published");
+        assert_received(&listener, &topics, &sent["messages"]);
         let buses = [here, there].map(|domain| join(domain, Backend::Cyclone));
         call(&panel);
         for bus in &buses {

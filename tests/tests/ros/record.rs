@@ -2,11 +2,11 @@
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, memory_kib, query, say, text, tidewire};
+use tidewire_tests::{Child, Peer, cli, memory_kib, query, text, tidewire};
 
-use super::{ask, on, stop};
+use super::{on, request, stop};
 
-beside_both_releases!(
+on_both_releases!(
     names_and_variables_are_those_of_ros,
     nodes_that_send_one_message_and_end_are_recorded,
     a_camera_takes_bounded_memory
@@ -21,7 +21,7 @@ fn names_and_variables_are_those_of_ros(release: &str) {
     record.args(["--filter", "/custom:=alignment_check >= 15", "--max-hz", "/imu:=0.001"]);
     record.env_remove("TIDEWIRE_DOMAIN").env("ROS_DOMAIN_ID", domain.to_string());
     let recorder = Child::spawn(record.env("AMENT_PREFIX_PATH", Peer::ros_prefix(release)));
-    ask(&robot, "publish /imu /chatter /custom", "published");
+    request(&robot, "publish /imu /chatter /custom", "published");
     stop(recorder);
     let count =
         |topic: &str| query(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
@@ -33,19 +33,22 @@ fn a_rate_limit_for_a_misspelled_topic_is_reported() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let (domain, dir) = (domain.to_string(), scratch.path().join("run"));
     let options = ["--max-hz", "/scna:=1", "--for", "1s", "--domain", &domain, "-o", text(&dir)];
-    let said = say(&[&["record", "--ros"], &options[..]].concat()).succeeds();
-    assert!(said.err.contains("--max-hz had no effect: no recorded topic is `/scna`"), "{said}");
+    let output = cli(&[&["record", "--ros"], &options[..]].concat()).succeeds();
+    assert!(
+        output.err.contains("--max-hz had no effect: no recorded topic is `/scna`"),
+        "{output}"
+    );
 }
 
 #[test]
-fn the_recorder_of_a_launch_file_stops_beside_a_node_that_goes_on() {
+fn the_recorder_of_a_launch_file_stops_while_a_ros_node_keeps_publishing() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let (file, dir) = (scratch.path().join("robot.yaml"), scratch.path().join("runs"));
     let nodes = "nodes:\n  recorder: {kind: record, params: {topics: [/clock]}}\n";
     std::fs::write(&file, format!("version: 1\ndomain: {domain}\n{nodes}")).unwrap();
     let _simulator = Peer::ros("kilted", domain, &["simulator"]);
-    let said = say(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).succeeds();
-    assert!(said.out.contains("rt/clock"), "{said}");
+    let output = cli(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).succeeds();
+    assert!(output.out.contains("rt/clock"), "{output}");
 }
 
 fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
@@ -56,8 +59,8 @@ fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
     record
         .env("CYCLONEDDS_URI", "<Internal><PreEmptiveAckDelay>2s</PreEmptiveAckDelay></Internal>");
     let (recorder, node) = (Child::spawn(&mut record), Peer::ros(release, domain, &["once"]));
-    ask(&node, "publish 2", "published");
-    ask(&node, "at_once 20", "published");
+    request(&node, "publish 2", "published");
+    request(&node, "at_once 20", "published");
     stop(recorder);
     assert_eq!(query(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
@@ -69,7 +72,7 @@ fn a_camera_takes_bounded_memory(release: &str) {
     let camera = Peer::ros(release, domain, &["camera"]);
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/camera", "-o", text(&dir)]));
     // 620 MB.
-    ask(&camera, "publish 100", "published");
+    request(&camera, "publish 100", "published");
     let heap = memory_kib(recorder.pid(), "RssAnon").unwrap();
     assert!(heap < 500 << 10, "{heap} KiB");
     stop(recorder);

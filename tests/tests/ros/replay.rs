@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, say, text};
+use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, cli, text};
 
-use super::{ask, bag, imported, on, stop};
+use super::{bag, imported, on, request, stop};
 
-beside_both_releases!(
+on_both_releases!(
     an_old_latched_message_delays_nothing,
     the_clock_is_the_simulated_one,
     each_writer_keeps_its_qos,
@@ -21,10 +21,11 @@ fn an_old_latched_message_delays_nothing(release: &str) {
         let listener = Peer::ros(release, domain, &["listener", "/chatter", "/tf_static"]);
         let replay = [&["replay", text(&dir), "--wait", "30"], options].concat();
         assert!(Child::spawn(&mut on(domain, &replay)).wait(2 * TIMEOUT).success());
-        let heard = ask(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
+        let received =
+            request(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
         let texts: Vec<Value> = texts.map(|it| json!({ "data": it.to_string() })).collect();
         assert_eq!(
-            heard,
+            received,
             json!({ "/chatter": texts, "/tf_static": [{ "transforms": [] }] }),
             "{options:?}"
         );
@@ -47,10 +48,10 @@ fn the_clock_is_the_simulated_one(release: &str) {
             &["record", "--ros", "/point", "/clock", "-o", text(&dirs[1])],
         )),
     ];
-    ask(&simulator, "publish 2", "published");
+    request(&simulator, "publish 2", "published");
     recorders.into_iter().for_each(stop);
     let file = scratch.path().join("simulated.mcap");
-    say(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).succeeds();
+    cli(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).succeeds();
     let read = Peer::run_python("mcap_peer.py", &["read", text(&file)]);
     let is_simulated = |it: &&Value| SECONDS.contains(&(it["logged"].as_f64().unwrap() / 1e9));
     assert_eq!(read.iter().filter(is_simulated).count(), 20, "{read:?}");
@@ -63,7 +64,7 @@ fn the_clock_is_the_simulated_one(release: &str) {
             &["replay", text(dir), "--clock", "100", "--wait", "30"],
         ))
         .succeeds();
-        let taken = ask(&follower, "take", "taken");
+        let taken = request(&follower, "take", "taken");
         assert!(SECONDS.contains(&taken["seconds"].as_f64().unwrap()), "{taken}");
     }
 }
@@ -74,24 +75,24 @@ fn each_writer_keeps_its_qos(release: &str) {
     let mixed = Peer::ros(release, domain, &["mixed"]);
     let recorder =
         Child::spawn(&mut on(domain, &["record", "--ros", "/state", "/frames", "-o", text(&dir)]));
-    ask(&mixed, "publish", "published");
+    request(&mixed, "publish", "published");
     stop(recorder);
-    say(&["export", "-d", text(&dir), "-o", text(&file)]).succeeds();
+    cli(&["export", "-d", text(&dir), "-o", text(&file)]).succeeds();
 
     let state: Vec<String> = (0..20).map(|number| format!("reliable {number}")).collect();
     for (path, dds) in [(&dir, "cyclone"), (&file, "cyclone"), (&dir, "rustdds")] {
         let domain = free_domain();
         let user = Peer::ros(release, domain, &["demanding"]);
         let mut replay = on(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);
-        let said = CommandOutput::of(replay.env("XDG_CACHE_HOME", scratch.path())).succeeds();
-        let taken = ask(&user, "take", "taken");
+        let output = CommandOutput::of(replay.env("XDG_CACHE_HOME", scratch.path())).succeeds();
+        let taken = request(&user, "take", "taken");
         assert_eq!(
             (&taken["state"], &taken["frames"]),
             (&json!(state), &json!(["latched"])),
             "{dds}"
         );
         if dds == "rustdds" {
-            said.stderr_contains(&["USER_DATA"]);
+            output.stderr_contains(&["USER_DATA"]);
         }
     }
 }
@@ -102,17 +103,17 @@ fn a_replay_is_one_node_with_type_hashes(release: &str) {
     let robot = Peer::ros(release, domain, &["robot"]);
     // Without `--ros` the discovery data is recorded, too.
     let recorder = Child::spawn(&mut on(domain, &["record", "-o", text(&dir)]));
-    ask(&robot, "publish /custom", "published");
+    request(&robot, "publish /custom", "published");
     stop(recorder);
     // It has no hashes.
-    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&scratch.path().join("bag"))])
+    cli(&["import", &bag(scratch.path(), "latched"), "-d", text(&scratch.path().join("bag"))])
         .succeeds();
 
     for (name, topic) in [("run", "/custom"), ("bag", "/chatter")] {
         let (domain, dir) = (free_domain(), scratch.path().join(name));
         let listener = Peer::ros(release, domain, &["listener", topic]);
         let replay = Child::spawn(&mut on(domain, &["replay", text(&dir), "--loop"]));
-        let graph = ask(&listener, "graph", "graph");
+        let graph = request(&listener, "graph", "graph");
         assert_eq!(graph["nodes"], json!(["tidewire_replay"]));
         assert_eq!(graph["hashes"], json!([true]));
         stop(replay);

@@ -1,11 +1,11 @@
 //! What Rerun gets of a robot, read with its Python package.
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, Peer, say, text};
+use tidewire_tests::{Child, CommandOutput, Peer, cli, text};
 
-use super::{ask, on, stop};
+use super::{on, request, stop};
 
-beside_both_releases!(rerun_has_the_pixels_points_and_transforms_that_were_published);
+on_both_releases!(rerun_has_the_pixels_points_and_transforms_that_were_published);
 
 fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str) {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
@@ -15,11 +15,11 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     let rover = Peer::ros(release, domain, &["rover"]);
     let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", &dir]));
     let viewer = Child::spawn(&mut on(domain, &["view", "--ros", "--save", &live]));
-    let published = ask(&rover, "publish 2 10", "published")["last"].take();
+    let published = request(&rover, "publish 2 10", "published")["last"].take();
     stop(recorder);
     stop(viewer);
-    say(&["export", "-d", &dir, "-o", &exported]).succeeds();
-    say(&["export", "-d", &dir, "-o", &bag]).succeeds();
+    cli(&["export", "-d", &dir, "-o", &exported]).succeeds();
+    cli(&["export", "-d", &dir, "-o", &bag]).succeeds();
     let mut view = on(domain, &["view", &bag, "--save", &viewed]);
     CommandOutput::of(view.env("XDG_CACHE_HOME", scratch.path())).succeeds();
     for file in [live, exported, viewed] {
@@ -30,7 +30,7 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     }
 
     // Most bytes are of point clouds.
-    let ours = say(&["compact", &dir, "--json"]).succeeds().json()["bytes_after"].as_u64().unwrap();
+    let ours = cli(&["compact", &dir, "--json"]).succeeds().json()["bytes_after"].as_u64().unwrap();
     let theirs = std::fs::metadata(&bag).unwrap().len();
     assert!(ours < theirs * 13 / 10, "{ours} bytes, and {theirs} as MCAP with zstd");
 }

@@ -23,16 +23,16 @@ struct Ours {
 impl Ours {
     fn new(domain: u16, topic: &str, word: &str) -> Self {
         let count = COUNT.to_string();
-        let told = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
+        let peer = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
         let ty = twin(word);
         let objects = TypeObjects::of(&ty).ok();
-        let theirs = told.event("type", TIMEOUT);
+        let theirs = peer.event("type", TIMEOUT);
         let same = objects.is_some_and(|objects| {
             let hash = |relation| objects.hash(relation).to_string();
             theirs["minimal"] == hash(Relation::Minimal)
                 && theirs["complete"] == hash(Relation::Complete)
         });
-        let values = (0..COUNT).map(|_| told.event("value", TIMEOUT)["value"].take()).collect();
+        let values = (0..COUNT).map(|_| peer.event("value", TIMEOUT)["value"].take()).collect();
 
         let builder = Participant::builder().domain(domain).name("types").dds(Backend::Cyclone);
         let builder = builder.transports(Transports { dds: true, shm: false });

@@ -50,9 +50,9 @@ fn echoed_by_itself(ty: &str) {
     let mut echo = Child::spawn(&mut on_cyclone(&echo));
     let publisher = Publisher::start(domain, &topic, ty, &[]);
     let sent = publisher.values();
-    for wanted in &sent {
+    for expected in &sent {
         let line = echo.json_line();
-        assert_eq!(line["value"], *wanted, "{line}");
+        assert_eq!(line["value"], *expected, "{line}");
     }
     assert!(echo.wait(TIMEOUT).success());
 
@@ -112,7 +112,7 @@ fn a_recording_of_an_unknown_type_has_its_columns() {
 
     let sql = "SELECT number, count, torque, speed, mode, \"axes[0]\", \"axes[1]\", \"axes[2]\" \
                FROM \"works/drive\" ORDER BY count";
-    let wanted: Vec<Value> = sent
+    let expected: Vec<Value> = sent
         .iter()
         .map(|it| {
             json!({
@@ -122,7 +122,7 @@ fn a_recording_of_an_unknown_type_has_its_columns() {
             })
         })
         .collect();
-    assert_eq!(rows(&dir, sql), wanted);
+    assert_eq!(rows(&dir, sql), expected);
     let sql = "SELECT mode, count(*) AS n, max(torque) AS top FROM \"works/drive\" \
                WHERE number = 1 GROUP BY mode";
     let top = sent.iter().filter(|it| it["number"] == 1).filter_map(|it| it["torque"].as_f64());
@@ -160,10 +160,10 @@ fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
     let (dir, topic) = (scratch.path().join("recording"), "works/drive");
     let mut recorder = record(domain, topic, &dir);
     let publish = |strength: &str| Publisher::start(domain, topic, "Drive", &[strength]);
-    let mut wanted = Vec::new();
+    let mut expected = Vec::new();
     let mut arrived = |publisher: &Publisher| {
-        wanted.extend(publisher.values());
-        until("its samples are recorded", || recorded(&dir, topic).len() >= wanted.len());
+        expected.extend(publisher.values());
+        until("its samples are recorded", || recorded(&dir, topic).len() >= expected.len());
     };
     let weak = publish("strength=1");
     arrived(&weak);
@@ -183,10 +183,10 @@ fn an_exclusive_topic_of_an_unknown_type_is_recorded_from_its_owner() {
         let all = rows(&dir, sql);
         all.into_iter().map(|row| row["count"].clone()).collect::<Vec<_>>()
     };
-    wanted.extend(sent);
-    let wanted: Vec<Value> = wanted.into_iter().map(|mut it| it["count"].take()).collect();
-    until("the new owner's samples are recorded", || data().len() >= wanted.len());
+    expected.extend(sent);
+    let expected: Vec<Value> = expected.into_iter().map(|mut it| it["count"].take()).collect();
+    until("the new owner's samples are recorded", || data().len() >= expected.len());
     recorder.stop(libc::SIGINT);
     heir.leave();
-    assert_eq!(data(), wanted);
+    assert_eq!(data(), expected);
 }

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use tidewire_store::Rollup;
 use tidewire_store::store::disk_bytes;
 use tidewire_store::volumes::Volumes;
-use tidewire_tests::{Web, binary, memory_kib, text};
+use tidewire_tests::{Server, binary, memory_kib, text};
 
 use period::Period;
 use write::Writer;
@@ -86,9 +86,9 @@ struct Trend {
 impl Trend {
     /// `slack` is the normal fluctuation, which does not count as growth.
     fn of(values: &[f64], slack: f64) -> Self {
-        let most = |part: &[f64]| part.iter().copied().fold(0.0, f64::max);
+        let peak = |part: &[f64]| part.iter().copied().fold(0.0, f64::max);
         let third = values.len() / 3;
-        let (from, to) = (most(&values[third..third * 2]), most(&values[third * 2..]));
+        let (from, to) = (peak(&values[third..third * 2]), peak(&values[third * 2..]));
         Self { from, to, is_flat: to <= from * 1.1 + slack }
     }
 }
@@ -111,11 +111,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     let mut command = std::process::Command::new(binary());
     command.args(["serve", "-d", text(dir), "--json", "--http", "127.0.0.1:0"]);
     command.args(["--keep", &keep, "--rollup", &rollup, "--tier", &tier]).args(&args.options);
-    let web = Web::start(&mut command);
+    let server = Server::start(&mut command);
     if !json {
         println!("{}", Period::HEAD);
     }
-    let mut writer = Writer::new(&web.http);
+    let mut writer = Writer::new(&server.http);
     let hour = Duration::from_secs(args.seconds) / PERIODS as u32;
     let writes = args.seconds * ROWS_PER_SECOND / PERIODS as u64 / write::ROWS;
     let mut stretches = Vec::new();
@@ -126,7 +126,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
         let mut sample = |now: &mut Period| -> anyhow::Result<()> {
             if sampled.elapsed() >= SAMPLE_INTERVAL {
                 sampled = Instant::now();
-                now.saw(memory(web.server.pid())?, disk_bytes(dir), disk_bytes(archive.path()));
+                now.saw(memory(server.process.pid())?, disk_bytes(dir), disk_bytes(archive.path()));
             }
             Ok(())
         };
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_up_and_down_is_flat_and_what_grows_is_not() {
+    fn a_sawtooth_is_flat_and_a_leak_is_not() {
         let saw: Vec<f64> = (0..90).map(|at| 100.0 + f64::from(at % 13)).collect();
         assert!(Trend::of(&saw, 0.0).is_flat);
         let leak: Vec<f64> = (0..90).map(|at| 100.0 + f64::from(at % 13 + at)).collect();

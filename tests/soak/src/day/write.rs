@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::ensure;
 use tidewire_bench::tsdb::Client;
-use tidewire_tests::Web;
+use tidewire_tests::Server;
 
 /// Number of pumps. Each has the same number of rows in a write.
 const PUMPS: u64 = 100;
@@ -27,7 +27,7 @@ pub struct Writer {
 
 impl Writer {
     pub fn new(http: &str) -> Self {
-        Self { client: Web::client(http), lines: String::new(), until: now(), count: 0 }
+        Self { client: Server::client(http), lines: String::new(), until: now(), count: 0 }
     }
 
     /// No row so far is later than this, in ns since the Unix epoch.
@@ -38,7 +38,7 @@ impl Writer {
     /// Writes one row. Each move to the tier flushes the newest rows, and those cause the next move; a pause would end that.
     pub fn heartbeat(&mut self) -> anyhow::Result<()> {
         let line = format!("plant running=true {}", now());
-        ensure!(Web::write(&mut self.client, &line), "the server refuses rows");
+        ensure!(Server::write(&mut self.client, &line), "the server refuses rows");
         Ok(())
     }
 
@@ -46,13 +46,13 @@ impl Writer {
     pub fn flush(&mut self) -> anyhow::Result<()> {
         let time = now();
         let lines = format!("flush n=1 {}\nflush n=2 {time}", time - 1);
-        ensure!(Web::write(&mut self.client, &lines), "the server refuses rows");
+        ensure!(Server::write(&mut self.client, &lines), "the server refuses rows");
         let delete = format!("DELETE FROM flush WHERE time = {}", time - 1);
-        let (status, answer) = self.client.post("/query", &[("q", delete)], b"")?;
-        let answer = String::from_utf8_lossy(&answer);
+        let (status, response) = self.client.post("/query", &[("q", delete)], b"")?;
+        let response = String::from_utf8_lossy(&response);
         ensure!(
-            status == 200 && !answer.contains("error"),
-            "the server refuses a delete: {answer}"
+            status == 200 && !response.contains("error"),
+            "the server refuses a delete: {response}"
         );
         Ok(())
     }
@@ -76,9 +76,9 @@ impl Writer {
                 )?;
             }
         }
-        let begun = Instant::now();
-        ensure!(Web::write(&mut self.client, &self.lines), "the server refuses rows");
-        Ok(begun.elapsed())
+        let started = Instant::now();
+        ensure!(Server::write(&mut self.client, &self.lines), "the server refuses rows");
+        Ok(started.elapsed())
     }
 }
 

@@ -51,9 +51,9 @@ impl Writers {
                 Form::Plain => Port::Plain(bus.writer(topic.name, &topic.qos)?),
                 Form::Large => Port::Large(bus.writer(topic.name, &topic.qos)?),
                 Form::State => Port::State(bus.writer(topic.name, &topic.qos)?),
-                Form::Bytes(least, most) => {
+                Form::Bytes(min_len, max_len) => {
                     let raw = RawTopic::new(topic.name, "soak::Bytes", false);
-                    Port::Bytes(bus.raw_writer(&raw, &topic.qos)?, least, most)
+                    Port::Bytes(bus.raw_writer(&raw, &topic.qos)?, min_len, max_len)
                 }
             };
             let stats = Written { topic: index, writer: guid(&port), ..Written::default() };
@@ -140,10 +140,10 @@ impl Writers {
                 pattern::fill(&mut loan.data, counter);
                 loan.send()
             }),
-            Port::Bytes(writer, least, most) => {
-                let words = (*most - *least) / 8 + 1;
+            Port::Bytes(writer, min_len, max_len) => {
+                let words = (*max_len - *min_len) / 8 + 1;
                 // Vary the length: 61 is coprime to the number of lengths.
-                let len = *least + 8 * (counter as usize * 61 % words);
+                let len = *min_len + 8 * (counter as usize * 61 % words);
                 buffer.resize(4 + len, 0);
                 buffer[..4].copy_from_slice(&[0, 1, 0, 0]);
                 pattern::fill(&mut buffer[4..], counter);

@@ -22,7 +22,7 @@ impl Runner {
             }
             slot.start()?;
         }
-        let held = self
+        let passed = self
             .wait("all processes to start", |runner| runner.slots.iter().all(super::Slot::is_up))?
             && self.await_discovery()?
             && self.pause_writers(&Request::Hold)?
@@ -31,8 +31,8 @@ impl Runner {
             && self.await_delivery()?;
         let snapshots = self.snapshots();
         // A step that timed out also shows in the statistics.
-        let wrong = self.audit.check(&self.topics, &snapshots);
-        self.report.wrong.extend(wrong);
+        let failures = self.audit.check(&self.topics, &snapshots);
+        self.report.failures.extend(failures);
         self.series.take(&self.slots, &self.store);
         self.report.row(&snapshots, &self.series, &self.audit);
         let writers: BTreeSet<String> = snapshots
@@ -45,7 +45,7 @@ impl Runner {
             slot.request(&Request::Go(writers.clone()));
             slot.disturbed = false;
         }
-        Ok(held && self.report.wrong.is_empty())
+        Ok(passed && self.report.failures.is_empty())
     }
 
     /// The state of every process, for the audit.
@@ -106,7 +106,7 @@ impl Runner {
                 return Ok(true);
             }
             if Instant::now() > deadline {
-                self.report.wrong.push("writes still time out".to_owned());
+                self.report.failures.push("writes still time out".to_owned());
                 return Ok(false);
             }
             std::thread::sleep(5 * POLL_INTERVAL);
@@ -148,15 +148,15 @@ impl Runner {
             for slot in self.slots.iter_mut().filter(|slot| slot.role.reads) {
                 slot.request(&Request::Stats);
             }
-            let answered = self.wait("readers to report", |runner| {
+            let responded = self.wait("readers to report", |runner| {
                 runner.slots.iter().all(|slot| !slot.role.reads || slot.read().is_some())
             })?;
-            if !answered || done(self) {
-                return Ok(answered);
+            if !responded || done(self) {
+                return Ok(responded);
             }
             if Instant::now() > deadline {
                 self.report
-                    .wrong
+                    .failures
                     .push(format!("timed out after {PROCESS_TIMEOUT:?} waiting for {what}"));
                 return Ok(false);
             }
@@ -168,7 +168,7 @@ impl Runner {
         let deadline = Instant::now() + PROCESS_TIMEOUT;
         loop {
             self.poll();
-            if !self.report.wrong.is_empty() {
+            if !self.report.failures.is_empty() {
                 return Ok(false);
             }
             if done(self) {
@@ -176,7 +176,7 @@ impl Runner {
             }
             if Instant::now() > deadline {
                 self.report
-                    .wrong
+                    .failures
                     .push(format!("timed out after {PROCESS_TIMEOUT:?} waiting for {what}"));
                 return Ok(false);
             }

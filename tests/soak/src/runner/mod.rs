@@ -64,36 +64,36 @@ fn roles() -> Vec<(Role, bool)> {
 pub fn run(seconds: u64, seed: Option<u64>, json: bool) -> anyhow::Result<bool> {
     let seed = seed.unwrap_or_else(|| rand::random::<u32>().into());
     let domain = tidewire_bus::testing::free_domain();
-    let place = PathBuf::from(format!("/dev/shm/tidewire-soak-{}", std::process::id()));
+    let shm_dir = PathBuf::from(format!("/dev/shm/tidewire-soak-{}", std::process::id()));
     let logs = std::env::temp_dir().join(format!("tidewire-soak-{}", std::process::id()));
     std::fs::create_dir_all(&logs).with_context(|| format!("cannot make {}", logs.display()))?;
     let slots = roles()
         .into_iter()
-        .map(|(role, gets_faults)| Slot::new(role, gets_faults, domain, &place, &logs))
+        .map(|(role, gets_faults)| Slot::new(role, gets_faults, domain, &shm_dir, &logs))
         .collect();
     let mut runner = Runner {
         topics: topics(),
         slots,
         audit: Audit::default(),
-        store: ShmFiles::new(&place, domain),
+        store: ShmFiles::new(&shm_dir, domain),
         series: Series::default(),
         report: Report::new(seed, json),
     };
     let mut plan = Plan::new(StdRng::seed_from_u64(seed));
     runner.report.begin(seconds, domain, &logs);
     let deadline = Instant::now() + Duration::from_secs(seconds);
-    let mut held = runner.checkpoint()?;
-    while held && Instant::now() < deadline {
+    let mut passed = runner.checkpoint()?;
+    while passed && Instant::now() < deadline {
         runner.inject_faults(&mut plan, AUDIT_INTERVAL)?;
-        held = runner.checkpoint()?;
+        passed = runner.checkpoint()?;
     }
     let ended = runner.end();
-    let held = runner.report.finish(&runner.series, &runner.audit, held, ended);
-    if held {
+    let passed = runner.report.finish(&runner.series, &runner.audit, passed, ended);
+    if passed {
         // Keep the logs of a failed run.
         let _ = std::fs::remove_dir_all(&logs);
     }
-    Ok(held)
+    Ok(passed)
 }
 
 impl Runner {
@@ -115,7 +115,7 @@ impl Runner {
     /// Handles the unsolicited messages of the processes.
     fn poll(&mut self) {
         for slot in &mut self.slots {
-            for (writer, counter) in slot.poll(&mut self.report.wrong) {
+            for (writer, counter) in slot.poll(&mut self.report.failures) {
                 self.audit.refuse(&writer, slot.role.shm, counter);
             }
         }

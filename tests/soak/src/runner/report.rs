@@ -20,7 +20,7 @@ pub struct Report {
     start: Instant,
     pub faults: Faults,
     /// Messages of the failed checks.
-    pub wrong: Vec<String>,
+    pub failures: Vec<String>,
     audits: u64,
     /// Samples read and lost, by process.
     totals: BTreeMap<(String, u32), (u64, u64)>,
@@ -35,7 +35,7 @@ impl Report {
             json,
             start: Instant::now(),
             faults: Faults::default(),
-            wrong: Vec::new(),
+            failures: Vec::new(),
             audits: 0,
             totals: BTreeMap::new(),
             stalls: [Duration::ZERO; 3],
@@ -104,27 +104,27 @@ impl Report {
         &mut self,
         series: &Series,
         audit: &Audit,
-        held: bool,
+        passed: bool,
         left: Vec<String>,
     ) -> bool {
-        self.wrong.extend(left);
+        self.failures.extend(left);
         let trends = series.trends();
         for trend in trends.iter().filter(|trend| trend.leaks) {
             let (of, kind) = (&trend.of, trend.kind);
-            self.wrong.push(format!("{of}: {kind:?} grew from {} to {}", trend.from, trend.to));
+            self.failures.push(format!("{of}: {kind:?} grew from {} to {}", trend.from, trend.to));
         }
         let (samples, lost) = self.samples();
         if audit.given_up > MAX_LOST_LARGE_SAMPLES.max(samples / 10_000) {
-            self.wrong.push(format!(
+            self.failures.push(format!(
                 "readers on DDS lost {} samples between live endpoints",
                 audit.given_up
             ));
         }
-        let held = held && self.wrong.is_empty();
+        let passed = passed && self.failures.is_empty();
         let [both, near, far] = self.stalls.map(|stall| stall.as_secs_f64() * 1e3);
         if self.json {
             let summary = json!({
-                "held": held,
+                "held": passed,
                 "seed": self.seed,
                 "seconds": self.start.elapsed().as_secs(),
                 "audits": self.audits,
@@ -138,10 +138,10 @@ impl Report {
                 "longest_write_ms": { "both": both, "shm": near, "dds": far },
                 "max_blocking_time_ms": MAX_BLOCKING.as_millis() as u64,
                 "trends": trends,
-                "wrong": self.wrong,
+                "wrong": self.failures,
             });
             println!("{summary:#}");
-            return held;
+            return passed;
         }
         for trend in &trends {
             println!(
@@ -166,15 +166,15 @@ impl Report {
         for gap in &audit.gaps {
             println!("given up on large samples: {gap}");
         }
-        for wrong in &self.wrong {
-            println!("WRONG {wrong}");
+        for failures in &self.failures {
+            println!("WRONG {failures}");
         }
-        if held {
+        if passed {
             println!("All held: sample counts match, no stall, no leak, nothing left behind.");
         } else {
             println!("Failed; the same plan again: --seed {}", self.seed);
         }
-        held
+        passed
     }
 }
 

@@ -11,21 +11,21 @@ use super::slot::Slot;
 
 /// Files of the soak's domain on shared memory.
 pub struct ShmFiles {
-    place: PathBuf,
+    shm_dir: PathBuf,
     /// Marks its segments in /dev/shm.
     mark: String,
 }
 
 impl ShmFiles {
-    pub fn new(place: &Path, domain: u16) -> Self {
+    pub fn new(shm_dir: &Path, domain: u16) -> Self {
         let uid = rustix::process::getuid().as_raw();
-        Self { place: place.to_owned(), mark: format!("tidewire_{uid}_{domain}_") }
+        Self { shm_dir: shm_dir.to_owned(), mark: format!("tidewire_{uid}_{domain}_") }
     }
 
     /// Lists the current files.
     pub fn files(&self) -> impl Iterator<Item = PathBuf> {
         let mut found = Vec::new();
-        walk(&self.place, &mut found);
+        walk(&self.shm_dir, &mut found);
         let named = |path: &PathBuf| {
             path.file_name().is_some_and(|n| n.to_string_lossy().starts_with(&self.mark))
         };
@@ -178,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn a_series_that_goes_on_growing_is_a_leak() {
+    fn a_series_that_keeps_growing_is_a_leak() {
         assert_eq!(leaks(Kind::Descriptors, (0..100).map(|n| 100 + n)), Some(true));
         assert_eq!(leaks(Kind::Memory, (0..100).map(|n| n << 20)), Some(true));
         assert_eq!(leaks(Kind::Threads, [4; 30].into_iter().chain([6; 30])), Some(true));
     }
 
     #[test]
-    fn warming_up_and_peaks_are_none() {
+    fn warm_up_and_peaks_are_no_leak() {
         let warm = (0..100).map(|n| if n < 10 { n * 10 } else { 100 });
         assert_eq!(leaks(Kind::Descriptors, warm), Some(false));
         let peaks = (0..100).map(|n| if n % 10 == 9 { 500 } else { 100 });
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn caches_that_fill_are_none() {
+    fn caches_that_fill_are_no_leak() {
         let leaks = |cold| {
             let caching = ["p".to_owned()].into();
             let mut series = Series { cold, caching, ..Series::default() };

@@ -22,7 +22,7 @@ pub struct Slot {
     /// Whether faults are injected into it.
     pub gets_faults: bool,
     domain: u16,
-    place: PathBuf,
+    shm_dir: PathBuf,
     logs: PathBuf,
     process: Option<Process>,
     /// Whether it was stopped or started since the last audit.
@@ -45,10 +45,10 @@ struct Process {
 }
 
 impl Slot {
-    pub fn new(role: Role, gets_faults: bool, domain: u16, place: &Path, logs: &Path) -> Self {
-        let (place, logs) = (place.to_owned(), logs.to_owned());
+    pub fn new(role: Role, gets_faults: bool, domain: u16, shm_dir: &Path, logs: &Path) -> Self {
+        let (shm_dir, logs) = (shm_dir.to_owned(), logs.to_owned());
         let (process, disturbed, resume) = (None, false, None);
-        Self { role, gets_faults, domain, place, logs, process, disturbed, resume }
+        Self { role, gets_faults, domain, shm_dir, logs, process, disturbed, resume }
     }
 
     pub fn is_alive(&self) -> bool {
@@ -72,7 +72,7 @@ impl Slot {
         let log = OpenOptions::new().create(true).append(true).open(&log)?;
         let mut child = Command::new(std::env::current_exe()?)
             .args(["--node", &self.role.text(), "--domain", &self.domain.to_string()])
-            .env("TIDEWIRE_SHM_DIR", &self.place)
+            .env("TIDEWIRE_SHM_DIR", &self.shm_dir)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -104,17 +104,17 @@ impl Slot {
     }
 
     /// Handles the messages of the process and returns its timed-out writes.
-    pub fn poll(&mut self, wrong: &mut Vec<String>) -> Vec<(String, u64)> {
+    pub fn poll(&mut self, failures: &mut Vec<String>) -> Vec<(String, u64)> {
         let Some(process) = &mut self.process else { return Vec::new() };
         process.listen();
         for error in process.errors.drain(..).map(|error| format!("{}: {error}", self.role.name)) {
             // Report a recurring error only once.
-            if !wrong.contains(&error) {
-                wrong.push(error);
+            if !failures.contains(&error) {
+                failures.push(error);
             }
         }
         if let Ok(Some(status)) = process.child.try_wait() {
-            wrong.push(format!("{} exited unexpectedly: {status}", self.role.name));
+            failures.push(format!("{} exited unexpectedly: {status}", self.role.name));
             self.process = None;
             return Vec::new();
         }
@@ -158,10 +158,10 @@ impl Slot {
                 let dump = stacks::write(process.child.id(), &stacks);
                 let _ = process.child.kill();
                 let _ = process.child.wait();
-                let place =
+                let traces =
                     dump.map_or_else(|error| error.to_string(), |()| stacks.display().to_string());
                 bail!(
-                    "{} did not exit within {PROCESS_TIMEOUT:?}; its stack traces: {place}",
+                    "{} did not exit within {PROCESS_TIMEOUT:?}; its stack traces: {traces}",
                     self.role.name
                 );
             }

@@ -81,17 +81,17 @@ impl Audit {
 
     /// Returns a message for each mismatch.
     pub fn check(&mut self, topics: &[Topic], snapshots: &[Snapshot]) -> Vec<String> {
-        let mut wrong = Vec::new();
+        let mut failures = Vec::new();
         let mut writers = BTreeMap::new();
         for snapshot in snapshots {
             for stats in &snapshot.written {
                 writers.insert(stats.writer.as_str(), (snapshot, stats));
-                wrong.extend(Self::stalled(topics, snapshot, stats));
+                failures.extend(Self::stalled(topics, snapshot, stats));
             }
         }
         for reader in snapshots {
             for stats in &reader.read {
-                self.check_reader(&topics[stats.topic], reader, stats, &mut wrong);
+                self.check_reader(&topics[stats.topic], reader, stats, &mut failures);
                 let of_topic = writers.values().filter(|(writer, written)| {
                     let meet = writer.shm && reader.shm || writer.dds && reader.dds;
                     meet && written.topic == stats.topic
@@ -102,11 +102,11 @@ impl Audit {
                         format!("{}: {} to {}", topics[stats.topic].name, writer.name, reader.name);
                     let found =
                         self.check_pair(&topics[stats.topic], (writer, written), (reader, stats));
-                    wrong.extend(found.into_iter().map(|what| format!("{check_pair}: {what}")));
+                    failures.extend(found.into_iter().map(|what| format!("{check_pair}: {what}")));
                 }
             }
         }
-        wrong
+        failures
     }
 
     /// Forgets all writers but these; the others have exited.
@@ -139,15 +139,15 @@ impl Audit {
         topic: &Topic,
         snapshot: &Snapshot,
         stats: &Read,
-        wrong: &mut Vec<String>,
+        failures: &mut Vec<String>,
     ) {
         let here = format!("{}: {}", topic.name, snapshot.name);
         if stats.corrupt > 0 {
-            wrong.push(format!("{here}: {} samples were corrupt", stats.corrupt));
+            failures.push(format!("{here}: {} samples were corrupt", stats.corrupt));
         }
         for (writer, track) in &stats.tracks {
             if track.repeats > 0 {
-                wrong.push(format!(
+                failures.push(format!(
                     "{here}: {} samples of {writer} came twice or late",
                     track.repeats
                 ));
@@ -165,7 +165,7 @@ impl Audit {
             }
         }
         if stats.missing != stats.lost + *excused {
-            wrong.push(format!(
+            failures.push(format!(
                 "{here}: {} samples are missing, the reader says {} are lost and writers were refused {excused}",
                 stats.missing, stats.lost
             ));
@@ -178,7 +178,7 @@ impl Audit {
         (writer, written): (&Snapshot, &Written),
         (reader, read): (&Snapshot, &Read),
     ) -> Vec<String> {
-        let mut wrong = Vec::new();
+        let mut failures = Vec::new();
         if written.last == 0 {
             return vec!["nothing was written".to_owned()];
         }
@@ -186,21 +186,22 @@ impl Audit {
             for (point, value) in &written.values {
                 if read.values.get(point) != Some(value) {
                     let seen = read.values.get(point);
-                    wrong
+                    failures
                         .push(format!("`{point}` was last {value}, and is {seen:?} to the reader"));
                 }
             }
-            return wrong;
+            return failures;
         }
         let Some(track) = read.tracks.get(&written.writer) else {
-            wrong.push("no sample ever came".to_owned());
-            return wrong;
+            failures.push("no sample ever came".to_owned());
+            return failures;
         };
         if !topic.is_reliable() {
-            return wrong;
+            return failures;
         }
         if track.last != written.last {
-            wrong.push(format!("{} is the last sample that came of {}", track.last, written.last));
+            failures
+                .push(format!("{} is the last sample that came of {}", track.last, written.last));
         }
         let by_shm = writer.shm && reader.shm;
         let paused = reader.disturbed || reader.frozen >= MAX_BLOCKING;
@@ -215,7 +216,7 @@ impl Audit {
         if let (Some(first), Some(last)) = (unexplained.first(), unexplained.last()) {
             let many = unexplained.len();
             if by_shm || topic.form != Form::Large {
-                wrong.push(format!("{many} samples between {first} and {last} never came"));
+                failures.push(format!("{many} samples between {first} and {last} never came"));
             } else {
                 self.given_up += many as u64;
                 self.gaps.push(format!(
@@ -228,12 +229,12 @@ impl Audit {
         }
         let history = written.last.saturating_sub(u64::from(DEPTH) - 1).max(1);
         if topic.is_durable() && track.first > history {
-            wrong.push(format!(
+            failures.push(format!(
                 "a late joiner's history begins at {}, {} at the latest",
                 track.first, history
             ));
         }
-        wrong
+        failures
     }
 }
 
@@ -286,10 +287,10 @@ mod tests {
 
     #[track_caller]
     fn finds(audit: &mut Audit, snapshots: &[Snapshot], words: &[&str]) {
-        let wrong = audit.check(&topics(), snapshots);
-        assert_eq!(wrong.len(), words.len(), "{wrong:?}");
-        for (wrong, word) in wrong.iter().zip(words) {
-            assert!(wrong.contains(word), "`{wrong}` lacks `{word}`");
+        let failures = audit.check(&topics(), snapshots);
+        assert_eq!(failures.len(), words.len(), "{failures:?}");
+        for (failures, word) in failures.iter().zip(words) {
+            assert!(failures.contains(word), "`{failures}` lacks `{word}`");
         }
     }
 
@@ -311,7 +312,7 @@ mod tests {
         check(read(PLAIN, 0, track([4, 5, 7, 8, 9])), &["1 samples are missing", "never came"]);
         check(read(PLAIN, 2, track(4..=9)), &["0 samples are missing"]);
         check(read(PLAIN, 0, track([8, 9, 9])), &["came twice"]);
-        check(Read { corrupt: 1, ..read(PLAIN, 0, track(4..=9)) }, &["not whole"]);
+        check(Read { corrupt: 1, ..read(PLAIN, 0, track(4..=9)) }, &["were corrupt"]);
         check(Read { topic: PLAIN, ..Read::default() }, &["no sample ever"]);
     }
 

@@ -5,22 +5,22 @@ use std::time::Duration;
 use serde_json::Value;
 use tidewire_bus::testing;
 use tidewire_qos::Qos;
-use tidewire_tests::{participant, say};
+use tidewire_tests::{cli, participant};
 use tidewire_types::bench::Block64K;
 
 fn info(domain: u16, more: &[&str]) -> String {
     let domain = domain.to_string();
     let args = [&["topic", "info", "blocks", "--domain", &domain][..], more].concat();
-    say(&args).succeeds().out
+    cli(&args).succeeds().out
 }
 
 #[test]
-fn reserved_and_used_memory_of_each_writer_are_told() {
+fn reserved_and_used_memory_of_each_writer_are_reported() {
     let domain = testing::free_domain();
     let bus = participant(domain, "plant/camera");
     let writer = bus.writer::<Block64K>("blocks", &Qos::reliable()).unwrap();
-    let told: Value = serde_json::from_str(&info(domain, &["--json"])).unwrap();
-    assert_eq!(told["shared_memory"]["segments"], Value::Array(Vec::new()), "there is no reader");
+    let report: Value = serde_json::from_str(&info(domain, &["--json"])).unwrap();
+    assert_eq!(report["shared_memory"]["segments"], Value::Array(Vec::new()), "there is no reader");
 
     let reader = bus.reader::<Block64K>("blocks", &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, Duration::from_secs(30)).unwrap();
@@ -29,8 +29,8 @@ fn reserved_and_used_memory_of_each_writer_are_told() {
         loan.data.fill(7);
         loan.send().unwrap();
     }
-    let told: Value = serde_json::from_str(&info(domain, &["--json"])).unwrap();
-    let memory = &told["shared_memory"];
+    let report: Value = serde_json::from_str(&info(domain, &["--json"])).unwrap();
+    let memory = &report["shared_memory"];
     let number = |value: &Value| value.as_u64().unwrap();
     let segments = memory["segments"].as_array().unwrap();
     // Chunks the writer has grown out of may be there for a while.

@@ -17,8 +17,8 @@ use tidewire_idl::{InstanceState, Sample, TypeSupport};
 use tidewire_qos::{Durability, History, Qos, ResourceLimits};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, free_port, poll,
-    retry_write, say, text, until,
+    Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, cli, free_port, poll,
+    retry_write, text, until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -66,10 +66,10 @@ impl<'a> Site<'a> {
 
     /// Returns when it runs.
     fn start(&mut self) {
-        let begun = now_ns();
+        let started = now_ns();
         let mut command = self.command(&["bridge", "--site", self.name, "--durable", "log"]);
         self.bridge = Some(Child::spawn(command.args(&self.options)));
-        until("the bridge runs", || self.status()["time"].as_i64() > Some(begun));
+        until("the bridge runs", || self.status()["time"].as_i64() > Some(started));
     }
 
     fn end(&mut self, signal: i32) {
@@ -83,7 +83,7 @@ impl<'a> Site<'a> {
     }
 
     fn status(&self) -> Value {
-        serde_json::from_str(&say(&["bridge", "status", text(&self.path("log")), "--json"]).out)
+        serde_json::from_str(&cli(&["bridge", "status", text(&self.path("log")), "--json"]).out)
             .unwrap_or_default()
     }
 
@@ -191,9 +191,9 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
     let is_over = AtomicBool::new(false);
     let written = std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
-            let begun = Instant::now();
-            let goes_on =
-                |_: &usize| !is_over.load(Ordering::Relaxed) && begun.elapsed() < 60 * TIMEOUT;
+            let started = Instant::now();
+            let continues =
+                |_: &usize| !is_over.load(Ordering::Relaxed) && started.elapsed() < 60 * TIMEOUT;
             let write = |count: &usize| {
                 let value =
                     Temperature { point: format!("pump{}", count % 3), celsius: *count as f64 };
@@ -204,7 +204,7 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
                 }
                 sleep(pause);
             };
-            (0..).take_while(goes_on).inspect(write).count()
+            (0..).take_while(continues).inspect(write).count()
         });
         let done = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| faults(&mut sites)));
         is_over.store(true, Ordering::Relaxed);
@@ -212,12 +212,12 @@ fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&m
         writing.join().unwrap()
     });
     for (from, to) in [(&sites[0], &sites[1]), (&sites[1], &sites[0])] {
-        let begun = Instant::now();
+        let started = Instant::now();
         let is_done =
             || from.neighbour()["joined"] == true && from.neighbour()["behind"]["samples"] == 0;
         while rows(&to.path("both"), from.name).len() < written || !is_done() {
             assert!(
-                begun.elapsed() < 6 * TIMEOUT,
+                started.elapsed() < 6 * TIMEOUT,
                 "of {written}: {:#}\n{:#}",
                 from.status(),
                 to.status()
@@ -301,14 +301,14 @@ fn after_an_outage_live_samples_go_first_and_old_ones_follow_in_their_order() {
     let (readers, writers) =
         (topics.map(|it| office.reader(it)), topics.map(|it| mine.writer(it, &Qos::reliable())));
     cut(&link, &mine);
-    let begun = now_ns();
+    let started = now_ns();
     writers.iter().for_each(|writer| write(writer, 0..300, 1000));
     until("the backlog is reported", || mine.neighbour()["behind"]["samples"] == 600);
-    let (told, why) = (mine.neighbour(), "the link is down, or its bridge is not running");
-    assert!(told["behind"]["since"].as_i64() > Some(begun) && told["why"] == why, "{told}");
-    assert!((600_000..700_000).contains(&told["behind"]["bytes"].as_u64().unwrap()), "{told}");
+    let (status, why) = (mine.neighbour(), "the link is down, or its bridge is not running");
+    assert!(status["behind"]["since"].as_i64() > Some(started) && status["why"] == why, "{status}");
+    assert!((600_000..700_000).contains(&status["behind"]["bytes"].as_u64().unwrap()), "{status}");
     assert_eq!(mine.flow("video")["dropped"][0]["samples"], 300);
-    let shown = say(&["bridge", "status", text(&mine.path("log"))]).succeeds().out;
+    let shown = cli(&["bridge", "status", text(&mine.path("log"))]).succeeds().out;
     assert!(["office", "600", "orders", why].iter().all(|words| shown.contains(words)), "{shown}");
     mine.end(libc::SIGKILL);
     assert_eq!(mine.status()["running"], false);
@@ -413,12 +413,12 @@ fn samples_pass_a_chain_and_a_ring_once_with_their_type_and_qos() {
         offered.iter().any(|writer| writer.qos.deadline == tidewire_qos::Duration::from_secs(77))
     );
     let sql = "SELECT count(*) AS n, max(count) AS last, min(point) AS point FROM level";
-    let answer = say(&["query", "--json", "-d", text(&south.path("both")), sql]).succeeds().json();
-    assert_eq!(answer, json!([{"n": 100, "last": 99, "point": "mine/driver"}]));
+    let result = cli(&["query", "--json", "-d", text(&south.path("both")), sql]).succeeds().json();
+    assert_eq!(result, json!([{"n": 100, "last": 99, "point": "mine/driver"}]));
 }
 
 #[test]
-fn a_reader_that_takes_nothing_holds_up_neither_another_topic_nor_the_writers() {
+fn a_full_reader_blocks_neither_another_topic_nor_the_writers() {
     let (mine, office, _link) = joined(100 << 20, "--in-order held free", "");
     let one = ResourceLimits { max_samples: Some(1), ..ResourceLimits::default() };
     let full = Qos { history: History::KeepAll, resource_limits: one, ..Qos::reliable() };
@@ -439,7 +439,7 @@ fn a_reader_that_takes_nothing_holds_up_neither_another_topic_nor_the_writers() 
 }
 
 #[test]
-fn a_rate_thins_each_instance_and_keeps_its_last_value() {
+fn a_rate_limit_downsamples_each_instance_and_keeps_its_last_value() {
     let (mine, office, _link) = joined(1 << 20, "--rate heat=0.5", "");
     let raw = RawTopic::new("heat", Temperature::TYPE_NAME, true);
     let reader = office.bus.raw_reader(&raw, &Qos::reliable()).unwrap();
@@ -460,7 +460,7 @@ fn a_rate_thins_each_instance_and_keeps_its_last_value() {
 }
 
 #[test]
-fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
+fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_reports_it() {
     let port = free_port();
     let options = format!(
         "--connect tcp/127.0.0.1:{port} --max-size 2MB --priority alarm=1 --sites office ship"
@@ -481,14 +481,14 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
     assert!(numbers(&readers[1], 5000 - dropped as usize).into_iter().eq(dropped..5000));
 
     let log = mine.path("log");
-    say(&["bridge", "forget", "office", text(&log)]).fails_with(1, &["is joined"]);
-    say(&["bridge", "forget", "boat", text(&log)]).fails_with(1, &["no site `boat`", "`ship`"]);
-    say(&["bridge", "forget", "ship", text(&log)]).succeeds();
+    cli(&["bridge", "forget", "office", text(&log)]).fails_with(1, &["is joined"]);
+    cli(&["bridge", "forget", "boat", text(&log)]).fails_with(1, &["no site `boat`", "`ship`"]);
+    cli(&["bridge", "forget", "ship", text(&log)]).succeeds();
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
 }
 
 #[test]
-fn on_a_disk_that_others_have_filled_a_bridge_starts_and_makes_room() {
+fn a_bridge_starts_on_a_full_disk_and_frees_space() {
     let Some(disk) = SmallDisk::mount(16) else { return };
     let port = free_port();
     let mut mine = Site::on(None, "mine", &format!("--connect tcp/127.0.0.1:{port}"));
@@ -563,7 +563,7 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     assert_eq!(office.status()["sites"].as_array().unwrap().len(), 1);
 
     let bridge = |words: String| {
-        say(&[&["bridge", "--site", "s"][..], &words.split(' ').collect::<Vec<_>>()].concat())
+        cli(&[&["bridge", "--site", "s"][..], &words.split(' ').collect::<Vec<_>>()].concat())
     };
     let files = format!("--tls-ca {at}/ca.pem --tls-cert {at}/mine.pem --tls-key {at}/mine");
     bridge(format!("--connect tcp/127.0.0.1:{port} {files}.key"))

@@ -99,7 +99,7 @@ fn pid(dir: &Path) -> Option<Pid> {
 }
 
 #[test]
-fn keys_steer_a_replay() {
+fn keys_control_a_replay() {
     let mut terminal = Terminal::new("--start-paused");
     terminal.shows(r"0\.0 of 99\.0 s +x1\.00 +paused +0 samples");
     terminal.press("s");
@@ -120,7 +120,7 @@ fn keys_steer_a_replay() {
 }
 
 #[test]
-fn a_replay_leaves_its_terminal_in_order() {
+fn a_replay_restores_its_terminal() {
     let terminal = Terminal::new("--start-paused");
     terminal.shows("paused");
     kill_process(pid(terminal.dir.path()).unwrap(), Signal::TERM).unwrap();

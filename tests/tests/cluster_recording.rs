@@ -15,8 +15,8 @@ use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, End, HOSTS, Impairment, Namespace, SECRET, TIMEOUT, TwoHosts, binary, env_number,
-    free_address, participant, retry_write, say, text, tidewire, until,
+    Child, HOSTS, Impairment, Namespace, SECRET, StopOnDrop, TIMEOUT, TwoHosts, binary, cli,
+    env_number, free_address, participant, retry_write, text, tidewire, until,
 };
 use tidewire_types::line::{Cell, Row, Scalar};
 use tidewire_types::sensor::Temperature;
@@ -48,8 +48,8 @@ impl Recorder<'_> {
         let sql = format!(
             "SELECT count(*) AS n, count(DISTINCT {field}) AS d, max({field}) AS m FROM {topic}"
         );
-        let said = say(&["query", "--json", "-d", text(&self.dir), &sql]);
-        let rows: Value = serde_json::from_str(&said.out).ok()?;
+        let output = cli(&["query", "--json", "-d", text(&self.dir), &sql]);
+        let rows: Value = serde_json::from_str(&output.out).ok()?;
         let number = |name: &str| rows[0][name].as_f64().map(|number| number as u64);
         Some([number("n")?, number("d")?, number("m")?])
     }
@@ -59,28 +59,28 @@ impl Recorder<'_> {
 const WRITE_TIMEOUT: Duration = Duration::from_secs(TIMEOUT.as_secs() / 4);
 
 #[test]
-fn each_sample_is_recorded_once_whoever_dies() {
+fn each_sample_is_recorded_exactly_once_across_failovers() {
     let seed = env_number("TIDEWIRE_CLUSTER_SEED").unwrap_or_else(rand::random);
     let last = Duration::from_secs(env_number("TIDEWIRE_CLUSTER_SECONDS").unwrap_or(15));
     println!("TIDEWIRE_CLUSTER_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    let weather = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
+    let impairment = Impairment { loss: 0.5, delay: 1.0, ..Impairment::default() };
     let (hosts, dir, domain) =
-        (TwoHosts::joined(weather), tempfile::tempdir().unwrap(), free_domain());
+        (TwoHosts::joined(impairment), tempfile::tempdir().unwrap(), free_domain());
     // One beside the writer, and two elsewhere.
-    let place = |at: usize| match &hosts {
+    let address = |at: usize| match &hosts {
         Some(_) => format!("{}:{}", HOSTS[usize::from(at > 0)], 9001 + at),
         None => free_address(),
     };
-    let places = [0, 1, 2].map(place);
+    let addresses = [0, 1, 2].map(address);
     let mut recorders: Vec<Recorder> = (0..3)
         .map(|at| {
             let mut options = vec!["--domain".into(), domain.to_string()];
-            options.extend(["--cluster".into(), places[at].clone()]);
+            options.extend(["--cluster".into(), addresses[at].clone()]);
             // A recorder that was down for long needs a snapshot.
             options.extend(["--keep-log".into(), "1MB".into()]);
             if at > 0 {
-                options.extend(["--join".into(), places[0].clone()]);
+                options.extend(["--join".into(), addresses[0].clone()]);
             }
             let host = hosts.as_ref().map(|hosts| if at > 0 { &hosts.right } else { &hosts.left });
             Recorder { host, dir: dir.path().join(format!("n{at}")), options, child: None }
@@ -115,7 +115,7 @@ fn each_sample_is_recorded_once_whoever_dies() {
         count
     };
     let count = std::thread::scope(|scope| {
-        let end = End(&stop);
+        let end = StopOnDrop(&stop);
         let host = hosts.as_ref().map(|hosts| &hosts.left);
         let writer = scope.spawn(move || match host {
             Some(host) => host.enter(write),
@@ -126,11 +126,11 @@ fn each_sample_is_recorded_once_whoever_dies() {
         until("the first one records", || records(&recorders[0]));
         recorders[1..].iter_mut().for_each(Recorder::start);
         until("the others do", || recorders.iter().all(records));
-        let begun = Instant::now();
-        while begun.elapsed() < last {
+        let started = Instant::now();
+        while started.elapsed() < last {
             let length = Duration::from_millis(random.random_range(100..4000));
             let at = random.random_range(0..3);
-            let time = begun.elapsed().as_secs_f64();
+            let time = started.elapsed().as_secs_f64();
             if random.random_bool(0.3) {
                 println!("{time:5.1} s: recorder {at} is paused");
                 recorders[at].signal(libc::SIGSTOP);
@@ -172,6 +172,6 @@ fn each_sample_is_recorded_once_whoever_dies() {
     }
     for mut recorder in recorders {
         recorder.child.take().unwrap().stop(libc::SIGTERM);
-        say(&["verify", text(&recorder.dir)]).succeeds();
+        cli(&["verify", text(&recorder.dir)]).succeeds();
     }
 }

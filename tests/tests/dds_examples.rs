@@ -9,13 +9,13 @@ use tidewire_tests::{Child, TIMEOUT, root, text, tidewire};
 /// Builds a program of `examples/`.
 fn build(example: &str) -> Command {
     let built = Command::new(root().join("deploy/example.sh")).arg(example).output().unwrap();
-    let complaint = String::from_utf8_lossy(&built.stderr);
-    assert!(built.status.success(), "{example} is not built: {complaint}");
+    let stderr = String::from_utf8_lossy(&built.stderr);
+    assert!(built.status.success(), "{example} is not built: {stderr}");
     Command::new(String::from_utf8(built.stdout).unwrap().trim_end())
 }
 
 /// The example's pump decodes each order, and replies with a sample that Tidewire decodes.
-fn takes_orders_and_answers(example: &str) {
+fn exchanges_samples(example: &str) {
     let domain = free_domain().to_string();
     let types = root().join("examples/pump.idl");
     let on = ["--domain", &domain, "--types", text(&types)];
@@ -27,22 +27,22 @@ fn takes_orders_and_answers(example: &str) {
 
     let given = [(1480.5, "the tank is low"), (-0.1, "Rückspülung"), (0.0, "")];
     for (count, (speed, reason)) in (1..).zip(given) {
-        orders.say(&json!({"pump": "north", "speed": speed, "reason": reason}).to_string());
+        orders.send_line(&json!({"pump": "north", "speed": speed, "reason": reason}).to_string());
         assert_eq!(pump.line(TIMEOUT), format!("north is to run at {speed}/min: {reason}"));
-        let answer = echo.json_line();
-        let wanted = json!({
+        let reply = echo.json_line();
+        let expected = json!({
             "pump": "north", "count": count, "speed": speed, "reason": reason, "bearings": [20.5, 21.25],
         });
-        assert_eq!(answer["value"], wanted);
+        assert_eq!(reply["value"], expected);
     }
 }
 
 #[test]
-fn a_program_on_rustdds_takes_our_samples_and_we_take_its() {
-    takes_orders_and_answers("rustdds");
+fn a_program_on_rustdds_exchanges_samples_with_us() {
+    exchanges_samples("rustdds");
 }
 
 #[test]
-fn a_program_on_cyclonedds_rs_takes_our_samples_and_we_take_its() {
-    takes_orders_and_answers("cyclonedds-rs");
+fn a_program_on_cyclonedds_rs_exchanges_samples_with_us() {
+    exchanges_samples("cyclonedds-rs");
 }

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, CommandOutput, Recording, files, participant, say, scratch, text, tidewire, until,
+    Child, CommandOutput, Recording, cli, files, participant, scratch, text, tidewire, until,
 };
 use tidewire_types::sensor::{Temperature, Vibration};
 
@@ -38,22 +38,23 @@ const IDL: [(&str, &str, &[&str]); 7] = [
 ];
 
 #[test]
-fn bad_idl_is_pointed_at_by_check() {
-    for (i, (idl, place, words)) in IDL.iter().enumerate() {
+fn idl_check_reports_the_location_of_an_error() {
+    for (i, (idl, location, words)) in IDL.iter().enumerate() {
         let dir = scratch();
         let name = format!("bad{i}.idl");
         let file = file(&dir, &name, idl);
-        let place = format!("{name}:{place}");
-        let said = say(&["idl", "check", &file]).fails_with(1, &[&place]).stderr_contains(words);
-        assert!(said.err.contains("= help: "), "no remedy: {said}");
-        let json = say(&["idl", "check", &file, "--json"]).fails(1).json();
+        let location = format!("{name}:{location}");
+        let output =
+            cli(&["idl", "check", &file]).fails_with(1, &[&location]).stderr_contains(words);
+        assert!(output.err.contains("= help: "), "no remedy: {output}");
+        let json = cli(&["idl", "check", &file, "--json"]).fails(1).json();
         assert_eq!(json[0]["ok"], false);
-        assert!(json[0]["error"].as_str().is_some_and(|e| e.contains(&place)), "{json}");
+        assert!(json[0]["error"].as_str().is_some_and(|e| e.contains(&location)), "{json}");
     }
 }
 
 #[test]
-fn bad_idl_is_pointed_at_by_every_command_that_takes_types() {
+fn every_command_that_takes_types_locates_an_idl_error() {
     let dir = scratch();
     file(&dir, "bad.idl", IDL[0].0);
     let types = text(dir.path());
@@ -67,10 +68,10 @@ fn bad_idl_is_pointed_at_by_every_command_that_takes_types() {
         &["sim", "csv", &out],
         &["view", "--save", &out],
     ] {
-        say(&[command, &bus].concat()).fails_with(1, &["bad.idl:3:5", "did you mean"]);
+        cli(&[command, &bus].concat()).fails_with(1, &["bad.idl:3:5", "did you mean"]);
     }
-    say(&["idl", "print", "--types", types]).fails_with(1, &["bad.idl:3:5"]);
-    say(&["idl", "print", "--types", &path(&dir, "none")]).fails_with(1, &["none"]);
+    cli(&["idl", "print", "--types", types]).fails_with(1, &["bad.idl:3:5"]);
+    cli(&["idl", "print", "--types", &path(&dir, "none")]).fails_with(1, &["none"]);
 }
 
 // --- QoS ---------------------------------------------------------------------------------------
@@ -104,20 +105,21 @@ const XML: [(&str, &str, &[&str]); 5] = [
 ];
 
 #[test]
-fn bad_qos_xml_is_pointed_at() {
-    for (i, (inside, place, words)) in XML.iter().enumerate() {
+fn qos_check_reports_the_location_of_an_error() {
+    for (i, (inside, location, words)) in XML.iter().enumerate() {
         let dir = scratch();
         let name = format!("bad{i}.xml");
         let file = file(&dir, &name, &format!("{XML_HEAD}{inside}\n</qos_library>\n</dds>\n"));
-        let place = format!("{name}:{place}");
-        let said =
-            say(&["qos", "check", &file, "Event"]).fails_with(1, &[&place]).stderr_contains(words);
-        assert!(said.err.contains(" = "), "no remedy: {said}");
+        let location = format!("{name}:{location}");
+        let output = cli(&["qos", "check", &file, "Event"])
+            .fails_with(1, &[&location])
+            .stderr_contains(words);
+        assert!(output.err.contains(" = "), "no remedy: {output}");
     }
 }
 
 #[test]
-fn bad_qos_is_pointed_at_by_every_command_that_takes_it() {
+fn every_command_that_takes_qos_locates_an_error() {
     let dir = scratch();
     let xml = file(&dir, "bad.xml", &format!("{XML_HEAD}{}\n</qos_library>\n</dds>\n", XML[0].0));
     let domain = free_domain().to_string();
@@ -132,9 +134,9 @@ fn bad_qos_is_pointed_at_by_every_command_that_takes_it() {
         &["view", "--save", &out],
         &["bridge", "--site", "plant"],
     ] {
-        say(&[command, &["--qos", &xml, "--domain", &domain]].concat())
+        cli(&[command, &["--qos", &xml, "--domain", &domain]].concat())
             .fails_with(1, &["bad.xml:4:"]);
-        say(&[command, &["--qos", "Evetn", "--domain", &domain]].concat())
+        cli(&[command, &["--qos", "Evetn", "--domain", &domain]].concat())
             .fails_with(1, &["Evetn", "Event"]);
     }
 }
@@ -173,18 +175,18 @@ const LAUNCH: [(&str, &str, &[&str]); 11] = [
 ];
 
 #[test]
-fn a_wrong_launch_file_is_pointed_at() {
-    for (i, (yaml, place, words)) in LAUNCH.iter().enumerate() {
+fn an_error_in_a_launch_file_is_reported_with_its_location() {
+    for (i, (yaml, location, words)) in LAUNCH.iter().enumerate() {
         let dir = scratch();
         let name = format!("bad{i}.yaml");
         let file = file(&dir, &name, yaml);
-        let place = format!("{name}:{place}");
-        let said = say(&["check", &file]).fails_with(1, &[&place]).stderr_contains(words);
-        assert!(said.err.contains(" = "), "no remedy: {said}");
-        let json = say(&["check", &file, "--json"]).fails(1).json();
-        assert!(json["problems"][0].as_str().is_some_and(|p| p.contains(&place)), "{json}");
-        say(&["graph", &file]).fails_with(1, &[&place]);
-        say(&["up", &file, "-o", &path(&dir, "run")]).fails_with(1, &[&place]);
+        let location = format!("{name}:{location}");
+        let output = cli(&["check", &file]).fails_with(1, &[&location]).stderr_contains(words);
+        assert!(output.err.contains(" = "), "no remedy: {output}");
+        let json = cli(&["check", &file, "--json"]).fails(1).json();
+        assert!(json["problems"][0].as_str().is_some_and(|p| p.contains(&location)), "{json}");
+        cli(&["graph", &file]).fails_with(1, &[&location]);
+        cli(&["up", &file, "-o", &path(&dir, "run")]).fails_with(1, &[&location]);
         assert!(!dir.path().join("run").exists(), "`up` began a run of a wrong file");
     }
 }
@@ -197,10 +199,10 @@ fn wrong_arguments_of_a_launch_file_are_named() {
         "a.yaml",
         "args: {rate: 5}\nnodes: {g: {kind: gateway, params: {rate: \"${rate}\"}}}\n",
     );
-    say(&["check", &file, "raet:=7"]).fails_with(1, &["raet", "did you mean `rate`?"]);
-    say(&["check", &file, "rate:=fast"]).fails_with(1, &["rate", "fast"]);
-    say(&["check", &file, "rate=7"]).fails_with(1, &["rate=7", ":="]);
-    say(&["check", &path(&dir, "none.yaml")]).fails_with(1, &["none.yaml", "cannot read"]);
+    cli(&["check", &file, "raet:=7"]).fails_with(1, &["raet", "did you mean `rate`?"]);
+    cli(&["check", &file, "rate:=fast"]).fails_with(1, &["rate", "fast"]);
+    cli(&["check", &file, "rate=7"]).fails_with(1, &["rate=7", ":="]);
+    cli(&["check", &path(&dir, "none.yaml")]).fails_with(1, &["none.yaml", "cannot read"]);
 }
 
 #[test]
@@ -209,21 +211,21 @@ fn a_program_that_does_not_exist_is_named() {
     let yaml = "nodes:\n  camera:\n    run: /no/such/program --fast\n    respawn: never\n";
     let file = file(&dir, "run.yaml", yaml);
     for command in [&["check", &file][..], &["up", &file, "-o", &path(&dir, "run")]] {
-        say(command).fails_with(1, &["run.yaml:2:3", "camera", "/no/such/program", "PATH"]);
+        cli(command).fails_with(1, &["run.yaml:2:3", "camera", "/no/such/program", "PATH"]);
     }
     // A file that exists but cannot be run is detected only when it is started.
     let script = self::file(&dir, "script", "#!/no/such/interpreter\n");
     let yaml = format!("nodes:\n  camera:\n    run: [\"{script}\"]\n    respawn: never\n");
     std::fs::write(&file, yaml).unwrap();
-    let said = say(&["up", &file, "--for", "2s", "-o", &path(&dir, "run")]).fails(1);
-    let told = format!("{}{}", said.out, said.err);
-    assert!(told.contains("camera") && told.contains("script"), "{said}");
+    let output = cli(&["up", &file, "--for", "2s", "-o", &path(&dir, "run")]).fails(1);
+    let message = format!("{}{}", output.out, output.err);
+    assert!(message.contains("camera") && message.contains("script"), "{output}");
 }
 
 // --- topics ------------------------------------------------------------------------------------
 
 #[test]
-fn an_unknown_topic_is_told_with_what_there_is() {
+fn an_unknown_topic_is_reported_with_a_suggestion() {
     let domain = free_domain();
     let number = domain.to_string();
     let bus = participant(domain, "plant/boiler");
@@ -231,15 +233,15 @@ fn an_unknown_topic_is_told_with_what_there_is() {
     writer.write(&Temperature { point: "plant/boiler".into(), celsius: 90.0 }).unwrap();
     for command in [&["topic", "echo"][..], &["topic", "hz"], &["topic", "info"]] {
         let args = [command, &["temprature", "--timeout", "3s", "--domain", &number]].concat();
-        say(&args).fails_with(1, &["`temprature`", "domain", "did you mean `temperature`?"]);
+        cli(&args).fails_with(1, &["`temprature`", "domain", "did you mean `temperature`?"]);
     }
-    let nobody = free_domain().to_string();
-    say(&["topic", "echo", "t", "--timeout", "1s", "--domain", &nobody])
+    let empty_domain = free_domain().to_string();
+    cli(&["topic", "echo", "t", "--timeout", "1s", "--domain", &empty_domain])
         .fails_with(1, &["`t`", "--domain"]);
 }
 
 #[test]
-fn a_wrong_filter_is_told_with_its_place() {
+fn an_invalid_filter_is_reported_with_its_location() {
     let number = free_domain().to_string();
     let bus = participant(number.parse().unwrap(), "boiler");
     let writer = bus.writer::<Temperature>("temperature", &Qos::event()).unwrap();
@@ -247,15 +249,15 @@ fn a_wrong_filter_is_told_with_its_place() {
     let raw = tidewire_bus::RawTopic::new("blob", "vendor::Blob", false);
     let _blob = bus.raw_writer(&raw, &Qos::event()).unwrap();
     let echo = |topic: &str, filter: &str| {
-        say(&["topic", "echo", topic, "--filter", filter, "--timeout", "5s", "--domain", &number])
+        cli(&["topic", "echo", topic, "--filter", filter, "--timeout", "5s", "--domain", &number])
     };
     echo("temperature", "celsius == 3").fails_with(2, &["--filter", "filter:1:9", "write `=`"]);
     echo("temperature", "celcius > 3").fails_with(2, &["filter:1:1", "did you mean `celsius`?"]);
     echo("blob", "x > 3").fails_with(1, &["type is not known", "--types"]);
     let dir = scratch();
-    for (filter, told) in [("temperature:=celsius >", "filter:1:10"), ("celsius > 3", ":=")] {
-        say(&["record", "-o", &path(&dir, "run"), "--filter", filter, "--domain", &number])
-            .fails_with(2, &["--filter", told]);
+    for (filter, message) in [("temperature:=celsius >", "filter:1:10"), ("celsius > 3", ":=")] {
+        cli(&["record", "-o", &path(&dir, "run"), "--filter", filter, "--domain", &number])
+            .fails_with(2, &["--filter", message]);
     }
 }
 
@@ -282,26 +284,26 @@ fn fill(store: &tidewire_store::Store) {
 }
 
 #[test]
-fn wrong_sql_is_told_with_the_remedy() {
+fn invalid_sql_is_reported_with_the_remedy() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
-    let ask = |sql: &str| say(&["query", "-d", text(&recording), sql]);
-    ask("SELECT * FROM vibraton")
+    let select = |sql: &str| cli(&["query", "-d", text(&recording), sql]);
+    select("SELECT * FROM vibraton")
         .fails_with(1, &["vibraton", "did you mean \"vibration\"?", "plant/temperature"]);
-    ask("SELECT xx FROM vibration").fails_with(1, &["\"xx\"", "did you mean \"x\"?", "point"]);
-    ask("SELECT *\nFORM vibration").fails_with(1, &["line 2, column 1", "FORM"]);
-    ask("SELECT * FROM plant/temperature").fails_with(1, &["quote", "\"plant/temperature\""]);
-    ask("DROP TABLE vibration").fails_with(1, &["only read", "SELECT"]);
-    ask("SELECT x + 'a' FROM vibration").fails(1);
-    ask("SELECT nosuch(x) FROM vibration").fails_with(1, &["nosuch"]);
-    ask("").fails_with(2, &["empty"]);
-    let ask = |influxql: &str| say(&["query", "-d", text(&recording), "--influxql", influxql]);
-    ask("SELECT x FROM vibration LIMIT 1").succeeds();
-    ask("SELECT xx FROM vibration").fails_with(1, &["`xx`", "did you mean `x`?"]);
-    ask("DROP MEASUREMENT vibration").fails_with(1, &["only read", "SELECT"]);
-    say(&["query", "-d", text(&recording), "-f", "xml", "SELECT 1"])
+    select("SELECT xx FROM vibration").fails_with(1, &["\"xx\"", "did you mean \"x\"?", "point"]);
+    select("SELECT *\nFORM vibration").fails_with(1, &["line 2, column 1", "FORM"]);
+    select("SELECT * FROM plant/temperature").fails_with(1, &["quote", "\"plant/temperature\""]);
+    select("DROP TABLE vibration").fails_with(1, &["only read", "SELECT"]);
+    select("SELECT x + 'a' FROM vibration").fails(1);
+    select("SELECT nosuch(x) FROM vibration").fails_with(1, &["nosuch"]);
+    select("").fails_with(2, &["empty"]);
+    let select = |influxql: &str| cli(&["query", "-d", text(&recording), "--influxql", influxql]);
+    select("SELECT x FROM vibration LIMIT 1").succeeds();
+    select("SELECT xx FROM vibration").fails_with(1, &["`xx`", "did you mean `x`?"]);
+    select("DROP MEASUREMENT vibration").fails_with(1, &["only read", "SELECT"]);
+    cli(&["query", "-d", text(&recording), "-f", "xml", "SELECT 1"])
         .fails_with(2, &["csv", "json"]);
-    say(&["query", "SELECT 1"]).fails_with(2, &["--dir"]);
+    cli(&["query", "SELECT 1"]).fails_with(2, &["--dir"]);
 }
 
 // --- ports -------------------------------------------------------------------------------------
@@ -312,14 +314,14 @@ fn a_busy_port_is_named() {
     let port = busy.local_addr().unwrap().port().to_string();
     let domain = free_domain().to_string();
     for option in ["--web-port", "--port"] {
-        say(&["view", "--web", option, &port, "--domain", &domain])
+        cli(&["view", "--web", option, &port, "--domain", &domain])
             .fails_with(1, &[&port, "busy", option]);
     }
     let listen = format!("tcp/127.0.0.1:{port}");
-    say(&["bridge", "--site", "plant", "--listen", &listen, "--domain", &domain])
+    cli(&["bridge", "--site", "plant", "--listen", &listen, "--domain", &domain])
         .fails_with(1, &[&listen, "port"]);
     let wrong = "tpc/127.0.0.1:7447";
-    say(&["bridge", "--site", "plant", "--listen", wrong, "--domain", &domain])
+    cli(&["bridge", "--site", "plant", "--listen", wrong, "--domain", &domain])
         .fails_with(1, &[wrong, "tcp/"]);
 }
 
@@ -341,11 +343,11 @@ fn readers(dir: &str) -> Vec<Vec<String>> {
 }
 
 fn run(args: &[String]) -> CommandOutput {
-    say(&args.iter().map(String::as_str).collect::<Vec<_>>())
+    cli(&args.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 #[test]
-fn a_folder_that_is_no_recording_is_told() {
+fn a_folder_that_is_no_recording_is_reported() {
     let dir = scratch();
     let inside = file(&dir, "notes.txt", "nothing to see");
     let nowhere = path(&dir, "nowhere");
@@ -358,9 +360,9 @@ fn a_folder_that_is_no_recording_is_told() {
         run(&args).fails_with(1, &[&inside]);
     }
     let domain = free_domain().to_string();
-    say(&["record", "-o", text(dir.path()), "--for", "1s", "--domain", &domain])
+    cli(&["record", "-o", text(dir.path()), "--for", "1s", "--domain", &domain])
         .fails_with(1, &[text(dir.path()), "not a recording", "new folder"]);
-    say(&["record", "-o", &format!("{inside}/run"), "--for", "1s", "--domain", &domain])
+    cli(&["record", "-o", &format!("{inside}/run"), "--for", "1s", "--domain", &domain])
         .fails_with(1, &[&inside]);
 }
 
@@ -380,7 +382,7 @@ fn a_recording_from_a_newer_version_is_left_alone() {
     }
     let domain = free_domain().to_string();
     let before = std::fs::read(&manifest).unwrap();
-    say(&["record", "-o", out, "--for", "1s", "--domain", &domain])
+    cli(&["record", "-o", out, "--for", "1s", "--domain", &domain])
         .fails_with(1, &["format version 99"]);
     assert_eq!(std::fs::read(&manifest).unwrap(), before);
     std::fs::write(&manifest, "{\"kind\": ").unwrap();
@@ -390,9 +392,9 @@ fn a_recording_from_a_newer_version_is_left_alone() {
 }
 
 fn problems(dir: &Path) -> Vec<Value> {
-    let said = say(&["verify", text(dir), "--json"]);
-    let json = said.json();
-    assert_eq!(said.code, Some(i32::from(json["ok"] == false)), "{said}");
+    let output = cli(&["verify", text(dir), "--json"]);
+    let json = output.json();
+    assert_eq!(output.code, Some(i32::from(json["ok"] == false)), "{output}");
     let problems = json["problems"].as_array().unwrap().clone();
     for problem in &problems {
         assert!(problem["offset"].is_u64(), "{problem}");
@@ -406,12 +408,12 @@ fn problems(dir: &Path) -> Vec<Value> {
 /// A command on a damaged recording succeeds or fails with a message; it never crashes.
 fn read_without_crash(dir: &Path) -> [CommandOutput; 2] {
     let sql = "SELECT count(*), sum(x), max(z) FROM vibration";
-    let said = [say(&["query", "-d", text(dir), sql]), say(&["info", text(dir)])];
-    for said in &said {
-        assert!(matches!(said.code, Some(0 | 1)), "{said}");
-        assert!(!said.err.contains("panicked"), "{said}");
+    let output = [cli(&["query", "-d", text(dir), sql]), cli(&["info", text(dir)])];
+    for output in &output {
+        assert!(matches!(output.code, Some(0 | 1)), "{output}");
+        assert!(!output.err.contains("panicked"), "{output}");
     }
-    said
+    output
 }
 
 /// The largest file of samples in a recording.
@@ -420,7 +422,7 @@ fn sample_file(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_truncated_file_is_found_and_crashes_nobody() {
+fn a_truncated_file_is_found_and_crashes_no_command() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     assert_eq!(problems(&recording), Vec::<Value>::new());
@@ -432,9 +434,9 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
         let problems = problems(&recording);
         assert!(!problems.is_empty(), "{size} of {} bytes and no problem", whole.len());
         assert_eq!(problems[0]["file"], text(&data));
-        for said in read_without_crash(&recording) {
-            let said = said.fails_with(1, &[text(data.parent().unwrap())]);
-            assert_eq!(said.err.matches(text(&data)).count(), 1, "reported once: {said}");
+        for output in read_without_crash(&recording) {
+            let output = output.fails_with(1, &[text(data.parent().unwrap())]);
+            assert_eq!(output.err.matches(text(&data)).count(), 1, "reported once: {output}");
         }
     }
     std::fs::write(&data, &whole).unwrap();
@@ -452,23 +454,23 @@ fn a_truncated_file_is_found_and_crashes_nobody() {
 }
 
 #[test]
-fn flipped_bytes_in_a_file_are_found_and_crash_nobody() {
+fn flipped_bytes_in_a_file_are_found_and_crash_no_command() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     let data = sample_file(&recording);
     let whole = std::fs::read(&data).unwrap();
     let (mut found, mut silent) = (0, Vec::new());
     // Odd steps: the head, blocks and the directory are all hit.
-    let places = (17..whole.len()).step_by(whole.len() / 12 + 1);
-    for place in places {
+    let positions = (17..whole.len()).step_by(whole.len() / 12 + 1);
+    for position in positions {
         let mut bytes = whole.clone();
-        bytes[place] ^= 0x5a;
+        bytes[position] ^= 0x5a;
         std::fs::write(&data, &bytes).unwrap();
         let [query, _] = read_without_crash(&recording);
         if problems(&recording).is_empty() {
             // An unused byte: then the query must succeed.
             query.succeeds();
-            silent.push(place);
+            silent.push(position);
         } else {
             found += 1;
         }
@@ -477,7 +479,7 @@ fn flipped_bytes_in_a_file_are_found_and_crash_nobody() {
 }
 
 #[test]
-fn flipped_bytes_in_a_journal_are_found_and_cost_nothing_else() {
+fn flipped_bytes_in_a_journal_are_found_and_affect_nothing_else() {
     let dir = scratch();
     let live = dir.path().join("live");
     let store = Recording::open(&live);
@@ -489,15 +491,15 @@ fn flipped_bytes_in_a_journal_are_found_and_cost_nothing_else() {
     let journal = files(&recording.join("journal")).remove(0);
     let whole = std::fs::read(&journal).unwrap();
     assert!(whole.len() > 500_000, "the samples are in the journal: {} bytes", whole.len());
-    for place in [whole.len() / 3, whole.len() / 2 + 11] {
+    for position in [whole.len() / 3, whole.len() / 2 + 11] {
         let mut bytes = whole.clone();
-        bytes[place] ^= 1;
+        bytes[position] ^= 1;
         std::fs::write(&journal, &bytes).unwrap();
         let problems = problems(&recording);
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert_eq!(problems[0]["file"], text(&journal));
         let offset = problems[0]["offset"].as_u64().unwrap() as usize;
-        assert!(offset <= place && place - offset < 1000, "{place} reported as {offset}");
+        assert!(offset <= position && position - offset < 1000, "{position} reported as {offset}");
         read_without_crash(&recording);
     }
 }
@@ -513,7 +515,7 @@ fn two_recorders_do_not_share_a_folder() {
     until("the first recorder takes the lock", || {
         std::fs::read_to_string(&lock).is_ok_and(|pid| pid.trim() == holder)
     });
-    say(&["record", "-o", &out, "--domain", &domain, "--for", "1s"])
+    cli(&["record", "-o", &out, "--domain", &domain, "--for", "1s"])
         .fails_with(1, &[&out, &format!("process {holder} is recording"), "another folder"]);
 }
 
@@ -524,17 +526,17 @@ fn an_empty_recording_has_nothing_to_replay() {
     Recording::open(&recording).close().unwrap();
     let out = text(&recording);
     let domain = free_domain().to_string();
-    say(&["replay", out, "--domain", &domain]).fails_with(1, &["no", "topic"]);
-    say(&["info", out]).succeeds();
-    say(&["verify", out]).succeeds();
-    say(&["query", "-d", out, "SELECT 1 AS one"]).succeeds();
-    say(&["query", "-d", out, "SELECT * FROM vibration"]).fails_with(1, &["vibration", "none"]);
+    cli(&["replay", out, "--domain", &domain]).fails_with(1, &["no", "topic"]);
+    cli(&["info", out]).succeeds();
+    cli(&["verify", out]).succeeds();
+    cli(&["query", "-d", out, "SELECT 1 AS one"]).succeeds();
+    cli(&["query", "-d", out, "SELECT * FROM vibration"]).fails_with(1, &["vibration", "none"]);
 }
 
 // --- arguments ---------------------------------------------------------------------------------
 
 #[test]
-fn wrong_arguments_are_wrong_usage() {
+fn invalid_arguments_are_usage_errors() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     let recording = text(&recording);
@@ -559,7 +561,7 @@ fn wrong_arguments_are_wrong_usage() {
         (&["bench", "fastest"], &["bus", "store"]),
         (&["topic", "list", "--dds", "fastdds"], &["`fastdds`", "rustdds", "cyclone"]),
     ] {
-        say(args).fails_with(2, words);
+        cli(args).fails_with(2, words);
     }
     assert!(!Path::new(&out).exists(), "wrong usage leaves nothing behind");
     let mut command = tidewire(&["topic", "list"]);
@@ -567,17 +569,17 @@ fn wrong_arguments_are_wrong_usage() {
 }
 
 #[test]
-fn names_that_are_not_in_a_recording_are_told_with_those_that_are() {
+fn unknown_names_are_reported_with_those_in_the_recording() {
     let dir = scratch();
     let recording = healthy(&dir, "recording");
     let domain = free_domain().to_string();
     let replay =
-        |more: &[&str]| say(&[&["replay", text(&recording), "--domain", &domain], more].concat());
+        |more: &[&str]| cli(&[&["replay", text(&recording), "--domain", &domain], more].concat());
     replay(&["--topics", "vibraton"]).fails_with(1, &["vibraton", "vibration"]);
     replay(&["--remap", "vibraton:=v"]).fails_with(1, &["vibraton", "vibration"]);
     replay(&["--regex", "^nothing$"]).fails_with(1, &["vibration"]);
-    say(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain]).fails_with(1, &["none.csv"]);
-    say(&[
+    cli(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain]).fails_with(1, &["none.csv"]);
+    cli(&[
         "record",
         "-o",
         &path(&dir, "x"),

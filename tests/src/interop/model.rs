@@ -5,9 +5,9 @@ use crate::root;
 
 /// A type of `tests/interop/works.idl`, and its samples as the native peers make them (`model.hpp`).
 #[derive(Clone, Debug)]
-pub struct Work {
+pub struct Model {
     /// The peers' name for it, such as `OrderV1`.
-    pub word: &'static str,
+    pub alias: &'static str,
     /// Its DDS type name, which versions share.
     pub type_name: String,
     /// Its description.
@@ -16,19 +16,19 @@ pub struct Work {
     pub keyed: bool,
 }
 
-impl Work {
+impl Model {
     /// The type the peers call `word`.
     ///
     /// # Panics
     /// There is none.
-    pub fn of(word: &'static str) -> Self {
+    pub fn of(alias: &'static str) -> Self {
         let mut types = TypeRegistry::new();
         types.add_file(root().join("tests/interop/works.idl")).expect("the peers' IDL is right");
-        let name = format!("works::{word}");
+        let name = format!("works::{alias}");
         let ty = types.get(&name).unwrap_or_else(|| panic!("{name} is not in works.idl"));
         let keyed = KeyReader::new(&ty).is_some();
         let type_name = name.trim_end_matches("V1").trim_end_matches("V2").to_owned();
-        Self { word, type_name, ty, keyed }
+        Self { alias, type_name, ty, keyed }
     }
 
     /// Sample number `i` as JSON; octets are shown by [`octets`].
@@ -37,7 +37,7 @@ impl Work {
     /// The type is not one of the peers'.
     pub fn json(&self, i: u32, size: usize) -> Value {
         let data = || octets(&pattern(i, size));
-        match self.word {
+        match self.alias {
             "Valve" => json!({
                 "line": format!("line-{}", i % 3),
                 "number": i % 2,
@@ -74,7 +74,7 @@ impl Work {
     pub fn payload(&self, i: u32, size: usize, encoding: Encoding) -> Vec<u8> {
         use tidewire_idl::Value as Field;
         let json = self.json(i, 0);
-        let mut value = match self.word {
+        let mut value = match self.alias {
             // Octets are not shown as JSON.
             "Frame" | "View" => Field::Struct(
                 json.as_object()
@@ -118,7 +118,7 @@ impl Work {
 
     /// The key of a sample in JSON, as text to sort by; empty without a key.
     pub fn key(&self, sample: &Value) -> String {
-        let keys = match self.word {
+        let keys = match self.alias {
             "View" => &["camera"][..],
             "OrderV1" | "OrderV2" => &["id"],
             _ => &["line", "number"],

@@ -14,7 +14,7 @@ use tidewire_types::sensor::Vibration;
 const NOBODY: u32 = 65534;
 
 /// A folder that others may enter, with a recording of 5,000 samples and the binary.
-fn scene() -> Option<(TempDir, PathBuf, PathBuf)> {
+fn sandbox() -> Option<(TempDir, PathBuf, PathBuf)> {
     if !rustix::process::geteuid().is_root() {
         tidewire_skip::skip!("it takes root to become another user and to mount");
         return None;
@@ -56,8 +56,8 @@ fn reads(dir: &Path, out: &Path) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn a_recording_of_somebody_else_is_read_by_every_command() {
-    let Some((scratch, program, dir)) = scene() else { return };
+fn a_recording_of_another_user_is_read_by_every_command() {
+    let Some((scratch, program, dir)) = sandbox() else { return };
     let out = scratch.path().join("out");
     fs::create_dir(&out).unwrap();
     std::os::unix::fs::chown(&out, Some(NOBODY), Some(NOBODY)).unwrap();
@@ -73,7 +73,7 @@ fn a_recording_on_a_read_only_file_system_is_read_by_every_command() {
     /// Makes its first argument read-only in a mount namespace of its own and runs the others.
     const READ_ONLY: &str = r#"mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" &&
         ! touch "$0/mine" 2>/dev/null && exec "$@""#;
-    let Some((scratch, program, dir)) = scene() else { return };
+    let Some((scratch, program, dir)) = sandbox() else { return };
     let mut tried = Command::new("unshare");
     tried.args(["--mount", "sh", "-c", READ_ONLY]).arg(&dir).arg("true");
     if !tried.status().is_ok_and(|status| status.success()) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use serde_json::{Value, json};
-use tidewire_tests::{CommandOutput, Peer, binary, files, query, say, text};
+use tidewire_tests::{CommandOutput, Peer, binary, cli, files, query, text};
 
 fn write_mcap(file: &Path) {
     CommandOutput::of(Peer::python("mcap_peer.py").args(["write", text(file)])).succeeds();
@@ -18,7 +18,7 @@ fn bag_peer(args: &[&str]) {
 
 /// Imports a file or a bag, and returns the report.
 fn import(path: &Path, dir: &Path) -> Value {
-    say(&["import", text(path), "-d", text(dir), "--json"]).succeeds().json()
+    cli(&["import", text(path), "-d", text(dir), "--json"]).succeeds().json()
 }
 
 fn messages(file: &Path) -> Vec<Value> {
@@ -28,42 +28,42 @@ fn messages(file: &Path) -> Vec<Value> {
 }
 
 #[test]
-fn messages_of_ros_come_into_a_recording_and_out_again() {
+fn ros_messages_round_trip_through_import_and_export() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run, out) =
         (dir.path().join("drive.mcap"), dir.path().join("run"), dir.path().join("out.mcap"));
     write_mcap(&file);
-    let told = import(&file, &run);
-    assert_eq!((&told[0]["messages"], &told[0]["known"]), (&30.into(), &0.into()), "{told}");
-    assert_eq!(told[0]["topics"][0]["name"], Value::Null);
-    assert_eq!(told[0]["topics"][0]["topic"], "rt/chatter");
-    assert_eq!(told[0]["topics"][0]["opaque"], Value::Null, "{told}");
-    let told = import(&file, &run);
-    assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
+    let report = import(&file, &run);
+    assert_eq!((&report[0]["messages"], &report[0]["known"]), (&30.into(), &0.into()), "{report}");
+    assert_eq!(report[0]["topics"][0]["name"], Value::Null);
+    assert_eq!(report[0]["topics"][0]["topic"], "rt/chatter");
+    assert_eq!(report[0]["topics"][0]["opaque"], Value::Null, "{report}");
+    let report = import(&file, &run);
+    assert_eq!((&report[0]["messages"], &report[0]["known"]), (&0.into(), &30.into()), "{report}");
 
     let sql = r#"SELECT count(*) AS n, max("position.x") AS x FROM "rt/place""#;
-    let answer = query(&run, sql);
-    assert_eq!((&answer[0]["n"], answer[0]["x"].as_f64()), (&10.into(), Some(9.0)), "{answer}");
+    let rows = query(&run, sql);
+    assert_eq!((&rows[0]["n"], rows[0]["x"].as_f64()), (&10.into(), Some(9.0)), "{rows}");
 
-    let told = say(&["export", "-d", text(&run), "-o", text(&out), "--json"]).succeeds().json();
-    assert_eq!(told["messages"], 30, "{told}");
+    let report = cli(&["export", "-d", text(&run), "-o", text(&out), "--json"]).succeeds().json();
+    assert_eq!(report["messages"], 30, "{report}");
     assert_eq!(messages(&out), messages(&file));
 }
 
 #[test]
-fn what_cannot_be_taken_in_is_told() {
+fn truncated_and_invalid_files_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run) = (dir.path().join("drive.mcap"), dir.path().join("run"));
     write_mcap(&file);
     let bytes = std::fs::read(&file).unwrap();
     // A truncated file is imported up to the cut.
     std::fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
-    let told = import(&file, &run);
-    assert_eq!(told[0]["messages"], 30, "{told}");
+    let report = import(&file, &run);
+    assert_eq!(report[0]["messages"], 30, "{report}");
     // The complete file is recognised as the same one.
     std::fs::write(&file, &bytes).unwrap();
-    let told = import(&file, &run);
-    assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
+    let report = import(&file, &run);
+    assert_eq!((&report[0]["messages"], &report[0]["known"]), (&0.into(), &30.into()), "{report}");
 
     // So is a preallocated file that was only partly copied.
     let (large, copy) = (dir.path().join("large.mcap"), dir.path().join("copy"));
@@ -82,20 +82,20 @@ fn what_cannot_be_taken_in_is_told() {
     let mut broken = bytes.clone();
     broken[9..17].fill(0xff);
     std::fs::write(&file, &broken).unwrap();
-    let told = import(&file, &run);
-    assert!(told[0]["left_out"][0]["why"].as_str().unwrap().contains("from here on"), "{told}");
+    let report = import(&file, &run);
+    assert!(report[0]["left_out"][0]["why"].as_str().unwrap().contains("from here on"), "{report}");
 
-    say(&["import", "nowhere.mcap", "-d", text(&run)]).fails_with(1, &["there is no nowhere.mcap"]);
+    cli(&["import", "nowhere.mcap", "-d", text(&run)]).fails_with(1, &["there is no nowhere.mcap"]);
     let bag = dir.path().join("bag");
     std::fs::create_dir(&bag).unwrap();
-    say(&["import", text(&bag), "-d", text(&run)]).fails_with(1, &["no MCAP file"]);
+    cli(&["import", text(&bag), "-d", text(&run)]).fails_with(1, &["no MCAP file"]);
     std::fs::write(bag.join("bag_0.db3"), "SQLite format 3\0").unwrap();
-    say(&["import", text(&bag), "-d", text(&run)]).fails_with(1, &["bag_0.db3", "not a database"]);
+    cli(&["import", text(&bag), "-d", text(&run)]).fails_with(1, &["bag_0.db3", "not a database"]);
     // A bad file does not affect the others.
     std::fs::write(bag.join("bag_1.mcap"), &bytes).unwrap();
-    let told = import(&bag, &run);
-    assert_eq!(told[0]["known"], 30, "{told}");
-    assert!(told[0]["left_out"][0]["why"].as_str().unwrap().contains("bag_0.db3"), "{told}");
+    let report = import(&bag, &run);
+    assert_eq!(report[0]["known"], 30, "{report}");
+    assert!(report[0]["left_out"][0]["why"].as_str().unwrap().contains("bag_0.db3"), "{report}");
 }
 
 /// The first row of a query's result.
@@ -104,7 +104,7 @@ fn first_row(run: &Path, sql: &str) -> Value {
 }
 
 #[test]
-fn bags_in_sqlite_files_come_whole_and_stay_as_they_are() {
+fn sqlite_bags_are_imported_completely_and_left_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let list = |bag: &Path| {
         let files = std::fs::read_dir(bag).unwrap().map(|file| file.unwrap());
@@ -120,14 +120,14 @@ fn bags_in_sqlite_files_come_whole_and_stay_as_they_are() {
         bag_peer(&["bag", text(&bag), how]);
         let before = list(&bag);
         for known in [0, 40] {
-            let told = import(&bag, &run_dir);
-            assert_eq!(told[0]["messages"], 40 - known, "{how}: {told}");
+            let report = import(&bag, &run_dir);
+            assert_eq!(report[0]["messages"], 40 - known, "{how}: {report}");
             assert_eq!(
-                (&told[0]["known"], &told[0]["left_out"]),
+                (&report[0]["known"], &report[0]["left_out"]),
                 (&known.into(), &json!([])),
-                "{how}: {told}"
+                "{how}: {report}"
             );
-            assert_eq!(told[0]["topics"][0]["opaque"], Value::Null, "{how}: {told}");
+            assert_eq!(report[0]["topics"][0]["opaque"], Value::Null, "{how}: {report}");
         }
         let sql = r#"SELECT count(*) AS n, cast(max(time) AS BIGINT) AS last, max(data) AS data FROM "rt/chatter""#;
         let last = 1_700_000_000_029_000_000_i64;
@@ -149,15 +149,15 @@ fn a_services_events_have_their_fields() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run_dir) = (dir.path().join("calls.mcap"), dir.path().join("run"));
     bag_peer(&["events", text(&file)]);
-    let told = import(&file, &run_dir);
-    assert_eq!(told[0]["topics"][0]["opaque"], Value::Null, "{told}");
+    let report = import(&file, &run_dir);
+    assert_eq!(report[0]["topics"][0]["opaque"], Value::Null, "{report}");
     let sql = r#"SELECT "info.stamp.sec" AS sec, request, response FROM "rt/add/_service_event" ORDER BY time"#;
-    let answer = query(&run_dir, sql);
+    let rows = query(&run_dir, sql);
     let calls = json!([
         {"sec": 7, "request": [{"a": 2, "b": 3}], "response": []},
         {"sec": 7, "request": [], "response": [{"sum": 5}]},
     ]);
-    assert_eq!(answer, calls);
+    assert_eq!(rows, calls);
 }
 
 #[test]
@@ -165,27 +165,27 @@ fn messages_in_protobuf_and_json_have_columns_and_others_their_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run_dir) = (dir.path().join("plant.mcap"), dir.path().join("run"));
     bag_peer(&["protobuf", text(&file)]);
-    let told = import(&file, &run_dir);
+    let report = import(&file, &run_dir);
     assert_eq!(
-        (&told[0]["messages"], &told[0]["topics"][1]["type"]),
+        (&report[0]["messages"], &report[0]["topics"][1]["type"]),
         (&5.into(), &"plant::Pump".into())
     );
-    let lacks = told[0]["left_out"][0]["why"].as_str().unwrap();
-    assert!(lacks.starts_with("/pump: its field `plant.Pump.spare` is left out"), "{told}");
+    let lacks = report[0]["left_out"][0]["why"].as_str().unwrap();
+    assert!(lacks.starts_with("/pump: its field `plant.Pump.spare` is left out"), "{report}");
     let sql = r#"SELECT "stamp.seconds" AS s, pressure, state, valves, limits, fault, speed FROM "/pump" ORDER BY time"#;
-    let answer = query(&run_dir, sql);
+    let rows = query(&run_dir, sql);
     let pumps = json!([
         {"s": 7, "pressure": 2.5, "state": "ON", "valves": [{"open": true}, {"open": false}],
          "limits": [{"key": "low", "value": 0.5}], "fault": null, "speed": -3},
         {"s": 0, "pressure": 4.0, "state": "OFF", "valves": [], "limits": [], "fault": "dry", "speed": null},
         {"s": 0, "pressure": 0.0, "state": "9", "valves": [], "limits": [], "fault": null, "speed": null},
     ]);
-    assert_eq!(answer, pumps);
+    assert_eq!(rows, pumps);
     assert_eq!(first_row(&run_dir, r#"SELECT data FROM "/raw""#)["data"], "010203");
 }
 
 #[test]
-fn an_import_that_is_killed_goes_on_where_it_was() {
+fn a_killed_import_resumes_without_duplicates() {
     let dir = tempfile::tempdir().unwrap();
     let (file, run_dir) = (dir.path().join("many.mcap"), dir.path().join("run"));
     bag_peer(&["many", text(&file)]);
@@ -204,9 +204,9 @@ fn an_import_that_is_killed_goes_on_where_it_was() {
         import.kill().unwrap();
         import.wait().unwrap();
     }
-    let told = import(&file, &run_dir);
-    let [new, known] = ["messages", "known"].map(|name| told[0][name].as_u64().unwrap());
-    assert!(new > 0 && known > 0 && new + known == 40_000, "{told}");
+    let report = import(&file, &run_dir);
+    let [new, known] = ["messages", "known"].map(|name| report[0][name].as_u64().unwrap());
+    assert!(new > 0 && known > 0 && new + known == 40_000, "{report}");
     for topic in ["rt/even", "rt/odd"] {
         let sql = format!(r#"SELECT count(*) AS n, count(DISTINCT data) AS texts FROM "{topic}""#);
         assert_eq!(first_row(&run_dir, &sql), json!({"n": 20_000, "texts": 20_000}));

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use tidewire_tests::{Child, CommandOutput, Peer, Recording, TIMEOUT, Web, binary, text, until};
+use tidewire_tests::{Child, CommandOutput, Peer, Recording, Server, TIMEOUT, binary, text, until};
 use tidewire_types::sensor::Temperature;
 
 /// Spills to disk while it sorts, and has a long result.
@@ -25,21 +25,21 @@ fn entries(dir: &Path) -> usize {
 }
 
 #[test]
-fn an_answer_compares_in_a_shell() {
+fn a_result_compares_equal_in_a_shell() {
     let scratch = tempfile::tempdir().unwrap();
     recording(scratch.path());
     let script = r#"n=$("$0" query -d "$1" 'SELECT count(*) FROM "Kühlraum"' --format csv | tail -n 1)
         [ "$n" = 2000 ] || { echo "$n" | od -c; exit 1; }
         "$0" query -d "$1" 'SELECT * FROM "Kühlraum"' --format csv | head -n 1"#;
     let mut shell = Command::new("sh");
-    let said =
+    let output =
         CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(scratch.path())).succeeds();
-    assert_eq!(said.out, "time,point,celsius\n");
-    assert_eq!(said.err, "");
+    assert_eq!(output.out, "time,point,celsius\n");
+    assert_eq!(output.err, "");
 }
 
 #[test]
-fn a_statement_that_is_stopped_leaves_no_files() {
+fn a_cancelled_query_leaves_no_spill_files() {
     let scratch = tempfile::tempdir().unwrap();
     let (dir, files) = (scratch.path().join("run"), scratch.path().join("tmp"));
     recording(&dir);
@@ -123,32 +123,32 @@ fn at_a_terminal_statements_are_typed_stopped_completed_and_remembered() {
 #[test]
 fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
     let scratch = tempfile::tempdir().unwrap();
-    let web = Web::serve(scratch.path());
-    web.write_lines("pump,site=oslo flow=1.5 1000000000");
-    let say = |whom: [&str; 2], statements: &str| {
+    let server = Server::serve(scratch.path());
+    server.write_lines("pump,site=oslo flow=1.5 1000000000");
+    let cli = |source: [&str; 2], statements: &str| {
         let script = r#"printf '%s' "$1" | "$0" sql --format csv "$2" "$3""#;
         let mut shell = Command::new("sh");
-        CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(statements).args(whom))
+        CommandOutput::of(shell.args(["-c", script]).arg(binary()).arg(statements).args(source))
     };
-    let server = format!("http://{}", web.http);
+    let url = format!("http://{}", server.http);
     let some = "SELECT flow FROM pump; -- and\nSELECT site\nFROM pump";
-    for whom in [["-d", text(scratch.path())], ["--server", &server]] {
-        let said = say(whom, some).succeeds();
-        assert_eq!((&*said.out, &*said.err), ("flow\n1.5\nsite\noslo\n", ""));
+    for source in [["-d", text(scratch.path())], ["--server", &url]] {
+        let output = cli(source, some).succeeds();
+        assert_eq!((&*output.out, &*output.err), ("flow\n1.5\nsite\noslo\n", ""));
         // An invalid statement does not affect the others.
-        let said = say(whom, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
-        assert_eq!(said.out, "one\n1\n");
-        said.stderr_contains(&["no column \"flo\"", "\\nothing"]);
+        let output = cli(source, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
+        assert_eq!(output.out, "one\n1\n");
+        output.stderr_contains(&["no column \"flo\"", "\\nothing"]);
     }
     for format in ["table", "csv", "json"] {
-        let ask = |whom: [&str; 2]| {
+        let run = |source: [&str; 2]| {
             let mut query = Command::new(binary());
             CommandOutput::of(
-                query.args(["query", "--format", format, "SELECT * FROM pump"]).args(whom),
+                query.args(["query", "--format", format, "SELECT * FROM pump"]).args(source),
             )
             .succeeds()
             .out
         };
-        assert_eq!(ask(["--server", &server]), ask(["-d", text(scratch.path())]), "{format}");
+        assert_eq!(run(["--server", &url]), run(["-d", text(scratch.path())]), "{format}");
     }
 }

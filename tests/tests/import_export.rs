@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tidewire_tests::{CommandOutput, Peer, query, say, text, tidewire, until};
+use tidewire_tests::{CommandOutput, Peer, cli, query, text, tidewire, until};
 
 /// What a Python program of `tests/interop` prints, a JSON value in each line.
 fn printed(script: &str, how: &str, path: &Path) -> Vec<Value> {
@@ -16,7 +16,7 @@ fn peer(how: &str, path: &Path) -> Vec<Value> {
 }
 
 #[test]
-fn tables_of_every_kind_come_once() {
+fn imports_of_every_format_are_idempotent() {
     let dir = tempfile::tempdir().unwrap();
     peer("write", dir.path());
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
@@ -37,9 +37,10 @@ fn tables_of_every_kind_come_once() {
     let files = files.map(|name| dir.path().join(name));
     let mut command = vec!["import", "--json", "-d", text(&run), "--rejected", text(&rejected)];
     command.extend(files.iter().map(|file| text(file)));
-    let told = say(&command).fails(1).json();
-    let counts = |told: &Value| -> Vec<Value> {
-        told.as_array()
+    let report = cli(&command).fails(1).json();
+    let counts = |report: &Value| -> Vec<Value> {
+        report
+            .as_array()
             .unwrap()
             .iter()
             .map(|it| json!([it["rows"], it["known"], it["rejected"]]))
@@ -47,8 +48,8 @@ fn tables_of_every_kind_come_once() {
     };
     // The Arrow files have the same rows as the Parquet file, and go to the same table.
     let first = [[20, 0, 0], [0, 20, 0], [0, 20, 0], [2, 0, 1], [2, 0, 1], [2, 0, 2]];
-    assert_eq!(counts(&told), first.map(|row| json!(row)), "{told:#}");
-    let again = say(&command).fails(1).json();
+    assert_eq!(counts(&report), first.map(|row| json!(row)), "{report:#}");
+    let again = cli(&command).fails(1).json();
     let second = [[0, 20, 0], [0, 20, 0], [0, 20, 0], [0, 2, 1], [0, 2, 1], [0, 2, 2]];
     assert_eq!(counts(&again), second.map(|row| json!(row)), "{again:#}");
 
@@ -82,7 +83,7 @@ fn tables_of_every_kind_come_once() {
 }
 
 #[test]
-fn an_import_that_was_killed_is_made_whole_by_another_one() {
+fn a_killed_import_is_completed_by_the_next_one() {
     const ROWS: usize = 200_000;
     let dir = tempfile::tempdir().unwrap();
     let (file, run) = (dir.path().join("scan.csv"), dir.path().join("run"));
@@ -103,9 +104,9 @@ fn an_import_that_was_killed_is_made_whole_by_another_one() {
     until("some rows are there", || rows().is_some());
     child.kill().unwrap();
     child.wait().unwrap();
-    let told = say(&command).succeeds().json();
-    let count = |name: &str| told[0][name].as_u64().unwrap() as usize;
-    assert!(count("known") > 0, "{told}");
+    let report = cli(&command).succeeds().json();
+    let count = |name: &str| report[0][name].as_u64().unwrap() as usize;
+    assert!(count("known") > 0, "{report}");
     assert_eq!(count("rows") + count("known"), ROWS);
     let sql = "SELECT count(*) AS n, sum(azimuth) AS azimuth, max(time) AS last FROM scan";
     let azimuth = (0..ROWS).map(|row| row % 1000).sum::<usize>() as f64;
@@ -116,7 +117,7 @@ fn an_import_that_was_killed_is_made_whole_by_another_one() {
 }
 
 #[test]
-fn what_goes_out_comes_back_as_it_was() {
+fn tables_round_trip_through_export_and_import() {
     let dir = tempfile::tempdir().unwrap();
     let (lines, run) = (dir.path().join("all.lp"), dir.path().join("run"));
     std::fs::write(
@@ -127,15 +128,15 @@ fn what_goes_out_comes_back_as_it_was() {
          other v=1 1777636800000000000\n",
     )
     .unwrap();
-    say(&["import", text(&lines), "-d", text(&run)]).succeeds();
+    cli(&["import", text(&lines), "-d", text(&run)]).succeeds();
     let sql = "SELECT * FROM pump ORDER BY time, site";
-    let right = query(&run, sql);
-    assert_eq!(right.as_array().unwrap().len(), 3);
+    let original = query(&run, sql);
+    assert_eq!(original.as_array().unwrap().len(), 3);
     for ending in ["parquet", "arrow", "csv", "jsonl", "lp"] {
         let (file, copy) = (dir.path().join(format!("pump.{ending}")), dir.path().join(ending));
-        let told =
-            say(&["export", "-d", text(&run), "-o", text(&file), "--table", "pump", "--json"]);
-        assert_eq!(told.succeeds().json()["files"][0]["rows"], 3);
+        let report =
+            cli(&["export", "-d", text(&run), "-o", text(&file), "--table", "pump", "--json"]);
+        assert_eq!(report.succeeds().json()["files"][0]["rows"], 3);
         if matches!(ending, "parquet" | "arrow") {
             let rows = peer("read", &file);
             assert_eq!(rows.len(), 3);
@@ -146,44 +147,44 @@ fn what_goes_out_comes_back_as_it_was() {
         if matches!(ending, "csv" | "jsonl") {
             command.extend(["--tag", "site", "--tag", "unit"]);
         }
-        say(&command).succeeds();
-        assert_eq!(query(&copy, sql), right, "{ending}");
+        cli(&command).succeeds();
+        assert_eq!(query(&copy, sql), original, "{ending}");
         let show = "SHOW TAG KEYS FROM pump";
-        let tags = say(&["query", "-d", text(&copy), "--influxql", show, "--format", "csv"]);
+        let tags = cli(&["query", "-d", text(&copy), "--influxql", show, "--format", "csv"]);
         assert_eq!(tags.succeeds().out, "tagKey\nsite\nunit\n", "{ending}");
     }
     // One file takes one table, a folder takes all.
     let (one, all) = (dir.path().join("one.csv"), dir.path().join("all"));
-    say(&["export", "-d", text(&run), "-o", text(&one)]).fails_with(1, &["--table", "other, pump"]);
-    say(&["export", "-d", text(&run), "-o", text(&all), "--format", "csv"]).succeeds();
+    cli(&["export", "-d", text(&run), "-o", text(&one)]).fails_with(1, &["--table", "other, pump"]);
+    cli(&["export", "-d", text(&run), "-o", text(&all), "--format", "csv"]).succeeds();
     assert_eq!(std::fs::read_dir(&all).unwrap().count(), 2);
-    say(&["export", "-d", text(&run), "-o", text(&one), "--sql", "SELECT v FROM other"]).succeeds();
+    cli(&["export", "-d", text(&run), "-o", text(&one), "--sql", "SELECT v FROM other"]).succeeds();
     assert_eq!(std::fs::read_to_string(&one).unwrap(), "v\n1\n");
 }
 
 #[test]
-fn a_file_stands_for_a_recording_of_it() {
+fn a_file_is_queried_through_a_cached_recording() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("tank.csv");
     std::fs::write(&file, "time,level\n2026-05-01T12:00:00Z,1\n2026-05-01T12:00:10Z,2\n").unwrap();
-    let ask = || {
+    let run_query = || {
         let mut command =
             tidewire(&["query", "-d", text(&file), "SELECT sum(level) AS s FROM tank", "--json"]);
         CommandOutput::of(command.env("XDG_CACHE_HOME", dir.path().join("cache")))
     };
-    let first = ask().succeeds();
+    let first = run_query().succeeds();
     assert_eq!(first.json(), json!([{"s": 3.0}]));
     assert!(first.err.contains("is kept in"), "{}", first.err);
-    let second = ask().succeeds();
+    let second = run_query().succeeds();
     assert_eq!(second.json(), json!([{"s": 3.0}]));
     assert!(!second.err.contains("is kept in"), "{}", second.err);
     // Another content is another recording.
     std::fs::write(&file, "time,level\n2026-05-01T12:00:00Z,1\n2026-05-01T12:00:10Z,20\n").unwrap();
-    assert_eq!(ask().succeeds().json(), json!([{"s": 21.0}]));
+    assert_eq!(run_query().succeeds().json(), json!([{"s": 21.0}]));
 }
 
 #[test]
-fn one_bad_file_or_row_costs_only_itself() {
+fn a_bad_file_or_row_does_not_affect_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
     let mut table = "time,level,anomaly\n".to_owned();
@@ -193,29 +194,29 @@ fn one_bad_file_or_row_costs_only_itself() {
     std::fs::write(path("c.csv"), table.replace("10:30:00Z,2", "10:30:00Z,high")).unwrap();
     let (run, files) = (path("run"), ["a.csv", "b.csv", "c.csv"].map(path));
     let files = files.each_ref().map(|file| text(file));
-    let told = say(&[&["import", "-d", text(&run), "--json"], &files[..]].concat());
-    let told = told.fails_with(1, &["b.csv", "the file is empty"]).json();
-    assert_eq!((&told[0]["rows"], &told[2]["rows"]), (&json!(60), &json!(59)), "{told}");
-    assert!(told[1]["error"].as_str().unwrap().contains("the file is empty"), "{told}");
+    let report = cli(&[&["import", "-d", text(&run), "--json"], &files[..]].concat());
+    let report = report.fails_with(1, &["b.csv", "the file is empty"]).json();
+    assert_eq!((&report[0]["rows"], &report[2]["rows"]), (&json!(60), &json!(59)), "{report}");
+    assert!(report[1]["error"].as_str().unwrap().contains("the file is empty"), "{report}");
 
     let wrong = "`high` in column `level` is no number";
-    say(&["detect", files[2]]).succeeds().stderr_contains(&["1 row rejected", wrong]);
-    let next = say(&["forecast", files[2], "--json"]).succeeds().stderr_contains(&[wrong]).json();
+    cli(&["detect", files[2]]).succeeds().stderr_contains(&["1 row rejected", wrong]);
+    let next = cli(&["forecast", files[2], "--json"]).succeeds().stderr_contains(&[wrong]).json();
     assert_eq!(next.as_array().unwrap().len(), 1, "a label is not forecast: {next}");
     let model = path("a.twm");
     let train = ["train", "-d", text(&run), "--topic", "a", "--kind", "pca", "-o", text(&model)];
-    let trained = say(&[&train[..], &["--json"]].concat()).succeeds().json();
+    let trained = cli(&[&train[..], &["--json"]].concat()).succeeds().json();
     assert_eq!(trained["model"]["fields"], json!(["level"]), "{trained}");
 
     let rules = path("rules.yaml");
     std::fs::write(&rules, "rules: [{table: c, field: level, range: {max: 9}}]").unwrap();
     std::fs::write(path("c.csv"), "time,level\n2026-05-01,1\n2026-05-02,1,2\n").unwrap();
     let test = ["rules", "test", text(&rules), files[2]];
-    say(&[&test[..], &["--time", "nothing"]].concat()).fails_with(1, &["cannot be read"]);
+    cli(&[&test[..], &["--time", "nothing"]].concat()).fails_with(1, &["cannot be read"]);
 }
 
 #[test]
-fn an_exported_file_is_as_its_name_says() {
+fn an_export_has_the_format_of_its_extension() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
@@ -223,17 +224,17 @@ fn an_exported_file_is_as_its_name_says() {
     std::fs::write(&tank, "time,level\n1970-01-01T00:00:00.05Z,1\n1970-01-01T00:00:01Z,2\n")
         .unwrap();
     let run = path("run");
-    say(&["import", text(&tank), "-d", text(&run)]).succeeds();
+    cli(&["import", text(&tank), "-d", text(&run)]).succeeds();
     for name in ["tank.txt", "tank.xlsx"] {
         let file = path(name);
-        say(&["export", "-d", text(&run), "-o", text(&file)])
+        cli(&["export", "-d", text(&run), "-o", text(&file)])
             .fails_with(1, &[".mcap", ".json", ".lp"]);
         assert!(!file.exists());
     }
     // As the folder's other files, and as before if it was there.
     let mode = |file: &Path| file.metadata().unwrap().permissions().mode() & 0o777;
     for expected in [mode(&tank), 0o640] {
-        say(&["export", "-d", text(&run), "-o", text(&json)]).succeeds();
+        cli(&["export", "-d", text(&run), "-o", text(&json)]).succeeds();
         assert_eq!(mode(&json), expected);
         std::fs::set_permissions(&json, PermissionsExt::from_mode(0o640)).unwrap();
     }
@@ -243,8 +244,8 @@ fn an_exported_file_is_as_its_name_says() {
     let stored = query(&run, "SELECT * FROM tank ORDER BY time");
     for ending in ["json", "lp"] {
         let (file, copy) = (path(&format!("tank.{ending}")), path(ending));
-        say(&["export", "-d", text(&run), "-o", text(&file)]).succeeds();
-        say(&["import", text(&file), "-d", text(&copy)]).succeeds();
+        cli(&["export", "-d", text(&run), "-o", text(&file)]).succeeds();
+        cli(&["import", text(&file), "-d", text(&copy)]).succeeds();
         assert_eq!(query(&copy, "SELECT * FROM tank ORDER BY time"), stored, "{ending}");
     }
 }
@@ -257,8 +258,9 @@ fn measurements_in_mdf_have_the_values_that_asammdf_reads() {
     for name in ["plain", "deflated", "transposed", "logger"] {
         let file = dir.path().join(format!("{name}.mf4"));
         for (rows, known) in [(80, 0), (0, 80)] {
-            let told = say(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
-            assert_eq!((&told[0]["rows"], &told[0]["known"]), (&json!(rows), &json!(known)));
+            let report =
+                cli(&["import", text(&file), "-d", text(&run), "--json"]).succeeds().json();
+            assert_eq!((&report[0]["rows"], &report[0]["known"]), (&json!(rows), &json!(known)));
         }
         for group in printed("mdf_peer.py", "read", &file) {
             let table = format!("{name}_{}", group[0].as_str().unwrap());
@@ -278,11 +280,11 @@ fn measurements_in_mdf_have_the_values_that_asammdf_reads() {
 }
 
 #[test]
-fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
+fn a_truncated_mdf_file_and_wrong_options_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     printed("mdf_peer.py", "write", dir.path());
     let (file, run) = (dir.path().join("logger.mf4"), dir.path().join("run"));
-    let import = |more: &[&str]| say(&[&["import", text(&file), "-d", text(&run)], more].concat());
+    let import = |more: &[&str]| cli(&[&["import", text(&file), "-d", text(&run)], more].concat());
     let mut bytes = std::fs::read(&file).unwrap();
     // The logger is switched off within its last record.
     bytes.truncate(bytes.len() - 2);
@@ -298,11 +300,11 @@ fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
 }
 
 #[test]
-fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
+fn rerun_files_are_imported_and_exported() {
     let dir = tempfile::tempdir().unwrap();
     let [file, run, out] = ["robot.rrd", "run", "out.rrd"].map(|name| dir.path().join(name));
     printed("rerun_peer.py", "write", &file);
-    let import = |file: &Path| say(&["import", text(file), "-d", text(&run)]);
+    let import = |file: &Path| cli(&["import", text(file), "-d", text(&run)]);
     import(&file).succeeds().stderr_contains(&[
         "`stamp`",
         "static",
@@ -321,7 +323,7 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     assert_eq!(cells("text"), json!([null, null, "Öl is low"]));
     let sql = r#"SELECT max("TextLog.text") AS a, max("TextDocument.text") AS b, count(scalars_list) AS c FROM robot"#;
     assert_eq!(query(&run, sql), json!([{"a": "short", "b": "long", "c": 1}]));
-    say(&["import", text(&file), "-d", text(&run), "--table", "steps", "--time", "frame"])
+    cli(&["import", text(&file), "-d", text(&run), "--table", "steps", "--time", "frame"])
         .succeeds();
     let sql =
         "SELECT scalars FROM steps WHERE time = '1970-01-01T00:01:43Z' AND entity = '/arm/speed'";
@@ -337,7 +339,7 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     let fan = dir.path().join("fan.lp");
     std::fs::write(&fan, lines.collect::<String>()).unwrap();
     import(&fan).succeeds();
-    say(&["export", "-d", text(&run), "-o", text(&out), "--table", "fan"]).succeeds();
+    cli(&["export", "-d", text(&run), "-o", text(&out), "--table", "fan"]).succeeds();
     let points = printed("rerun_peer.py", "read", &out);
     let point = |row| json!([points[0][0], 1_777_636_800_000_000_000_i64 + row, row as f64]);
     assert_eq!(points, (0..1000).map(point).collect::<Vec<_>>());

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Mesh, Namespace, Web, binary, free_address, free_port, text, wait_for};
+use crate::{Mesh, Namespace, Server, binary, free_address, free_port, text, wait_for};
 
 pub const SECRET: &str = "of the tests";
 
 /// libfaketime, which offsets a program's clock by the amount given in a file.
-pub const CLOCK: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
+pub const FAKETIME_LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
 
 /// A recorder, and where it runs.
 pub struct Node<'a> {
@@ -25,14 +25,14 @@ pub struct Node<'a> {
     /// The file with its clock offset.
     pub clock: Option<PathBuf>,
     pub http: String,
-    pub web: Option<Web>,
+    pub server: Option<Server>,
 }
 
 impl<'a> Node<'a> {
     /// Starts `tidewire serve` with these options.
     pub fn started(host: Option<&'a Namespace>, dir: PathBuf, options: &[&str]) -> Self {
         let options = options.iter().map(|option| (*option).to_owned()).collect();
-        let mut node = Self { host, dir, options, clock: None, http: String::new(), web: None };
+        let mut node = Self { host, dir, options, clock: None, http: String::new(), server: None };
         node.start();
         node
     }
@@ -47,35 +47,35 @@ impl<'a> Node<'a> {
         command.args(["serve", "--json", "-d", text(&self.dir)]).args(&self.options);
         command.env("TIDEWIRE_CLUSTER_SECRET", SECRET);
         if let Some(clock) = &self.clock {
-            command.env("LD_PRELOAD", CLOCK).env("FAKETIME_TIMESTAMP_FILE", clock);
+            command.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
-        let web = Web::start(&mut command);
-        self.http = web.http.clone();
-        self.web = Some(web);
+        let server = Server::start(&mut command);
+        self.http = server.http.clone();
+        self.server = Some(server);
     }
 
     pub fn signal(&self, signal: i32) {
-        self.web.as_ref().unwrap().server.signal(signal);
+        self.server.as_ref().unwrap().process.signal(signal);
     }
 
     pub fn kill(&mut self) {
         // It is killed when it is dropped.
-        self.web = None;
+        self.server = None;
     }
 
-    pub fn place(&self) -> Place<'a> {
-        Place { host: self.host, http: self.http.clone(), is_up: AtomicBool::new(true) }
+    pub fn endpoint(&self) -> Endpoint<'a> {
+        Endpoint { host: self.host, http: self.http.clone(), is_up: AtomicBool::new(true) }
     }
 
     /// The single result of a query. A recorder that installs a snapshot from another one is briefly unavailable.
-    pub fn ask(&self, query: &str) -> Value {
-        wait_for("the query succeeds", || self.place().ask(query).ok())
+    pub fn influxql(&self, query: &str) -> Value {
+        wait_for("the query succeeds", || self.endpoint().influxql(query).ok())
     }
 
     /// The values of each writer's rows, ascending.
     pub fn rows(&self) -> BTreeMap<String, Vec<u64>> {
-        let series = self.ask("SELECT value FROM load GROUP BY writer");
+        let series = self.influxql("SELECT value FROM load GROUP BY writer");
         let series = series.as_array().cloned().unwrap_or_default();
         let own = |series: &Value| {
             let rows = series["values"].as_array().unwrap().iter();
@@ -88,26 +88,26 @@ impl<'a> Node<'a> {
 }
 
 /// A recorder's HTTP endpoint. While the recorder is down another program may have its port, so clients do not write to it.
-pub struct Place<'a> {
+pub struct Endpoint<'a> {
     pub host: Option<&'a Namespace>,
     pub http: String,
     pub is_up: AtomicBool,
 }
 
-impl Place<'_> {
+impl Endpoint<'_> {
     /// Runs `work` in the network namespace of the recorder's host.
-    pub fn there<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
+    pub fn on_host<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
         match self.host {
             Some(host) => host.enter(work),
             None => work(),
         }
     }
 
-    pub fn ask(&self, query: &str) -> io::Result<Value> {
+    pub fn influxql(&self, query: &str) -> io::Result<Value> {
         let params = [("q", query), ("db", "tidewire"), ("epoch", "ns")];
-        let (_, body) = self.there(|| Web::client(&self.http).post("/query", &params, b""))?;
-        let mut answer: Value = serde_json::from_slice(&body)?;
-        Ok(answer["results"][0]["series"].take())
+        let (_, body) = self.on_host(|| Server::client(&self.http).post("/query", &params, b""))?;
+        let mut response: Value = serde_json::from_slice(&body)?;
+        Ok(response["results"][0]["series"].take())
     }
 
     /// Writes a line with an idempotency key, and returns whether it was acknowledged.
@@ -127,7 +127,7 @@ impl Place<'_> {
             stream.read_exact(&mut status)?;
             Ok(status.ends_with(b"204"))
         };
-        self.there(|| send().unwrap_or(false))
+        self.on_host(|| send().unwrap_or(false))
     }
 }
 
@@ -137,18 +137,18 @@ pub fn cluster<'a>(
     dirs: &[impl AsRef<Path>],
     more: &[&str],
 ) -> Vec<Node<'a>> {
-    let place = |at: usize| match mesh {
+    let address = |at: usize| match mesh {
         Some(_) => format!("{}:9001", Mesh::address(at)),
         None => free_address(),
     };
-    let places: Vec<String> = (0..dirs.len()).map(place).collect();
+    let addresses: Vec<String> = (0..dirs.len()).map(address).collect();
     let mut nodes = Vec::new();
-    for (at, place) in places.iter().enumerate() {
+    for (at, address) in addresses.iter().enumerate() {
         let http = format!("127.0.0.1:{}", if mesh.is_some() { 8080 } else { free_port() });
-        let mut options = vec!["--http", &http, "--cluster", place];
+        let mut options = vec!["--http", &http, "--cluster", address];
         options.extend(more);
         if at > 0 {
-            options.extend(["--join", &places[0]]);
+            options.extend(["--join", &addresses[0]]);
         }
         let host = mesh.map(|mesh| &mesh.hosts[at]);
         nodes.push(Node::started(host, dirs[at].as_ref().join("recording"), &options));
