@@ -26,11 +26,7 @@ pub fn start(args: &[&str], domain: u16) -> Child {
 }
 
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done() {
-        assert!(Instant::now() < deadline, "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    tidewire_skip::poll(TIMEOUT, Duration::from_millis(10), what, || done().then_some(()));
 }
 
 pub fn finish(mut child: Child) -> Output {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
+use crate::common::until;
 use serde_json::Value;
 
 fn launch_file(dir: &Path, domain: u16) -> String {
@@ -56,14 +56,6 @@ fn pids_of(out: &Path) -> Vec<i32> {
     pids
 }
 
-fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 #[test]
 fn the_sample_counts_of_a_short_run_match() {
     let dir = tempfile::tempdir().unwrap();
@@ -102,7 +94,7 @@ fn a_killed_recorder_restarts_and_the_gap_is_reported() {
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
     let child = up(&launch_file(dir.path(), domain), &out, &["--for", "6s"]);
-    wait_until("samples", || recorded(&out) > 0);
+    until("samples", || recorded(&out) > 0);
     let recorder = pids_of(&out)[0];
     Command::new("kill").args(["-9", &recorder.to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
@@ -136,7 +128,7 @@ fn an_anomaly_has_what_came_before_it_recorded() {
     );
     std::fs::write(&file, &text).unwrap();
     let child = up(&file.display().to_string(), &out, &["--for", "0"]);
-    wait_until("an anomaly", || recorded(&out) > 0);
+    until("an anomaly", || recorded(&out) > 0);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
     let summary = summary(&output);
@@ -170,7 +162,7 @@ fn an_interrupt_ends_cleanly() {
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
     let child = up(&launch_file(dir.path(), domain), &out, &["--for", "0"]);
-    wait_until("samples", || recorded(&out) > 0);
+    until("samples", || recorded(&out) > 0);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -194,7 +186,7 @@ fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
     std::fs::write(at("plant.yaml"), text).unwrap();
     let launcher = up(at("plant.yaml").to_str().unwrap(), &at("run"), &["--for", "0"]);
     let read = |name: &str| std::fs::read_to_string(at(name)).unwrap_or_default();
-    wait_until("the program", || read("pid").ends_with('\n'));
+    until("the program", || read("pid").ends_with('\n'));
     let mut pids: Vec<String> = pids_of(&at("run")).iter().map(i32::to_string).collect();
     assert_eq!(pids.len(), 1);
     pids.push(launcher.id().to_string());
@@ -203,7 +195,7 @@ fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
         assert!(
             Command::new("kill").args(["-TERM", read("pid").trim()]).status().unwrap().success()
         );
-        wait_until("its trap", || !read("signals").is_empty());
+        until("its trap", || !read("signals").is_empty());
     }
     assert!(Command::new("kill").arg("-TERM").args(pids).status().unwrap().success());
     let output = launcher.wait_with_output().unwrap();
@@ -250,7 +242,7 @@ fn a_program_of_the_users_gets_its_cpu_and_priority() {
     let out = dir.path().join("run");
     let child = up(&file.display().to_string(), &out, &["--for", "0"]);
     let read = || std::fs::read_to_string(&printed).unwrap_or_default();
-    wait_until("the program speaks", || read().lines().count() == 2);
+    until("the program speaks", || read().lines().count() == 2);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     child.wait_with_output().unwrap();
     assert_eq!(read(), "7\nCpus_allowed_list:\t0\n");
@@ -289,7 +281,7 @@ fn programs_keep_their_own_dds_unless_the_user_names_one() {
         let mut run =
             command.args(["--for", "0"]).args(options).env_remove("TIDEWIRE_DDS").spawn().unwrap();
         let read = || std::fs::read_to_string(&seen).unwrap_or_default();
-        wait_until("the program runs", || read().ends_with('\n'));
+        until("the program runs", || read().ends_with('\n'));
         let pid = rustix::process::Pid::from_child(&run);
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
         run.wait().unwrap();

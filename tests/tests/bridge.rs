@@ -1,7 +1,6 @@
 //! Bridges between two sites with a DDS domain each, over zenoh: directly and through a router.
 
 use std::collections::HashSet;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -12,6 +11,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
+use tidewire_skip::test_command;
 use tidewire_tests::{Child, Peer, SlowLink, TIMEOUT, free_port, participant, tidewire, until};
 use tidewire_types::event::Anomaly;
 
@@ -379,8 +379,7 @@ fn a_stopped_remote_reader_blocks_only_its_topic_and_loses_nothing() {
     const MANY: u32 = 60_000;
     let sites = Sites::new();
     let (_link, bridges) = joined_over(256 << 20, everything(&sites));
-    let mut stopped = Command::new(std::env::current_exe().unwrap());
-    stopped.args(["--exact", "bridge::as_the_stopped_reader", "--nocapture"]);
+    let mut stopped = test_command("bridge::as_the_stopped_reader");
     let stopped =
         Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
     stopped.event("ready", TIMEOUT);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions};
+use tidewire_skip::test_command;
 use tidewire_tests::{
     Child, CommandOutput, Server, SmallDisk, TIMEOUT, cli, free_address, query, scratch, text,
     tidewire, until,
@@ -59,9 +60,8 @@ fn each_line_is_stored_exactly_once_when_client_or_server_is_killed() {
     let (mut pushed, mut begin) = (BTreeMap::<usize, Vec<u64>>::new(), 0);
     let mut running = None;
     for round in 0..6 {
-        let mut client = Command::new(std::env::current_exe().unwrap());
+        let mut client = test_command("client::pushes_until_it_is_killed");
         client
-            .args(["client::pushes_until_it_is_killed", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_BUFFER", &waiting)
             .env("TIDEWIRE_TEST_SERVER", &http)
             .env("TIDEWIRE_TEST_BEGIN", begin.to_string());

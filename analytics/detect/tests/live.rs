@@ -1,5 +1,6 @@
 //! The node on a real bus: samples go in, an anomaly comes out on its topic.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -8,22 +9,26 @@ use crate::common::*;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Transports};
 use tidewire_detect::{DetectStats, run};
+use tidewire_idl::TypeSupport;
 use tidewire_models::Kind;
 use tidewire_qos::Qos;
 use tidewire_types::event::Anomaly;
 use tidewire_types::sensor::Vibration;
 
-#[test]
-fn a_worn_pump_on_the_bus_becomes_an_anomaly_on_the_bus() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = trained(dir.path(), Kind::Autoencoder);
+/// Runs a detector with the model in `file`, and publishes a worn pump on `topic`, each vibration as the samples that `convert`
+/// makes. Checks where and when the first anomaly begins, and returns it with the detector's statistics.
+pub fn detect_live<T: TypeSupport>(
+    file: PathBuf,
+    transports: Transports,
+    topic: &str,
+    convert: impl Fn(&Vibration) -> Vec<T>,
+) -> (Anomaly, Arc<DetectStats>) {
     let domain = free_domain();
     let join = |name: &str| {
-        let transports = Transports { dds: true, shm: true };
         Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
     };
     let plant = join("plant");
-    let writer = plant.writer::<Vibration>("vibration", &Qos::reliable()).unwrap();
+    let writer = plant.writer::<T>(topic, &Qos::reliable()).unwrap();
     let reader = plant.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
 
     let stop = Arc::new(AtomicBool::new(false));
@@ -36,7 +41,9 @@ fn a_worn_pump_on_the_bus_becomes_an_anomaly_on_the_bus() {
 
     // Three seconds of it, the last one worn, somewhat faster than real time.
     for (i, v) in vibration("pump1", 3, 21, |i| i >= 2_000).iter().enumerate() {
-        writer.write_at(v, START + i as i64 * MS).unwrap();
+        for sample in convert(v) {
+            writer.write_at(&sample, START + i as i64 * MS).unwrap();
+        }
         if i % 50 == 0 {
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -48,9 +55,18 @@ fn a_worn_pump_on_the_bus_becomes_an_anomaly_on_the_bus() {
     }
     stop.store(true, Ordering::Relaxed);
     node.join().unwrap().unwrap();
-    let first = &anomalies.first().expect("an anomaly within 20 s").data;
-    assert_eq!((first.point.as_str(), first.topic.as_str()), ("pump1", "vibration"));
+    let first = anomalies.into_iter().next().expect("an anomaly within 20 s").data;
+    assert_eq!((first.point.as_str(), first.topic.as_str()), ("pump1", topic));
     assert!((first.start_ns - START) / MS >= 1_950, "{first:?}");
+    (first, stats)
+}
+
+#[test]
+fn a_worn_pump_on_the_bus_becomes_an_anomaly_on_the_bus() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = trained(dir.path(), Kind::Autoencoder);
+    let transports = Transports { dds: true, shm: true };
+    let (first, stats) = detect_live(file, transports, "vibration", |v| vec![v.clone()]);
     assert_eq!(first.model, "vibration-autoencoder/autoencoder");
     let counts = stats.snapshot();
     assert!(counts.opened >= 1 && counts.samples > 2_000, "{counts:?}");

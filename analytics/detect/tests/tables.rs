@@ -2,19 +2,14 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use crate::common::*;
-use tidewire_bus::testing::free_domain;
-use tidewire_bus::{Participant, Transports};
+use tidewire_bus::Transports;
 use tidewire_detect::{
     DetectError, DetectOptions, DetectStats, Detection, Phase, TrainOptions, run, scan, train,
 };
 use tidewire_models::{Kind, Model, ModelError};
-use tidewire_qos::Qos;
 use tidewire_store::{Store, StoreOptions, TableName, Value};
-use tidewire_types::event::Anomaly;
 use tidewire_types::line::{Cell, Row, Scalar};
 use tidewire_types::sensor::Vibration;
 
@@ -184,36 +179,6 @@ fn the_same_model_finds_it_live() {
     add_rows(dir.path(), 20, 1, |_| false);
     let file = dir.path().join("shake.twm");
     learn(dir.path(), &of_table(Kind::Pca)).unwrap().save(&file).unwrap();
-    let domain = free_domain();
-    let join = |name: &str| {
-        let transports = Transports { dds: false, shm: true };
-        Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-    };
-    let plant = join("plant");
-    let writer = plant.writer::<Row>("shake", &Qos::reliable()).unwrap();
-    let reader = plant.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
-    let (stop, stats) = (Arc::new(AtomicBool::new(false)), Arc::new(DetectStats::default()));
-    let node = std::thread::spawn({
-        let (stop, stats, participant) = (stop.clone(), stats.clone(), join("detector"));
-        move || run(&participant, &tidewire_types::registry(), &options(file), &stop, &stats)
-    });
-    writer.wait_for_readers(1, Duration::from_secs(20)).unwrap();
-    for (i, v) in vibration("pump1", 3, 21, |i| i >= 2_000).iter().enumerate() {
-        for line in lines(v) {
-            writer.write_at(&line, START + i as i64 * MS).unwrap();
-        }
-        if i % 50 == 0 {
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    }
-    let deadline = Instant::now() + Duration::from_secs(20);
-    let mut anomalies = Vec::new();
-    while anomalies.is_empty() && Instant::now() < deadline {
-        anomalies.extend(reader.recv_timeout(Duration::from_millis(200)).unwrap());
-    }
-    stop.store(true, Ordering::Relaxed);
-    node.join().unwrap().unwrap();
-    let first = &anomalies.first().expect("an anomaly within 20 s").data;
-    assert_eq!((first.point.as_str(), first.topic.as_str()), ("pump1", "shake"));
-    assert!((first.start_ns - START) / MS >= 1_950, "{first:?}");
+    let transports = Transports { dds: false, shm: true };
+    crate::live::detect_live(file, transports, "shake", |v| lines(v).into());
 }

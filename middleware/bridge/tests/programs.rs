@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_bridge::wire::{Header, HeaderError, VERSION, key_of};
 use tidewire_bridge::{BridgeOptions, BridgeStats, run};
@@ -11,16 +11,9 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, RawTopic};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
+use tidewire_skip::until;
 use zenoh::Wait;
 use zenoh::qos::CongestionControl;
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "gave up waiting until {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
 
 /// Another site, without a bridge.
 fn site(endpoint: &str) -> zenoh::Session {

@@ -116,7 +116,7 @@ fn an_owner_that_was_silent_is_heard_with_its_first_sample() {
     weak.wait_for_readers(1, TIMEOUT).unwrap();
     let value = |celsius| Temperature { point: "p".into(), celsius };
     let comes = |celsius| {
-        wait("the sample", || {
+        until("the sample", || {
             let taken = std::iter::from_fn(|| reader.take().unwrap());
             taken.last().is_some_and(|sample| sample.data.celsius == celsius)
         });
@@ -124,7 +124,7 @@ fn an_owner_that_was_silent_is_heard_with_its_first_sample() {
     for round in 0..3 {
         strong.write(&value(f64::from(round))).unwrap();
         comes(f64::from(round));
-        wait("its silence", || reader.liveliness_changed().not_alive_count == 1);
+        until("its silence", || reader.liveliness_changed().not_alive_count == 1);
         weak.write(&value(f64::from(10 + round))).unwrap();
         comes(f64::from(10 + round));
     }
@@ -161,7 +161,7 @@ fn an_unannounced_type_fails_with_a_reason() {
     let _of_b = b.raw_writer(&topic, &everything()).unwrap();
     let _of_a = a.raw_writer(&topic, &everything()).unwrap();
     for (bus, what) in [(&a, "no TypeInformation"), (&b, "RustDDS backend")] {
-        wait("discovery", || bus.topics().iter().any(|t| t.writers.len() == 2));
+        until("discovery", || bus.topics().iter().any(|t| t.writers.len() == 2));
         let error = bus.discovered_type("plain", short).unwrap_err().to_string();
         assert!(error.contains(what) && error.contains("IDL"), "{error}");
     }
@@ -214,7 +214,7 @@ fn endpoints_are_matched_by_type_and_not_by_its_name_alone() {
     for _ in 0..4 {
         assert!(raw.recv_timeout(TIMEOUT).unwrap().is_some(), "who asks for no type gets all");
     }
-    wait("the matches", || (reader.matched_writers(), raw.matched_writers()) == (3, 4));
+    until("the matches", || (reader.matched_writers(), raw.matched_writers()) == (3, 4));
     assert!(reader.take().unwrap().is_none());
 }
 
@@ -223,6 +223,6 @@ fn our_own_types_are_read_from_discovery() {
     let domain = testing::free_domain();
     let (a, b) = (join(domain, "a", Backend::Cyclone), join(domain, "b", Backend::Cyclone));
     let _writer = a.writer::<Temperature>("warm", &everything()).unwrap();
-    wait("discovery", || b.topics().iter().any(|t| t.name == "warm"));
+    until("discovery", || b.topics().iter().any(|t| t.name == "warm"));
     assert_eq!(*b.discovered_type("warm", TIMEOUT).unwrap(), *Temperature::descriptor());
 }

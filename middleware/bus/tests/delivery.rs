@@ -22,7 +22,7 @@ fn each_raw_sample_comes_once(transports: Transports) {
             writer.write(&payload(&[i % 4, i]), before + i64::from(i), None).unwrap();
         }
         let mut got = Vec::new();
-        wait("100 samples", || {
+        until("100 samples", || {
             reader.take_into(&mut got, 1000);
             got.len() >= 100
         });
@@ -41,7 +41,7 @@ fn each_raw_sample_comes_once(transports: Transports) {
             }
         }
         assert_eq!((reader.received(), reader.lost(), writer.written()), (100, 0, 100));
-        wait("the match", || reader.matched_writers() == 1);
+        until("the match", || reader.matched_writers() == 1);
     }
 }
 
@@ -64,7 +64,7 @@ fn each_typed_sample_comes_once(transports: Transports) {
     }
     assert_eq!(keys.values().collect::<std::collections::BTreeSet<_>>().len(), 3);
     let mut end = None;
-    wait("the dispose", || {
+    until("the dispose", || {
         end = reader.take_change().unwrap();
         end.is_some()
     });
@@ -154,7 +154,7 @@ fn a_writer_whose_readers_are_all_here_sends_no_dds_data() {
     let writer = a.raw_writer(&topic, &everything()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     // The DDS match is known too, and still nothing goes out.
-    wait("DDS discovery", || b.topics().iter().any(|t| t.name == "quiet" && t.writers.len() == 1));
+    until("DDS discovery", || b.topics().iter().any(|t| t.name == "quiet" && t.writers.len() == 1));
     for i in 0..100 {
         writer.write(&payload(&[i]), 0, None).unwrap();
     }
@@ -179,7 +179,7 @@ fn a_writer_whose_readers_are_all_here_sends_no_dds_data() {
     assert_eq!((here.lost(), there.lost()), (0, 0));
     // And quiet again once it has gone.
     drop(there);
-    wait("the far reader to go", || writer.matched_readers() == 1);
+    until("the far reader to go", || writer.matched_readers() == 1);
     writer.write(&payload(&[200]), 0, None).unwrap();
     assert_eq!(writer.dds_data_written(), 100);
 }
@@ -192,7 +192,7 @@ fn sensor_data_reaches_a_reader_that_keeps_the_last_five() {
         let writer = a.writer::<Temperature>("t", &Qos::sensor_data()).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         let mut seen = None;
-        wait("a reading", || {
+        until("a reading", || {
             writer.write(&temperature("p", 1.0)).unwrap();
             seen = reader.take().unwrap();
             seen.is_some()

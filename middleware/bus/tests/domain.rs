@@ -14,8 +14,8 @@ fn topics_list_names_types_keys_and_endpoints() {
     let (a, b) = pair(BOTH);
     let _writer = a.writer::<Temperature>("plant/temperature", &Qos::event()).unwrap();
     let _reader = b.raw_reader(&raw("other", false), &Qos::reliable()).unwrap();
-    wait("both topics at a", || a.topics().len() == 2);
-    wait("both topics at b", || b.topics().len() == 2);
+    until("both topics at a", || a.topics().len() == 2);
+    until("both topics at b", || b.topics().len() == 2);
     let topics = b.topics();
     let temperature = topics.iter().find(|t| t.name == "plant/temperature").unwrap();
     assert_eq!(temperature.type_name, "tidewire::sensor::Temperature");
@@ -45,9 +45,9 @@ fn participants_are_listed_once_on_any_transport() {
     let _other = both.raw_writer(&topic, &qos).unwrap();
     let known =
         |prefix| watcher.participants().iter().any(|p| p.prefix == prefix && p.vendor.is_some());
-    wait("discovery", || known(both.guid_prefix()));
+    until("discovery", || known(both.guid_prefix()));
     let found = || watcher.topics().into_iter().find(|t| t.name == "shared");
-    wait("all of them", || {
+    until("all of them", || {
         found().is_some_and(|topic| (topic.writers.len(), topic.readers.len()) == (2, 1))
     });
     settle();
@@ -225,7 +225,7 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
         writer.write(&payload(&[i % 3, i]), 0, None).unwrap();
     }
     let mut seen = std::collections::BTreeSet::new();
-    wait("500 samples through the noise", || {
+    until("500 samples through the noise", || {
         while let Some(sample) = reader.take().unwrap() {
             if sample.info.writer == writer.guid() && sample.payload.len() == 12 {
                 seen.insert(word(&sample, 1));
@@ -256,7 +256,7 @@ fn deaths_are_announced_on_the_loopback_interface_too() {
     let (topic, qos) = (raw("told", false), Qos::reliable());
     let writer = writing.raw_writer(&topic, &qos).unwrap();
     let _reader = reading.raw_reader(&topic, &qos).unwrap();
-    wait("they match", || writer.matched_readers() == 1);
+    until("they match", || writer.matched_readers() == 1);
     watching.declare_dead(&reading.guid_prefix());
-    wait("its reader counts no more", || writer.matched_readers() == 0);
+    until("its reader counts no more", || writer.matched_readers() == 0);
 }

@@ -90,7 +90,7 @@ fn drain(reader: &Reader<Temperature>) -> Vec<f64> {
 /// What comes until `last` does, and shortly after.
 fn up_to(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
     let mut got = Vec::new();
-    wait("the last sample", || {
+    until("the last sample", || {
         got.extend(drain(reader));
         got.contains(&last)
     });
@@ -122,13 +122,13 @@ fn live_samples_wait_for_history_and_come_once() {
             for i in 5..=8 {
                 writer.write(&temperature(i % 2, i as f64)).unwrap();
             }
-            wait("the recorder", || {
+            until("the recorder", || {
                 recorder.take_into(&mut kept, 10);
                 kept.len() == 8
             });
             let (go, wait_for_go) = channel();
             let _service = Service::start(&server, kept, Some(wait_for_go));
-            wait("the service to be found", || !console.durability_services().is_empty());
+            until("the service to be found", || !console.durability_services().is_empty());
             let reader =
                 console.reader::<Temperature>("pumps", &Qos { history, ..qos.clone() }).unwrap();
             writer.wait_for_readers(2, TIMEOUT).unwrap();
@@ -178,7 +178,7 @@ fn a_departed_or_silent_service_blocks_no_reader_for_ever() {
         ["plant", "console", "server"].map(|name| join(domain, name, BOTH));
     let writer = plant.writer::<Temperature>("pumps", &transient()).unwrap();
     let service = DurabilityService::new(&server).unwrap();
-    wait("the service to be found", || !console.durability_services().is_empty());
+    until("the service to be found", || !console.durability_services().is_empty());
     let reader = console.reader::<Temperature>("pumps", &transient()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(0, 1.0)).unwrap();
@@ -191,7 +191,7 @@ fn a_departed_or_silent_service_blocks_no_reader_for_ever() {
     settle();
     assert_eq!(drain(&second), NOTHING, "it waits as the first did");
     drop(service);
-    wait("the service to be gone", || console.durability_services().is_empty());
+    until("the service to be gone", || console.durability_services().is_empty());
     assert_eq!(up_to(&second, 1.0), [1.0]);
     assert!(!second.wait_for_historical_data(std::time::Duration::from_millis(50)).unwrap());
 }
@@ -237,7 +237,7 @@ fn two_services_and_readers_that_ask_for_less() {
     let kept: Vec<Sample> = (1..=6).map(|i| left(i % 2, i as f64, i as i64)).collect();
     let _first = Service::start(&one, kept[..5].to_vec(), None);
     let _second = Service::start(&two, kept[3..].to_vec(), None);
-    wait("both services", || console.durability_services().len() == 2);
+    until("both services", || console.durability_services().len() == 2);
     let reader = console.reader::<Temperature>("pumps", &transient()).unwrap();
     assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(drain(&reader), [1.0, 2.0, 3.0, 4.0, 5.0, 6.0]);
@@ -260,7 +260,7 @@ fn history_ends_while_writers_write_on() {
     let [plant, console, server] =
         ["plant", "console", "server"].map(|name| join(domain, name, DDS));
     let _service = Service::start(&server, vec![left(1, 1.0, 1)], None);
-    wait("the service to be found", || !console.durability_services().is_empty());
+    until("the service to be found", || !console.durability_services().is_empty());
     let qos = Qos { history: History::KeepLast(1), ..transient() };
     let writer = plant.writer::<Temperature>("pumps", &qos).unwrap();
     let (sender, receiver) = channel();
@@ -269,7 +269,7 @@ fn history_ends_while_writers_write_on() {
         for _ in 0..20 {
             let reader = console.reader::<Temperature>("pumps", &transient()).unwrap();
             let mut got = Vec::new();
-            wait("history and what is written", || {
+            until("history and what is written", || {
                 got.extend(drain(&reader));
                 got.contains(&1.0) && got.contains(&2.0)
             });

@@ -15,7 +15,7 @@ fn temperature(point: &str, celsius: f64) -> Temperature {
 /// Takes until the value `last` has come.
 fn until(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
     let mut got = Vec::new();
-    wait("the last sample", || {
+    until("the last sample", || {
         got.extend(std::iter::from_fn(|| reader.take().unwrap()).map(|s| s.data.celsius));
         got.last() == Some(&last)
     });
@@ -43,10 +43,10 @@ fn only_what_matches_is_delivered_and_nothing_counts_as_lost() {
         assert_eq!(until(&all, 99.0).len(), 100);
         assert!(hot.take().unwrap().is_none());
         assert_eq!((hot.received(), hot.lost()), (25, 0), "{transports:?}");
-        wait("those that do not pass", || hot.filtered() == 75);
+        until("those that do not pass", || hot.filtered() == 75);
         assert_eq!((all.filtered(), all.filter().is_none()), (0, true));
         let mut few = Vec::new();
-        wait("raw samples", || {
+        until("raw samples", || {
             raw.take_into(&mut few, 100);
             raw.filtered() == 97
         });
@@ -78,7 +78,7 @@ fn what_does_not_match_takes_no_place_in_the_dds_queue() {
     for celsius in [101.0, 102.0, 1.0, 2.0, 3.0, 4.0] {
         writer.write(&temperature("p", celsius)).unwrap();
     }
-    wait("six samples", || reader.filtered() == 4);
+    until("six samples", || reader.filtered() == 4);
     let taken = std::iter::from_fn(|| reader.take().unwrap()).map(|s| s.data.celsius);
     assert_eq!(taken.collect::<Vec<_>>(), [101.0, 102.0]);
     assert_eq!(reader.lost(), 0);
@@ -95,7 +95,7 @@ fn history_is_filtered_too() {
         let reader =
             b.reader_filtered::<Temperature>("t", &Qos::event(), "celsius > 10", &[]).unwrap();
         let mut got = Vec::new();
-        wait("history", || {
+        until("history", || {
             got.extend(std::iter::from_fn(|| reader.take().unwrap()).map(|s| s.data.celsius));
             got.len() == 2 && reader.filtered() == 1
         });
@@ -122,7 +122,7 @@ fn ends_of_instances_pass_unless_their_key_says_otherwise() {
         writer.dispose(&temperature("q", 0.0)).unwrap();
         let changes = |reader: &Reader<Temperature>, count: usize| {
             let mut got = Vec::new();
-            wait("changes", || {
+            until("changes", || {
                 while let Some(change) = reader.take_change().unwrap() {
                     got.push(match change {
                         Change::Data(sample) => (sample.data.point, InstanceState::Alive),
@@ -154,7 +154,7 @@ fn samples_read_in_place_are_filtered_where_they_lie() {
         loan.send().unwrap();
     }
     let mut got = 0;
-    wait("two blocks", || {
+    until("two blocks", || {
         while let Some(sample) = reader.take_loaned().unwrap() {
             assert_eq!(sample.data[63], 7);
             got += 1;
@@ -185,7 +185,7 @@ fn an_undecodable_sample_passes_so_that_decoding_reports_it() {
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&[0, 1, 0, 0, 200, 0, 0, 0, 1, 1, 1, 1], tidewire_bus::now_ns(), None).unwrap();
     let mut error = None;
-    wait("an error", || {
+    until("an error", || {
         error = reader.take().err();
         error.is_some()
     });

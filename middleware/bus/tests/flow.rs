@@ -22,7 +22,7 @@ fn burst(transports: Transports) {
     let seen = taken.clone();
     let feeder = std::thread::spawn(move || {
         for i in 0..COUNT {
-            wait("room", || {
+            until("room", || {
                 let taken = seen.load(Ordering::Relaxed);
                 i - taken < if taken < 300 { 500 } else { 4_000 }
             });
@@ -33,7 +33,7 @@ fn burst(transports: Transports) {
         writer
     });
     let mut got = Vec::with_capacity(COUNT as usize);
-    wait("the whole burst", || {
+    until("the whole burst", || {
         reader.take_into(&mut got, usize::MAX);
         taken.store(got.len() as u32, Ordering::Relaxed);
         got.len() >= COUNT as usize
@@ -66,7 +66,7 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
     let put = |i| writer.write(&payload(&[i % 7, i]), 0, None).unwrap();
     let mut got = Vec::new();
     let mut take = |count| {
-        wait("all", || {
+        until("all", || {
             reader.take_into(&mut got, usize::MAX);
             got.len() >= count
         });
@@ -93,7 +93,7 @@ fn keep_last_over_dds_keeps_the_newest_of_what_was_not_taken() {
     assert!(writer.wait_for_acknowledgments(TIMEOUT));
     settle();
     let mut got = Vec::new();
-    wait("the newest", || {
+    until("the newest", || {
         reader.take_into(&mut got, 100);
         got.last().is_some_and(|sample| word(sample, 0) == 9)
     });
@@ -175,7 +175,7 @@ fn a_time_based_filter_thins_a_stream() {
             writer.write(&payload(&[tenth]), 1 + i64::from(tenth) * 100_000_000, None).unwrap();
         }
         let mut got = Vec::new();
-        wait("all of them", || {
+        until("all of them", || {
             reader.take_into(&mut got, 100);
             got.len() >= expected.len()
         });
@@ -257,7 +257,7 @@ fn an_undelivered_sample_can_be_retried_without_a_gap() {
             }
         }
     }
-    wait("all", || {
+    until("all", || {
         got += take(usize::MAX);
         got >= 100
     });

@@ -31,7 +31,7 @@ fn a_late_joiner_gets_the_last_sample_of_every_instance() {
         }
         let reader = b.reader::<Temperature>("late", &last(1)).unwrap();
         let mut latest = BTreeMap::new();
-        wait("four instances with their last samples", || {
+        until("four instances with their last samples", || {
             while let Some(sample) = reader.take().unwrap() {
                 latest.insert(sample.data.point, sample.data.celsius);
             }
@@ -57,7 +57,7 @@ fn a_second_late_joiner_repeats_nothing_to_the_first() {
     }
     let drain = |reader: &tidewire_bus::Reader<Temperature>, count: usize| {
         let mut got = Vec::new();
-        wait("history", || {
+        until("history", || {
             while let Some(sample) = reader.take().unwrap() {
                 got.push(sample.data.celsius);
             }
@@ -115,7 +115,7 @@ fn a_late_joiner_gets_the_whole_history_though_another_reader_is_full() {
     assert!(refused > 0, "the reader that does not take is full");
     let reader = b.reader::<Temperature>("late", &last(64)).unwrap();
     let mut got = Vec::new();
-    wait("the history", || {
+    until("the history", || {
         while let Some(sample) = reader.take().unwrap() {
             got.push(sample.data.celsius);
         }
@@ -134,7 +134,7 @@ fn a_reader_that_reuses_a_slot_during_a_loan_gets_the_history_first() {
     let writer = a.writer::<Block64>("loaned", &last(64)).unwrap();
     let taken = |reader: &Reader<Block64>, count: usize| {
         let mut got = Vec::new();
-        wait("all samples", || {
+        until("all samples", || {
             while let Some(sample) = reader.take().unwrap() {
                 got.push(sample.data.data[0]);
             }

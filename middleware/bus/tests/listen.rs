@@ -1,7 +1,7 @@
 //! Listeners: called with what comes, on every transport. This test runs its own binary again as a process
 //! that loses packets.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -171,8 +171,7 @@ fn and_where_packets_are_lost() {
     // In permille, of those that a process sends.
     const LOSSY: &str = "<CycloneDDS><Domain Id=\"any\"><Internal><Test>\
                          <XmitLossiness>50</XmitLossiness></Test></Internal></Domain></CycloneDDS>";
-    let status = Command::new(std::env::current_exe().unwrap())
-        .args(["listen::as_the_process_that_loses_packets", "--exact", "--nocapture"])
+    let status = test_command("listen::as_the_process_that_loses_packets")
         .env("TIDEWIRE_TEST_LOSSY", "")
         .env("CYCLONEDDS_URI", LOSSY)
         .stdout(Stdio::null())

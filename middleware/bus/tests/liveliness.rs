@@ -41,7 +41,7 @@ fn as_the_other_process() {
     // A loaded machine may make it lose some before.
     let before = writer.liveliness_lost().total;
     println!("written");
-    wait("its liveliness to be lost", || writer.liveliness_lost().total > before);
+    until("its liveliness to be lost", || writer.liveliness_lost().total > before);
     writer.write(&temperature(3.0)).unwrap();
     println!("lost");
     std::thread::sleep(2 * TIMEOUT);
@@ -54,8 +54,7 @@ struct Other {
 
 impl Other {
     fn start(domain: u16, transports: &str) -> Self {
-        let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["liveliness::as_the_other_process", "--exact", "--nocapture"])
+        let mut process = test_command("liveliness::as_the_other_process")
             .env("TIDEWIRE_TEST_LIVELINESS", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
@@ -110,13 +109,13 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     };
     let mut all = Vec::new();
     let mut next = |what: &str, expected| {
-        wait(what, || {
+        until(what, || {
             all.extend(next_change(&reader));
             all.last() == Some(&expected)
         });
     };
     next("the first sample", Ok(1.0));
-    wait("it to be alive", || counts() == (1, 0));
+    until("it to be alive", || counts() == (1, 0));
 
     other.signal("-STOP");
     // The status is never read, so the reader must detect this itself.
@@ -134,11 +133,11 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     other.signal("-CONT");
     other.waits_until_it_says("lost");
     next("the stronger writer", Ok(3.0));
-    wait("both to be alive", || counts() == (2, 0));
+    until("both to be alive", || counts() == (2, 0));
 
     let changes = reader.liveliness_changed().changes;
     other.signal("-KILL");
-    wait("the other to be gone", || counts() == (1, 0) || counts() == (1, 1));
+    until("the other to be gone", || counts() == (1, 0) || counts() == (1, 1));
     assert!(reader.liveliness_changed().changes > changes);
     drop(weak);
     next("the end of the instance", Err(InstanceState::Unregistered));

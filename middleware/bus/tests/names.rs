@@ -38,7 +38,7 @@ fn every_name_has_a_topic_of_its_own(transports: Transports) {
     }
     for (i, (name, reader, _)) in pairs.iter().enumerate() {
         let mut got = Vec::new();
-        wait(name, || {
+        until(name, || {
             reader.take_into(&mut got, 10);
             !got.is_empty()
         });

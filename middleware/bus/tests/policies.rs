@@ -37,7 +37,7 @@ fn samples_whose_lifespan_is_over_are_not_delivered() {
         sleep(600);
         writer.write_at(&temperature("p", 3.0), far + 1).unwrap();
         let mut got = Vec::new();
-        wait("the last sample", || {
+        until("the last sample", || {
             got.extend(taken(&reader).into_iter().map(|(_, celsius)| celsius));
             got.last() == Some(&3.0)
         });
@@ -57,7 +57,7 @@ fn late_joiners_get_no_expired_history() {
         writer.write(&temperature("young", 2.0)).unwrap();
         let reader = b.reader::<Temperature>("short", &Qos::event()).unwrap();
         let mut got = Vec::new();
-        wait("history", || {
+        until("history", || {
             got.extend(taken(&reader));
             !got.is_empty()
         });
@@ -85,7 +85,7 @@ fn a_reader_by_source_time_passes_over_what_comes_late() {
         }
         let times = |reader: &Reader<Temperature>, last: f64| {
             let mut got: Vec<f64> = Vec::new();
-            wait("the last sample", || {
+            until("the last sample", || {
                 got.extend(taken(reader).into_iter().map(|(_, celsius)| celsius));
                 got.last() == Some(&last)
             });
@@ -136,7 +136,7 @@ fn a_reader_with_a_deadline_that_never_takes_still_holds_its_writer_back() {
     let full = (0..20_000).position(|i| writer.write(&temperature("p", f64::from(i))).is_err());
     let written = full.expect("the reader's queue and its memory are bounded");
     let mut got = 0;
-    wait("all that was written", || {
+    until("all that was written", || {
         got += taken(&reader).len();
         got >= written
     });
@@ -166,7 +166,7 @@ fn the_instance_with_key_zero_is_one_like_others() {
         settle();
         drop(writers);
         let (mut got, mut ended) = (Vec::new(), BTreeSet::new());
-        wait("all there is", || {
+        until("all there is", || {
             while let Some(change) = reader.take_change().unwrap() {
                 match change {
                     Change::Data(sample) => got.push(sample.data.keyval),
@@ -202,7 +202,7 @@ fn the_last_value_comes_before_the_end_of_its_instance() {
             writer.dispose(&temperature("p", 0.0)).unwrap();
             writer.write(&temperature("q", 5.0)).unwrap();
             let mut got = Vec::new();
-            wait("the last sample", || {
+            until("the last sample", || {
                 while let Some(change) = reader.take_change().unwrap() {
                     got.push(match change {
                         Change::Data(sample) => Some(sample.data.celsius),

@@ -1,9 +1,9 @@
 //! Two processes: this test runs its own binary again as the other side.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::common::*;
-use tidewire_bus::{Participant, Transports};
+use tidewire_bus::Transports;
 use tidewire_types::sensor::Temperature;
 
 const COUNT: u32 = 2_000;
@@ -21,12 +21,7 @@ fn parse(transports: &str) -> Transports {
 fn as_the_other_process() {
     let Ok(transports) = std::env::var("TIDEWIRE_TEST_WRITER") else { return };
     let domain = std::env::var("TIDEWIRE_TEST_DOMAIN").unwrap().parse().unwrap();
-    let bus = Participant::builder()
-        .domain(domain)
-        .name("other/process")
-        .transports(parse(&transports))
-        .build()
-        .unwrap();
+    let bus = join(domain, "other/process", parse(&transports));
     let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..COUNT {
@@ -38,23 +33,18 @@ fn as_the_other_process() {
         assert_eq!(writer.dds_data_written(), 0);
     }
     // The reader goes first: then nothing of ours can have been lost.
-    wait("the reader to go", || writer.matched_readers() == 0);
+    until("the reader to go", || writer.matched_readers() == 0);
 }
 
 fn receive(transports: &str) {
     let domain = tidewire_bus::testing::free_domain();
-    let bus =
-        Participant::builder().domain(domain).name("reader").transports(parse(transports)).build();
-    let bus = bus.unwrap();
+    let bus = join(domain, "reader", parse(transports));
     let reader = bus.reader::<Temperature>("plant/temperature", &everything()).unwrap();
-    let mut other = Other(
-        Command::new(std::env::current_exe().unwrap())
-            .args(["process::as_the_other_process", "--exact", "--nocapture"])
+    let mut other = KillOnDrop::spawn(
+        test_command("process::as_the_other_process")
             .env("TIDEWIRE_TEST_WRITER", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
+            .stdout(Stdio::null()),
     );
     for i in 0..COUNT {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other process");

@@ -107,7 +107,7 @@ mod cyclone {
             writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
         }
         assert_eq!(writer.dds_data_written(), u64::from(COUNT));
-        wait("the reader to go", || writer.matched_readers() == 0);
+        until("the reader to go", || writer.matched_readers() == 0);
     }
 
     #[test]
@@ -130,14 +130,11 @@ mod cyclone {
             writer.wait_for_readers(2, TIMEOUT).unwrap();
             writer.write(&Temperature { point: point.clone(), celsius: -1.0 }).unwrap();
         }
-        let _other = Other(
-            Command::new(std::env::current_exe().unwrap())
-                .args(["security::cyclone::as_the_other_process", "--exact", "--nocapture"])
+        let _other = KillOnDrop::spawn(
+            test_command("security::cyclone::as_the_other_process")
                 .env(KEYS, keys.folder("them"))
                 .env(DOMAIN, domain.to_string())
-                .stdout(Stdio::null())
-                .spawn()
-                .unwrap(),
+                .stdout(Stdio::null()),
         );
         for i in 0..COUNT {
             let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other");

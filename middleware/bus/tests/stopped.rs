@@ -1,17 +1,9 @@
 //! A process that is stopped and goes on: this test runs its own binary again as that process.
 
-use std::process::Command;
-
 use crate::common::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
-
-impl Other {
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-}
 
 /// The other side: answers what it reads, when this process was started for it, else does nothing.
 #[test]
@@ -34,11 +26,10 @@ fn as_the_stopped_process() {
 #[test]
 fn goes_on_reading_and_writing() {
     let domain = tidewire_bus::testing::free_domain();
-    let other = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "stopped::as_the_stopped_process", "--nocapture"])
-        .env("TIDEWIRE_TEST_STOPPED", domain.to_string())
-        .spawn();
-    let other = Other(other.unwrap());
+    let other = KillOnDrop::spawn(
+        test_command("stopped::as_the_stopped_process")
+            .env("TIDEWIRE_TEST_STOPPED", domain.to_string()),
+    );
     let bus = Participant::builder().domain(domain).transports(DDS).build().unwrap();
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
@@ -49,9 +40,9 @@ fn goes_on_reading_and_writing() {
         writer.write(&sent).unwrap();
         let back = reader.recv_timeout(TIMEOUT).unwrap().expect("an answer");
         assert_eq!(back.data, sent, "after {round} stops");
-        other.signal(Signal::STOP);
+        kill_process(Pid::from_child(&other.0), Signal::STOP).unwrap();
         std::thread::sleep(std::time::Duration::from_millis(100));
-        other.signal(Signal::CONT);
+        kill_process(Pid::from_child(&other.0), Signal::CONT).unwrap();
     }
 }
 
@@ -74,17 +65,16 @@ fn a_killed_process_is_gone_for_those_elsewhere() {
     let (elsewhere, beside) = (make(DDS), make(BOTH));
     let writer = elsewhere.writer::<Temperature>("there", &everything()).unwrap();
     for round in 0..2 {
-        let other = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "stopped::as_the_killed_process", "--nocapture"])
-            .env("TIDEWIRE_TEST_KILLED", domain.to_string())
-            .spawn();
-        let other = Other(other.unwrap());
+        let other = KillOnDrop::spawn(
+            test_command("stopped::as_the_killed_process")
+                .env("TIDEWIRE_TEST_KILLED", domain.to_string()),
+        );
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         // The reader may be found before the one that only stands beside it.
-        wait(&format!("all three in round {round}"), || elsewhere.participants().len() == 3);
+        until(&format!("all three in round {round}"), || elsewhere.participants().len() == 3);
         drop(other);
-        wait("its leaving", || elsewhere.participants().len() == 2);
-        wait("its reader's leaving", || writer.matched_readers() == 0);
+        until("its leaving", || elsewhere.participants().len() == 2);
+        until("its reader's leaving", || writer.matched_readers() == 0);
     }
-    wait("its leaving here", || beside.participants().len() == 2);
+    until("its leaving here", || beside.participants().len() == 2);
 }

@@ -20,13 +20,13 @@ fn statuses_and_caches_start_no_thread_until_used() {
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&Block64::default()).unwrap();
     assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
-    wait("the match", || reader.subscription_matched().current == 1);
+    until("the match", || reader.subscription_matched().current == 1);
     let (set, guard) = (b.wait_set(), b.guard_condition());
     set.attach(&guard).unwrap();
     assert_eq!(threads("tidewire-watch"), 0);
     set.attach(&reader.status_condition(StatusMask::SUBSCRIPTION_MATCHED)).unwrap();
-    wait("the thread of the participant that asked", || threads("tidewire-watch") == 1);
+    until("the thread of the participant that asked", || threads("tidewire-watch") == 1);
     let cached = a.cached_reader::<Block64>("quiet", &everything()).unwrap();
-    wait("the thread of the other", || threads("tidewire-watch") == 2);
+    until("the thread of the other", || threads("tidewire-watch") == 2);
     assert!(cached.read(1, States::ANY).unwrap().is_empty());
 }

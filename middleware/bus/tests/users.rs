@@ -32,7 +32,7 @@ fn as_the_other_user() {
         writer.write(&sample.data).unwrap();
         if sample.data.celsius < 0.0 {
             // The reader goes first: it has taken the answer then.
-            wait("the reader to go", || writer.matched_readers() == 0);
+            until("the reader to go", || writer.matched_readers() == 0);
             return;
         }
     }
@@ -68,27 +68,17 @@ impl Program {
     }
 
     /// Starts it through `command`, which it is the last argument of.
-    fn start(&self, mut command: Command, domain: u16, shares: bool) -> Other {
+    fn start(&self, mut command: Command, domain: u16, shares: bool) -> KillOnDrop {
         let _one = ONE.lock();
-        let child = command
+        command
             .arg(&self.path)
             .args(["--exact", "users::as_the_other_user", "--nocapture"])
             .env("TIDEWIRE_TEST_ELSE", domain.to_string())
             .env("TIDEWIRE_TEST_SHARES", shares.to_string())
             .current_dir("/")
             .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn();
-        Other(child.unwrap())
-    }
-}
-
-impl Other {
-    /// Its success, and what it said on standard error.
-    fn end(mut self) -> (bool, String) {
-        let mut said = String::new();
-        self.0.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-        (self.0.wait().unwrap().success(), said)
+            .stderr(Stdio::piped());
+        KillOnDrop::spawn(&mut command)
     }
 }
 
@@ -117,7 +107,7 @@ fn bus(domain: u16) -> Participant {
 }
 
 /// Both sides on both transports: samples go by DDS, each once, and the other side says nothing.
-fn exchange(bus: &Participant, other: Other) {
+fn exchange(bus: &Participant, mut other: KillOnDrop) {
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
@@ -136,9 +126,10 @@ fn exchange(bus: &Participant, other: Other) {
     assert!(reader.take().unwrap().is_none());
     assert_eq!(reader.lost(), 0);
     drop(reader);
-    let (ended, said) = other.end();
-    assert!(ended, "{said}");
-    assert_eq!(said, "");
+    let mut stderr = String::new();
+    other.0.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    assert!(other.0.wait().unwrap().success(), "{stderr}");
+    assert_eq!(stderr, "");
 }
 
 #[test]
@@ -154,9 +145,9 @@ fn another_user_is_matched_over_dds_in_either_order() {
 
     let domain = tidewire_bus::testing::free_domain();
     let other = program.start(as_user(), domain, true);
-    wait("the other user's directory", || other_users().contains(&USER));
+    until("the other user's directory", || other_users().contains(&USER));
     exchange(&bus(domain), other);
-    wait("its removal", || !other_users().contains(&USER));
+    until("its removal", || !other_users().contains(&USER));
 }
 
 #[test]

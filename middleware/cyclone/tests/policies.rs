@@ -2,11 +2,10 @@
 
 use crate::common;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration as StdDuration;
 
-use crate::common::{Collect, Slow, domain, numbered, wait};
+use crate::common::{Collect, Slow, domain, numbered, until};
 use parking_lot::Mutex;
 use tidewire_cyclone::{DdsEvent, DdsOptions, DdsParticipant, DdsSample, DdsStatus, Sink};
 use tidewire_idl::{Guid, InstanceState, KeyHash};
@@ -54,10 +53,10 @@ fn endpoints_of_one_partition_meet_by_name_or_pattern_and_others_do_not() {
         })
         .collect();
     let writer = a.writer(&spec("parts", of(&["east", "north"]))).unwrap();
-    wait("two of four readers", || writer.matched().len() == 2);
+    until("two of four readers", || writer.matched().len() == 2);
     let sample = numbered(1, 1);
     writer.write(sample.clone(), common::key(&sample), 1).unwrap();
-    wait("two readers to have it", || {
+    until("two readers to have it", || {
         readers.iter().map(|(_, sink)| sink.len()).sum::<usize>() == 2
     });
     let counts: Vec<usize> = readers.iter().map(|(_, sink)| sink.len()).collect();
@@ -77,12 +76,12 @@ fn lost_liveliness_is_reported_on_both_sides() {
     let (at_writer, at_reader) = (statuses(&a), statuses(&b));
     let reader = b.reader(&spec("alive", qos.clone()), Arc::new(Collect::default())).unwrap();
     let writer = a.writer(&spec("alive", qos)).unwrap();
-    wait("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
+    until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
     writer.assert_liveliness().unwrap();
     let (local, lost) = at_writer.recv_timeout(TIMEOUT).unwrap();
     assert_eq!((local, lost), (writer.guid(), DdsStatus::LivelinessLost { total: 1 }));
     let mut seen = Vec::new();
-    wait("the reader to see it come and go", || {
+    until("the reader to see it come and go", || {
         seen.extend(at_reader.try_iter().map(|(local, status)| {
             assert_eq!(local, reader.guid());
             status
@@ -100,7 +99,7 @@ fn lost_liveliness_is_reported_on_both_sides() {
     // An assertion alone is not enough for Cyclone's readers. A loaded machine may find it silent again.
     let sample = numbered(1, 1);
     let before = seen.len();
-    wait("the reader to see it back", || {
+    until("the reader to see it back", || {
         writer.write(sample.clone(), common::key(&sample), 1).unwrap();
         seen.extend(at_reader.try_iter().map(|(_, status)| status));
         seen[before..].iter().any(|status| {
@@ -132,18 +131,18 @@ fn samples_with_a_latency_budget_wait_for_each_other_but_not_for_ever() {
     let sink = Arc::new(Collect::default());
     let _reader = b.reader(&spec("packed", qos.clone()), sink.clone()).unwrap();
     let writer = a.writer(&spec("packed", qos)).unwrap();
-    wait("a match", || !writer.matched().is_empty());
+    until("a match", || !writer.matched().is_empty());
     for round in 1..=3 {
         for i in 0..100 {
             let sample = numbered(i % 3, i);
             writer.write(sample.clone(), common::key(&sample), 1).unwrap();
         }
-        wait("a hundred more without being asked", || sink.len() == round * 100);
+        until("a hundred more without being asked", || sink.len() == round * 100);
     }
     let last = numbered(1, 1);
     writer.write(last.clone(), common::key(&last), 1).unwrap();
     drop(writer);
-    wait("the last, sent when its writer goes", || sink.len() == 301);
+    until("the last, sent when its writer goes", || sink.len() == 301);
     assert!(sink.samples().iter().enumerate().all(|(i, s)| s.sequence == i as u64 + 1));
 }
 
@@ -160,25 +159,13 @@ fn a_blocked_batching_writer_delays_no_other() {
         c.reader(&spec("free", qos.clone()), sink.clone()).unwrap(),
     ];
     let [held, free] = ["held", "free"].map(|topic| a.writer(&spec(topic, qos.clone())).unwrap());
-    wait("matches", || !held.matched().is_empty() && !free.matched().is_empty());
-    let large = common::large(64 << 10);
-    held.write(large.clone(), KeyHash::default(), 1).unwrap();
-    inside.recv_timeout(TIMEOUT).unwrap();
-    let written = AtomicUsize::new(0);
-    std::thread::scope(|scope| {
-        let writing = scope.spawn(|| common::write_on(&held, &large, &written));
-        let seen = common::until_blocked(&written);
+    until("matches", || !held.matched().is_empty() && !free.matched().is_empty());
+    common::while_blocked(&held, &inside, release, || {
         for count in 1..=5 {
             let sample = numbered(1, count);
             free.write(sample.clone(), common::key(&sample), 1).unwrap();
-            wait("the other's sample", || sink.len() == count as usize);
+            until("the other's sample", || sink.len() == count as usize);
         }
-        assert!(
-            !writing.is_finished() && written.load(Ordering::Acquire) == seen,
-            "it waits still"
-        );
-        drop(release);
-        writing.join().unwrap();
     });
 }
 
@@ -198,7 +185,7 @@ fn policies_and_data_are_announced_as_they_are() {
         ..Qos::event()
     };
     let writer = a.writer(&spec("told", qos.clone())).unwrap();
-    wait("discovery", || b.discovered().writers.contains_key(&writer.guid()));
+    until("discovery", || b.discovered().writers.contains_key(&writer.guid()));
     let seen = b.discovered();
     let found = &seen.writers[&writer.guid()].qos;
     let expected = Qos {
@@ -224,10 +211,10 @@ fn unicast_peers_meet_without_multicast_and_on_loopback_alone() {
     let sink = Arc::new(Collect::default());
     let _reader = b.reader(&spec("unicast", Qos::reliable()), sink.clone()).unwrap();
     let writer = a.writer(&spec("unicast", Qos::reliable())).unwrap();
-    wait("a match", || !writer.matched().is_empty());
+    until("a match", || !writer.matched().is_empty());
     let sample = numbered(1, 1);
     writer.write(sample.clone(), common::key(&sample), 1).unwrap();
-    wait("the sample", || sink.len() == 1);
+    until("the sample", || sink.len() == 1);
 }
 
 #[test]
@@ -238,7 +225,7 @@ fn loopback_alone_is_enough_for_discovery() {
             .unwrap()
     };
     let (a, b) = (start("a"), start("b"));
-    wait("each other", || {
+    until("each other", || {
         a.discovered().participants.contains_key(&b.prefix())
             && b.discovered().participants.contains_key(&a.prefix())
     });
@@ -283,12 +270,12 @@ fn a_participant_may_be_dropped_where_samples_are_delivered() {
     let sink = Arc::new(Last(Mutex::new(None), Mutex::new(sender)));
     let reader = b.reader(&spec("last", Qos::reliable()), sink.clone()).unwrap();
     let writer = a.writer(&spec("last", Qos::reliable())).unwrap();
-    wait("a match", || !writer.matched().is_empty());
+    until("a match", || !writer.matched().is_empty());
     let prefix = b.prefix();
     *sink.0.lock() = Some(b);
     let sample = numbered(1, 1);
     writer.write(sample.clone(), common::key(&sample), 1).unwrap();
     assert_eq!(receiver.recv_timeout(TIMEOUT).unwrap(), InstanceState::Alive);
     drop(reader);
-    wait("it to leave", || !a.discovered().participants.contains_key(&prefix));
+    until("it to leave", || !a.discovered().participants.contains_key(&prefix));
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use crate::common::{Collect, domain, peer, python, wait};
+use crate::common::{Collect, domain, peer, python, until};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -109,7 +109,7 @@ fn a_type_is_read_from_discovery_and_decodes_what_comes() {
         let known = participant.discovered();
         known.writers.into_values().find(|writer| writer.topic == "works/machine")
     };
-    wait("the peer's writer", || found().is_some());
+    until("the peer's writer", || found().is_some());
     let writer = found().unwrap();
     assert_eq!(writer.type_name, "works::Machine");
     let ty = participant.type_of(&writer.guid, TIMEOUT).unwrap();
@@ -119,7 +119,7 @@ fn a_type_is_read_from_discovery_and_decodes_what_comes() {
     spec.qos = Qos::reliable();
     let sink = Arc::new(Collect::default());
     let _reader = participant.reader(&spec, sink.clone()).unwrap();
-    wait("all samples", || sink.len() >= COUNT);
+    until("all samples", || sink.len() >= COUNT);
     let keys = KeyReader::new(&ty).expect("it has a key");
     for (i, sample) in sink.samples().iter().take(COUNT).enumerate() {
         let value = tidewire_idl::decode(&ty, &sample.payload).unwrap().to_json();
@@ -152,7 +152,7 @@ fn keyed_and_unkeyed_samples_of_a_peer_arrive_byte_for_byte() {
         let _reader = participant.reader(&spec, sink.clone()).unwrap();
         let publisher = Peer::start("pub", number, "works/topic", ty, COUNT);
         let sent = publisher.bytes("sent", COUNT);
-        wait("all samples", || sink.len() >= COUNT);
+        until("all samples", || sink.len() >= COUNT);
         let got: Vec<String> =
             sink.samples().iter().take(COUNT).map(|sample| hex(&sample.payload)).collect();
         let wire: Vec<String> = sent.iter().map(|sample| padded(sample)).collect();
@@ -177,7 +177,7 @@ fn samples_of_ours_reach_a_peer_byte_for_byte() {
     let participant = DdsParticipant::start(DdsOptions::new(number, "writer")).unwrap();
     let writer = participant.writer(&spec).unwrap();
     let subscriber = Peer::start("sub", number, "works/valve", "Valve", COUNT);
-    wait("the peer's reader", || !writer.matched().is_empty());
+    until("the peer's reader", || !writer.matched().is_empty());
     std::thread::sleep(Duration::from_millis(500));
     for (i, sample) in samples.iter().enumerate() {
         let mut key = KeyHash::default();
@@ -203,7 +203,7 @@ fn partitions_keep_a_peer_apart_from_some_readers() {
     let policies = ["partition=plant/east,plant/north"];
     let publisher = Peer::with(&policies, "pub", number, "works/parts", "Valve", COUNT);
     publisher.event("done");
-    wait("all samples", || readers[0].1.len() + readers[1].1.len() >= 2 * COUNT);
+    until("all samples", || readers[0].1.len() + readers[1].1.len() >= 2 * COUNT);
     let counts = readers.each_ref().map(|(_, sink)| sink.len());
     assert_eq!(counts, [COUNT, COUNT, 0, 0]);
     let known = participant.discovered();
@@ -316,7 +316,7 @@ fn a_value_that_is_disposed_as_it_is_written_is_both() {
     command.args(["-c", WRITE_DISPOSE, &number.to_string()]);
     let publisher = Peer::run(command);
     publisher.event("done");
-    wait("the last value", || {
+    until("the last value", || {
         let samples = sink.1.lock();
         samples.last().is_some_and(|last| last.sequence == 3)
     });

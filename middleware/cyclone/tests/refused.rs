@@ -4,7 +4,7 @@ use crate::common;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::common::{Collect, domain, numbered, wait};
+use crate::common::{Collect, domain, numbered, until};
 use tidewire_cyclone::{DdsOptions, DdsParticipant};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
@@ -48,9 +48,9 @@ fn after_types_that_are_refused_others_work() {
         })
         .collect();
     for (writer, _, sink) in &endpoints {
-        wait("a match", || !writer.matched().is_empty());
+        until("a match", || !writer.matched().is_empty());
         let sample = numbered(1, 1);
         writer.write(sample.clone(), common::key(&sample), 1).unwrap();
-        wait("a sample", || sink.len() == 1);
+        until("a sample", || sink.len() == 1);
     }
 }

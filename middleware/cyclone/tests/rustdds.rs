@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{Collect, domain, key, large, numbered, payload, reliable_qos, wait};
+use crate::common::{Collect, domain, key, large, numbered, payload, reliable_qos, until};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::policy::{DataRepresentation, History};
 use tidewire_qos::{Durability, Policy, Qos, check};
@@ -41,7 +41,7 @@ macro_rules! one_way {
             let sink = Arc::new(Collect::default());
             let reader = $to.reader(&spec(&topic, $keyed, qos.clone()), sink.clone()).unwrap();
             let writer = $from.writer(&spec(&topic, $keyed, qos)).unwrap();
-            wait("both to match", || !writer.matched().is_empty() && !reader.matched().is_empty());
+            until("both to match", || !writer.matched().is_empty() && !reader.matched().is_empty());
             let sent: Vec<_> = (0..500u32)
                 .map(|i| payload(header, &[(i % 7).to_le_bytes(), i.to_le_bytes()].concat()))
                 .collect();
@@ -55,7 +55,7 @@ macro_rules! one_way {
                 writer.dispose(gone.clone(), key(&gone), 1_800_000_000_000_000_000).unwrap();
             }
             let total = sent.len() + usize::from($keyed);
-            wait("all samples", || sink.len() == total);
+            until("all samples", || sink.len() == total);
             let got = sink.samples();
             for (i, (sample, sent)) in got.iter().zip(&sent).enumerate() {
                 assert_eq!(sample.payload, *sent);
@@ -92,7 +92,7 @@ fn samples_of_4_mb_go_both_ways() {
     let cyclone_reader = cyclone.reader(&back, at_cyclone.clone()).unwrap();
     let cyclone_writer = cyclone.writer(&there).unwrap();
     let rust_writer = rust.writer(&back).unwrap();
-    wait("all to match", || {
+    until("all to match", || {
         [cyclone_writer.matched(), rust_writer.matched(), rust_reader.matched()]
             .iter()
             .chain([&cyclone_reader.matched()])
@@ -105,7 +105,7 @@ fn samples_of_4_mb_go_both_ways() {
         assert!(rust_writer.wait_for_acknowledgments(Duration::from_secs(30)));
     }
     for sink in [at_rust, at_cyclone] {
-        wait("three large samples", || sink.len() == 3);
+        until("three large samples", || sink.len() == 3);
         assert!(sink.samples().iter().all(|sample| sample.payload == sent), "a sample differs");
     }
 }
@@ -127,8 +127,8 @@ fn late_joiners_of_either_get_the_history_of_the_other() {
     let _rust_reader = rust.reader(&there, at_rust.clone()).unwrap();
     let _cyclone_reader = cyclone.reader(&back, at_cyclone.clone()).unwrap();
     // Cyclone keeps the depth per instance; RustDDS per writer, so it is made to keep everything.
-    wait("Cyclone's history", || at_rust.len() == 6);
-    wait("RustDDS's history", || at_cyclone.len() == 20);
+    until("Cyclone's history", || at_rust.len() == 6);
+    until("RustDDS's history", || at_cyclone.len() == 20);
     let last: Vec<u64> = at_rust.samples().iter().map(|sample| sample.sequence).collect();
     assert_eq!(last, [15, 16, 17, 18, 19, 20]);
 }
@@ -139,7 +139,7 @@ fn each_sees_topics_types_and_policies_of_the_other_and_cyclone_its_name() {
     let qos = Qos { lifespan: tidewire_qos::Duration::from_secs(5), ..Qos::event() };
     let cyclone_writer = cyclone.writer(&spec("found/there", true, qos.clone())).unwrap();
     let rust_writer = rust.writer(&spec("found/back", false, qos.clone())).unwrap();
-    wait("discovery", || {
+    until("discovery", || {
         rust.discovered().writers.contains_key(&cyclone_writer.guid())
             && cyclone.discovered().writers.contains_key(&rust_writer.guid())
     });
@@ -161,11 +161,11 @@ fn each_sees_topics_types_and_policies_of_the_other_and_cyclone_its_name() {
     assert_eq!(seen.participants[&rust.prefix()].vendor, [1, 0x12]);
 
     drop((rust_writer, cyclone_writer));
-    wait("the writers to go", || {
+    until("the writers to go", || {
         rust.discovered().writers.is_empty() && cyclone.discovered().writers.is_empty()
     });
     drop(rust);
-    wait("the participant to go", || cyclone.discovered().participants.is_empty());
+    until("the participant to go", || cyclone.discovered().participants.is_empty());
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn incompatible_policies_are_reported_with_both_sides() {
     let open = cyclone
         .reader(&spec("fits", false, Qos::reliable()), Arc::new(Collect::default()))
         .unwrap();
-    wait("a match", || open.matched() == [fits.guid()]);
+    until("a match", || open.matched() == [fits.guid()]);
     let (local, remote, policies) = receiver.recv_timeout(Duration::from_secs(30)).unwrap();
     assert_eq!((local, remote), (reader.guid(), writer.guid()));
     assert_eq!(policies, [Policy::Durability]);
@@ -213,7 +213,7 @@ fn a_writer_on_rustdds_says_in_time_that_it_is_alive() {
     let sink = Arc::<Collect>::default();
     let reader = cyclone.reader(&spec("alive", true, qos.clone()), sink).unwrap();
     let writer = rust.writer(&spec("alive", true, qos)).unwrap();
-    wait("both to match", || !writer.matched().is_empty() && !reader.matched().is_empty());
+    until("both to match", || !writer.matched().is_empty() && !reader.matched().is_empty());
     std::thread::sleep(Duration::from_secs(8));
     let statuses: Vec<DdsStatus> = receiver.try_iter().collect();
     let [DdsStatus::LivelinessChanged { is_alive: Some(true), alive: 1, .. }] = statuses[..] else {
@@ -228,7 +228,7 @@ fn rustdds_reports_the_user_data_of_peers() {
     let writer = cyclone.writer(&spec("told", true, qos.clone())).unwrap();
     let sink = Arc::<Collect>::default();
     let reader = cyclone.reader(&spec("told", true, qos.clone()), sink).unwrap();
-    wait("both", || {
+    until("both", || {
         let known = rust.discovered();
         known.writers.contains_key(&writer.guid()) && known.readers.contains_key(&reader.guid())
     });
@@ -246,10 +246,10 @@ fn names_that_cyclone_dds_refuses_go_on_the_wire_as_they_are() {
         let _ours = cyclone.reader(&spec, sinks[0].clone()).unwrap();
         let _theirs = rust.reader(&spec, sinks[1].clone()).unwrap();
         let (ours, theirs) = (cyclone.writer(&spec).unwrap(), rust.writer(&spec).unwrap());
-        wait(topic, || ours.matched().len() == 2 && theirs.matched().len() == 2);
+        until(topic, || ours.matched().len() == 2 && theirs.matched().len() == 2);
         ours.write(numbered(0, 1), KeyHash::default(), 1).unwrap();
         theirs.write(numbered(0, 2), KeyHash::default(), 1).unwrap();
-        wait(topic, || sinks.iter().all(|sink| sink.len() == 2));
+        until(topic, || sinks.iter().all(|sink| sink.len() == 2));
     }
 }
 
@@ -271,25 +271,25 @@ fn nodes_of_earlier_releases_on_cyclone_dds_are_met_under_the_escaped_name() {
         |sink: &Collect| sink.samples().iter().map(|it| it.payload[8]).collect::<Vec<_>>();
     let reader = other.reader(&plain, new.clone()).unwrap();
     let writer = cyclone.writer(&plain).unwrap();
-    wait("the new ones to match", || writer.matched().len() == 1 && reader.matched().len() == 1);
+    until("the new ones to match", || writer.matched().len() == 1 && reader.matched().len() == 1);
     for count in 1..=4 {
         writer.write(numbered(0, count), KeyHash::default(), 1).unwrap();
     }
-    wait("the first samples", || new.len() == 4);
+    until("the first samples", || new.len() == 4);
     assert!(
         earlier.discovered().writers.values().all(|it| it.topic != escaped.topic),
         "not needed yet"
     );
 
     let _old_reader = earlier.reader(&escaped, old.clone()).unwrap();
-    wait("the history", || old.len() == 3);
+    until("the history", || old.len() == 3);
     let old_writer = earlier.writer(&escaped).unwrap();
-    wait("the old ones to match", || writer.matched().len() == 2 && reader.matched().len() == 2);
+    until("the old ones to match", || writer.matched().len() == 2 && reader.matched().len() == 2);
     writer.write(numbered(0, 5), KeyHash::default(), 1).unwrap();
     assert!(writer.wait_for_acknowledgments(Duration::from_secs(30)));
-    wait("the new writer's sample", || old.len() == 4 && new.len() >= 5);
+    until("the new writer's sample", || old.len() == 4 && new.len() >= 5);
     old_writer.write(numbered(0, 6), KeyHash::default(), 1).unwrap();
-    wait("the old writer's sample", || old.len() == 5 && numbers(&new).contains(&6));
+    until("the old writer's sample", || old.len() == 5 && numbers(&new).contains(&6));
     assert_eq!(numbers(&old), [2, 3, 4, 5, 6]);
     assert_eq!(numbers(&new), [1, 2, 3, 4, 5, 6], "each once, though both have an alias");
 }

@@ -8,7 +8,7 @@ mod wire;
 
 use std::sync::Arc;
 
-use crate::common::{Collect, domain, key, large, payload, wait};
+use crate::common::{Collect, domain, key, large, payload, until};
 use crate::keys::Keys;
 use bytes::Bytes;
 use other::{Other, spec, sum};
@@ -48,7 +48,7 @@ impl Us {
     fn meets(&self, other: &mut Other) {
         other.command("await");
         other.event("matched");
-        wait("a match", || !self.writer.matched().is_empty() && !self.reader.matched().is_empty());
+        until("a match", || !self.writer.matched().is_empty() && !self.reader.matched().is_empty());
     }
 }
 
@@ -70,7 +70,7 @@ fn exchange(us: &Us, other: &mut Other) -> usize {
         let before = us.got.len();
         other.command(&format!("write {size}"));
         let written = other.event("written");
-        wait("their sample", || us.got.len() > before);
+        until("their sample", || us.got.len() > before);
         let sample = us.got.samples().pop().unwrap();
         assert_eq!(written["sequence"], sample.sequence, "{written}");
         assert_eq!(sample.payload, large(size));
@@ -124,13 +124,13 @@ fn without_a_certificate_nothing_is_exchanged() {
     let _readers =
         ["to_us", "to_them"].map(|topic| witness.reader(&spec(topic), heard.clone()).unwrap());
     for writer in &writers {
-        wait("the witness", || !writer.matched().is_empty());
+        until("the witness", || !writer.matched().is_empty());
         for size in [12, 2000] {
             writer.write(large(size), key(&large(size)), 1).unwrap();
         }
     }
     let exchanged = exchange(&us, &mut other);
-    wait("what the stranger wrote", || heard.len() >= 4);
+    until("what the stranger wrote", || heard.len() >= 4);
     // Our participants matched only each other, and received only each other's samples.
     other.command("count");
     let count = other.event("count");
@@ -203,12 +203,12 @@ fn the_wire_reveals_nothing() {
     let got = Arc::new(Collect::default());
     let _reader = b.reader(&spec("a_topic_in_the_open"), got.clone()).unwrap();
     let writer = a.writer(&spec("a_topic_in_the_open")).unwrap();
-    wait("a match", || !writer.matched().is_empty());
+    until("a match", || !writer.matched().is_empty());
     let sample = payload([0, 1], b"key.a sample in the open");
     // The tap may be preempted while other tests fill its buffer.
     for count in 1..=20 {
         writer.write(sample.clone(), key(&sample), 1).unwrap();
-        wait("the sample", || got.len() == count);
+        until("the sample", || got.len() == count);
         std::thread::sleep(std::time::Duration::from_millis(5));
     }
 
@@ -250,7 +250,7 @@ fn permissions_that_expire_end_the_participant_and_say_so() {
     us.meets(&mut other);
     us.write(&large(12));
     other.event("got");
-    wait("the end", || us.bus.check().is_err());
+    until("the end", || us.bus.check().is_err());
     let error = us.bus.check().unwrap_err().to_string();
     assert!(error.contains("have expired") && error.contains("issued anew"), "{error}");
     let error = us.writer.write(large(12), key(&large(12)), 1).unwrap_err().to_string();

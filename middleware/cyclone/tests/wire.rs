@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{Collect, Slow, domain, key, large, numbered, payload, reliable_qos, wait};
+use crate::common::{Collect, Slow, domain, key, large, numbered, payload, reliable_qos, until};
 use bytes::Bytes;
-use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsWriteError, DdsWriter};
+use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsReader, DdsWriteError, DdsWriter};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, History};
@@ -18,13 +18,26 @@ fn pair(offset: u32) -> (DdsParticipant, DdsParticipant) {
 }
 
 fn matched(writer: &DdsWriter) {
-    wait("a matched reader", || !writer.matched().is_empty());
+    until("a matched reader", || !writer.matched().is_empty());
 }
 
 fn reliable(topic: impl Into<String>, keyed: bool) -> EndpointSpec {
     let mut spec = EndpointSpec::new(topic, "T", keyed);
     spec.qos = reliable_qos();
     spec
+}
+
+/// A reader of `b` with its sink, and a writer of `a` that has matched it.
+fn connect(
+    a: &DdsParticipant,
+    b: &DdsParticipant,
+    spec: &EndpointSpec,
+) -> (Arc<Collect>, DdsReader, DdsWriter) {
+    let sink = Arc::new(Collect::default());
+    let reader = b.reader(spec, sink.clone()).unwrap();
+    let writer = a.writer(spec).unwrap();
+    matched(&writer);
+    (sink, reader, writer)
 }
 
 #[test]
@@ -54,7 +67,7 @@ fn every_encapsulation_arrives_byte_for_byte() {
                 let time = 1_700_000_000_000_000_001 + i as i64;
                 assert_eq!(writer.write(bytes.clone(), key(bytes), time).unwrap(), i as u64 + 1);
             }
-            wait("five samples", || sink.len() == 5);
+            until("five samples", || sink.len() == 5);
             for (i, sample) in sink.samples().iter().enumerate() {
                 assert_eq!(sample.payload, sent[i], "{header:?} keyed {keyed}");
                 assert_eq!(sample.source_time, 1_700_000_000_000_000_001 + i as i64);
@@ -70,10 +83,7 @@ fn every_encapsulation_arrives_byte_for_byte() {
 fn dispose_and_unregister_carry_the_serialised_key_and_are_distinguished() {
     let (a, b) = pair(1);
     let spec = reliable("dispose", true);
-    let sink = Arc::new(Collect::default());
-    let _reader = b.reader(&spec, sink.clone()).unwrap();
-    let writer = a.writer(&spec).unwrap();
-    matched(&writer);
+    let (sink, _reader, writer) = connect(&a, &b, &spec);
     let data = payload([0, 1], &[5, 0, 0, 0, 1, 1, 0, 0]);
     let gone = payload([0, 1], &[5, 0, 0, 0]);
     writer.write(data.clone(), key(&data), 1).unwrap();
@@ -81,7 +91,7 @@ fn dispose_and_unregister_carry_the_serialised_key_and_are_distinguished() {
     writer.write(data.clone(), key(&data), 3).unwrap();
     writer.unregister(gone.clone(), key(&gone), 4, false).unwrap();
     writer.unregister(gone.clone(), key(&gone), 5, true).unwrap();
-    wait("five changes", || sink.len() == 5);
+    until("five changes", || sink.len() == 5);
     use InstanceState::{Alive, Disposed, Unregistered};
     let expected = [Alive, Disposed, Alive, Unregistered, Disposed];
     for (i, (sample, state)) in sink.samples().iter().zip(expected).enumerate() {
@@ -111,17 +121,14 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
     let (a, b) = pair(3);
     for keyed in [false, true] {
         let spec = reliable(format!("burst/{keyed}"), keyed);
-        let sink = Arc::new(Collect::default());
-        let _reader = b.reader(&spec, sink.clone()).unwrap();
-        let writer = a.writer(&spec).unwrap();
-        matched(&writer);
+        let (sink, _reader, writer) = connect(&a, &b, &spec);
         for i in 0..20_000u32 {
             let bytes = numbered(i % 16, i);
             let key = key(&bytes);
             writer.write(bytes, key, i64::from(i)).unwrap();
         }
         assert!(writer.wait_for_acknowledgments(Duration::from_secs(30)));
-        wait("the burst", || sink.len() >= 20_000);
+        until("the burst", || sink.len() >= 20_000);
         let got = sink.samples();
         assert_eq!(got.len(), 20_000);
         assert!(got.iter().enumerate().all(|(i, s)| s.sequence == i as u64 + 1));
@@ -132,15 +139,12 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
 fn a_sample_of_4_mb_arrives_in_fragments_and_whole() {
     let (a, b) = pair(4);
     let spec = reliable("large", false);
-    let sink = Arc::new(Collect::default());
-    let _reader = b.reader(&spec, sink.clone()).unwrap();
-    let writer = a.writer(&spec).unwrap();
-    matched(&writer);
+    let (sink, _reader, writer) = connect(&a, &b, &spec);
     let sent = [large(4 << 20), large((4 << 20) + 4), large(65_536)];
     for bytes in &sent {
         writer.write(bytes.clone(), KeyHash::default(), 1).unwrap();
     }
-    wait("three samples", || sink.len() == 3);
+    until("three samples", || sink.len() == 3);
     for (i, sample) in sink.samples().iter().enumerate() {
         assert_eq!(sample.sequence, i as u64 + 1);
         assert!(sample.payload == sent[i], "sample {i} differs");
@@ -151,12 +155,9 @@ fn a_sample_of_4_mb_arrives_in_fragments_and_whole() {
 fn a_payload_of_odd_length_is_padded_and_its_header_says_so() {
     let (a, b) = pair(5);
     let spec = reliable("odd", false);
-    let sink = Arc::new(Collect::default());
-    let _reader = b.reader(&spec, sink.clone()).unwrap();
-    let writer = a.writer(&spec).unwrap();
-    matched(&writer);
+    let (sink, _reader, writer) = connect(&a, &b, &spec);
     writer.write(payload([0, 1], &[7, 8, 9]), KeyHash::default(), 1).unwrap();
-    wait("a sample", || sink.len() == 1);
+    until("a sample", || sink.len() == 1);
     assert_eq!(&sink.samples()[0].payload[..], [0, 1, 0, 1, 7, 8, 9, 0]);
 }
 
@@ -172,7 +173,7 @@ fn a_late_joiner_gets_the_last_of_each_instance() {
     }
     let sink = Arc::new(Collect::default());
     let _reader = b.reader(&spec, sink.clone()).unwrap();
-    wait("the history", || sink.len() >= 8);
+    until("the history", || sink.len() >= 8);
     let mut instances = BTreeMap::<KeyHash, Vec<u64>>::new();
     for sample in sink.samples() {
         instances.entry(sample.key).or_default().push(sample.sequence);
@@ -196,5 +197,5 @@ fn a_full_reader_makes_the_writer_wait_and_then_time_out() {
     let refused = (0..1000).find_map(|_| writer.write(bytes.clone(), KeyHash::default(), 1).err());
     assert!(matches!(refused, Some(DdsWriteError::Timeout)), "{refused:?}");
     drop(release);
-    wait("room again", || writer.write(bytes.clone(), KeyHash::default(), 1).is_ok());
+    until("room again", || writer.write(bytes.clone(), KeyHash::default(), 1).is_ok());
 }

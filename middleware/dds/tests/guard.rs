@@ -9,7 +9,10 @@ use bytes::Bytes;
 use tidewire_dds::{DdsOptions, DdsParticipant, DdsSample, DdsWriter, Sink};
 use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::Qos;
+use tidewire_skip::until_within;
 use tidewire_transport::{EndpointSpec, Prefix};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Keeps what the last sample says of itself.
 #[derive(Default)]
@@ -28,14 +31,6 @@ impl Sink for Last {
     fn flush(&self) {}
 }
 
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(60), "waited 60 s for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
-
 fn participant(domain: u16) -> DdsParticipant {
     DdsParticipant::start(DdsOptions::new(domain, "test")).unwrap()
 }
@@ -46,7 +41,7 @@ fn pair(domain: u16) -> (DdsParticipant, DdsParticipant) {
     let knows = |a: &DdsParticipant, b: &DdsParticipant| {
         a.with_discovered(|known| known.participants.contains_key(&b.prefix()))
     };
-    wait("both to know each other", || knows(&a, &b) && knows(&b, &a));
+    until_within(TIMEOUT, "both to know each other", || knows(&a, &b) && knows(&b, &a));
     (a, b)
 }
 
@@ -93,7 +88,7 @@ fn fragments_of_strangers_and_of_huge_samples_cost_nothing() {
     // What comes through the same sockets later has been handled later.
     let spec = EndpointSpec::new("after", "T", false);
     let writer = a.writer(&spec).unwrap();
-    wait("discovery", || knows(&b, &writer));
+    until_within(TIMEOUT, "discovery", || knows(&b, &writer));
     let grown = peak_memory() - before;
     assert!(grown < 256, "{grown} MiB more");
 }
@@ -118,13 +113,13 @@ fn an_impossible_nack_frag_does_no_harm() {
     let last = Arc::new(Last::default());
     let reader = b.reader(&spec, last.clone()).unwrap();
     let writer = a.writer(&spec).unwrap();
-    wait("a match", || !writer.matched().is_empty() && knows(&b, &writer));
+    until_within(TIMEOUT, "a match", || !writer.matched().is_empty() && knows(&b, &writer));
     let before = peak_memory();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let write = |number: u8| {
         let payload = Bytes::copy_from_slice(&[0, 1, 0, 0, number, 0, 0, 0]);
         writer.write(payload.clone(), KeyHash::default(), 0).unwrap();
-        wait("the sample", || last.0.lock().as_ref() == Some(&payload));
+        until_within(TIMEOUT, "the sample", || last.0.lock().as_ref() == Some(&payload));
     };
     write(0);
     for (number, fragment) in [(1, u32::MAX), (2, 0)] {
@@ -157,15 +152,15 @@ fn a_sample_of_8_mb_arrives_in_its_fragments() {
     let last = Arc::new(Last::default());
     let _reader = b.reader(&spec, last.clone()).unwrap();
     let writer = a.writer(&spec).unwrap();
-    wait("a match", || !writer.matched().is_empty() && knows(&b, &writer));
+    until_within(TIMEOUT, "a match", || !writer.matched().is_empty() && knows(&b, &writer));
     // Both sides have matched once a sample has come.
     writer.write(Bytes::from_static(&[0, 1, 0, 0, 0, 0, 0, 0]), KeyHash::default(), 0).unwrap();
-    wait("a small sample", || last.0.lock().take().is_some());
+    until_within(TIMEOUT, "a small sample", || last.0.lock().take().is_some());
     let body = (0..2_000_000u32).flat_map(u32::to_le_bytes);
     let payload: Bytes = [0, 1, 0, 0].into_iter().chain(body).collect();
     let start = Instant::now();
     writer.write(payload.clone(), KeyHash::default(), 0).unwrap();
-    wait("the sample", || last.0.lock().is_some());
+    until_within(TIMEOUT, "the sample", || last.0.lock().is_some());
     println!("8 MB after {:?}", start.elapsed());
     assert!(last.0.lock().as_ref() == Some(&payload));
 }

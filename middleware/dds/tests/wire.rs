@@ -12,20 +12,13 @@ use tidewire_dds::{DdsEvent, DdsOptions, DdsParticipant, DdsWriteError, DdsWrite
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Reliability};
+use tidewire_skip::until;
 use tidewire_transport::{EndpointSpec, now_ns};
 
 /// RELIABLE, however long a thread has to wait for a CPU.
 fn reliable_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::from_secs(10);
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
-}
-
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(30), "waited 30 s for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 fn pair(offset: u32) -> (DdsParticipant, DdsParticipant) {
@@ -38,7 +31,7 @@ fn payload(header: [u8; 2], body: &[u8]) -> Bytes {
 }
 
 fn matched(writer: &DdsWriter) {
-    wait("a matched reader", || !writer.matched().is_empty());
+    until("a matched reader", || !writer.matched().is_empty());
 }
 
 #[test]
@@ -70,7 +63,7 @@ fn every_encapsulation_arrives_byte_for_byte() {
                     .write(bytes.clone(), key(bytes), 1_700_000_000_000_000_001 + i as i64)
                     .unwrap();
             }
-            wait("five samples", || sink.0.lock().len() == 5);
+            until("five samples", || sink.0.lock().len() == 5);
             let got = sink.0.lock();
             for (i, sample) in got.iter().enumerate() {
                 assert_eq!(sample.payload, sent[i], "{header:?} keyed {keyed}");
@@ -96,7 +89,7 @@ fn dispose_carries_the_serialised_key() {
     let gone = payload([0, 1], &[5, 0, 0, 0]);
     writer.write(data.clone(), key(&data), 1).unwrap();
     writer.dispose(gone.clone(), key(&gone), 2).unwrap();
-    wait("data and dispose", || sink.0.lock().len() == 2);
+    until("data and dispose", || sink.0.lock().len() == 2);
     let got = sink.0.lock();
     assert_eq!(got[1].state, InstanceState::Disposed);
     assert_eq!(got[1].payload, gone);
@@ -137,11 +130,11 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
             writer.write(bytes, key, i64::from(i)).unwrap();
             // RustDDS acknowledges more than it caches if our thread gets no CPU meanwhile.
             if i % 500 == 0 {
-                wait("room", || i as usize - sink.0.lock().len().min(i as usize) < 4_000);
+                until("room", || i as usize - sink.0.lock().len().min(i as usize) < 4_000);
             }
         }
         let written = start.elapsed();
-        wait("the burst", || sink.0.lock().len() >= 20_000);
+        until("the burst", || sink.0.lock().len() >= 20_000);
         println!("keyed {keyed}: written in {written:?}, all received after {:?}", start.elapsed());
         let got = sink.0.lock();
         assert_eq!(got.len(), 20_000);
@@ -168,19 +161,19 @@ fn a_second_volatile_reader_gets_what_is_written_after_it_was_made() {
         for _ in 0..5 {
             put(now_ns());
         }
-        wait("the first reader's", || sequences(&first) == [1, 2, 3, 4, 5]);
+        until("the first reader's", || sequences(&first) == [1, 2, 3, 4, 5]);
         let _second = b.reader(&spec, second.clone()).unwrap();
-        wait("a second match", || writer.matched().len() == 2);
+        until("a second match", || writer.matched().len() == 2);
         put(now_ns());
-        wait("the second reader's", || !sequences(&second).is_empty());
+        until("the second reader's", || !sequences(&second).is_empty());
         assert_eq!(sequences(&second), [6], "keyed {keyed}");
         // RustDDS gives the reception time only on topics without a key. On others, the source time makes it new.
         put(now_ns() + 3_600_000_000_000);
-        wait("the seventh", || sequences(&first).len() == 7);
+        until("the seventh", || sequences(&first).len() == 7);
         let _third = b.reader(&spec, third.clone()).unwrap();
-        wait("a third match", || writer.matched().len() == 3);
+        until("a third match", || writer.matched().len() == 3);
         put(now_ns());
-        wait("the third reader's", || sequences(&third).last() == Some(&8));
+        until("the third reader's", || sequences(&third).last() == Some(&8));
         let expected: &[u64] = if keyed { &[7, 8] } else { &[8] };
         assert_eq!(sequences(&third), expected, "keyed {keyed}");
     }
@@ -200,7 +193,7 @@ fn a_late_joiner_finds_every_instance_although_history_is_per_writer() {
     }
     let sink = Arc::new(Collect::default());
     let _reader = b.reader(&spec, sink.clone()).unwrap();
-    wait("the history", || sink.0.lock().len() >= 400);
+    until("the history", || sink.0.lock().len() >= 400);
     let keys: std::collections::BTreeSet<_> = sink.0.lock().iter().map(|s| s.key).collect();
     assert_eq!(keys.len(), 4);
 }
@@ -211,7 +204,7 @@ fn discovery_names_topics_types_and_policies_of_others() {
     let mut spec = EndpointSpec::new("found", "plant::Vibration", true);
     spec.qos = Qos::event();
     let writer = a.writer(&spec).unwrap();
-    wait("discovery", || b.discovered().writers.contains_key(&writer.guid()));
+    until("discovery", || b.discovered().writers.contains_key(&writer.guid()));
     let found = b.discovered().writers[&writer.guid()].clone();
     assert_eq!((found.topic.as_str(), found.type_name.as_str()), ("found", "plant::Vibration"));
     assert!(found.guid.is_keyed());
@@ -219,7 +212,7 @@ fn discovery_names_topics_types_and_policies_of_others() {
     assert_eq!(found.qos.durability, spec.qos.durability);
     assert_eq!(b.with_discovered(|d| d.keyed("found")), Some(true));
     drop(writer);
-    wait("the writer to go", || b.discovered().writers.is_empty());
+    until("the writer to go", || b.discovered().writers.is_empty());
 }
 
 #[test]
@@ -234,11 +227,11 @@ fn another_type_on_the_same_topic_is_not_delivered() {
     let other = a.writer(&spec).unwrap();
     matched(&mine);
     matched(&other);
-    wait("both writers", || b.discovered().writers.len() == 2);
+    until("both writers", || b.discovered().writers.len() == 2);
     for writer in [&other, &mine] {
         writer.write(payload([0, 1], &[1]), KeyHash::default(), 0).unwrap();
     }
-    wait("one of two", || reader.foreign() == 1 && sink.0.lock().len() == 1);
+    until("one of two", || reader.foreign() == 1 && sink.0.lock().len() == 1);
     assert_eq!(sink.0.lock()[0].writer, mine.guid());
 }
 
@@ -251,7 +244,7 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
     let reader = b.reader(&spec, sink.clone()).unwrap();
     let writer = a.writer(&spec).unwrap();
     matched(&writer);
-    wait("the reader's match", || !reader.matched().is_empty());
+    until("the reader's match", || !reader.matched().is_empty());
     // Holds b's receive thread in the middle of its discovery events.
     let (gate, held) = (Arc::new(Mutex::new(())), Arc::new(AtomicBool::new(false)));
     let closed = gate.lock();
@@ -263,13 +256,13 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
         }
     });
     let _hold = a.writer(&EndpointSpec::new("hold", "T", false)).unwrap();
-    wait("the receive thread to be held", || held.load(Ordering::Acquire));
+    until("the receive thread to be held", || held.load(Ordering::Acquire));
     let count = || sink.0.lock().len();
     let write = |writer: &DdsWriter, byte| {
         writer.write(payload([0, 1], &[byte; 4]), KeyHash::default(), 0).unwrap();
     };
     write(&writer, 1);
-    wait("a sample that only the poller can take", || {
+    until("a sample that only the poller can take", || {
         reader.pump();
         count() == 1
     });
@@ -285,6 +278,6 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
     }
     assert_eq!((count(), reader.foreign()), (1, 0), "its type is not known yet");
     drop(closed);
-    wait("the stranger's sample to be checked", || reader.foreign() == 1);
+    until("the stranger's sample to be checked", || reader.foreign() == 1);
     assert_eq!(count(), 1);
 }

@@ -2,4 +2,5 @@
 
 mod grammar;
 mod meaning;
+mod mutate;
 mod mutations;

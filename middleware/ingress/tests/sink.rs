@@ -5,19 +5,12 @@ use std::net::{Shutdown, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_ingress::{IngressOptions, IngressStats, LineSink, Outputs, Reason, Reject, run};
+use tidewire_skip::until;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-fn until(what: &str, done: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "waiting until {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
 
 /// An ingress on no bus, for as long as `work` takes.
 fn with(options: &IngressOptions, sink: LineSink<'_>, work: impl FnOnce(&IngressStats)) {

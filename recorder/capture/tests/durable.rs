@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Stdio;
+use std::time::Duration;
 
 use tidewire_bus::{Change, InstanceState, Participant, Reader, Transports, testing};
 use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
+use tidewire_skip::{KillOnDrop, test_command, until};
 use tidewire_store::Store;
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
@@ -38,16 +39,8 @@ fn service(bus: &Participant, dir: &Path, depth: Option<u32>) -> Recorder {
     Recorder::start(bus, store, options, tidewire_types::registry()).unwrap()
 }
 
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done() {
-        assert!(Instant::now() < deadline, "waited {TIMEOUT:?} for {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
-fn until(recorder: &Recorder, what: &str, done: impl Fn(&CaptureStats) -> bool) {
-    wait(what, || done(&recorder.stats()));
+fn until_stats(recorder: &Recorder, what: &str, done: impl Fn(&CaptureStats) -> bool) {
+    until(what, || done(&recorder.stats()));
 }
 
 fn temperature(pump: usize, celsius: f64) -> Temperature {
@@ -68,32 +61,24 @@ fn expected<const N: usize>(all: [(usize, &[f64]); N]) -> BTreeMap<String, Vec<f
 }
 
 /// A child that is killed, at the latest when the test ends.
-struct Other(Child);
+struct Other(KillOnDrop);
 
 impl Other {
     fn start(task: &str, domain: u16, transports: Transports, dir: &Path) -> Self {
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args(["durable::as_the_other_process", "--exact", "--nocapture"])
-            .env("TIDEWIRE_TEST_TASK", task)
-            .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
-            .env("TIDEWIRE_TEST_SHM", transports.shm.to_string())
-            .env("TIDEWIRE_TEST_DIR", dir)
-            .stdout(Stdio::null())
-            .spawn();
-        Self(child.unwrap())
+        Self(KillOnDrop::spawn(
+            test_command("durable::as_the_other_process")
+                .env("TIDEWIRE_TEST_TASK", task)
+                .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
+                .env("TIDEWIRE_TEST_SHM", transports.shm.to_string())
+                .env("TIDEWIRE_TEST_DIR", dir)
+                .stdout(Stdio::null()),
+        ))
     }
 
     /// `kill -9`.
     fn kill(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.0.0.kill().unwrap();
+        self.0.0.wait().unwrap();
     }
 }
 
@@ -138,7 +123,7 @@ fn writer_is_killed(transports: Transports) {
     let host = participant(domain, "plant/keeper", transports);
     let recorder = service(&host, dir.path(), Some(2));
     let mut writer = Other::start("transient", domain, transports, dir.path());
-    until(&recorder, "ten samples", |stats| stats.recorded() == 10);
+    until_stats(&recorder, "ten samples", |stats| stats.recorded() == 10);
     writer.kill();
     let desk = participant(domain, "desk", transports);
     let late = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
@@ -149,14 +134,14 @@ fn writer_is_killed(transports: Transports) {
     let again = plant.writer::<Temperature>("transient", &qos(Durability::Transient, 2)).unwrap();
     again.wait_for_readers(2, TIMEOUT).unwrap();
     again.write(&temperature(1, 10.0)).unwrap();
-    until(&recorder, "the eleventh", |stats| stats.recorded() == 11);
+    until_stats(&recorder, "the eleventh", |stats| stats.recorded() == 11);
     let later = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
     assert!(later.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(values(&later), expected([(0, &[6.0, 8.0]), (1, &[9.0, 10.0])]));
     again.write(&temperature(0, 11.0)).unwrap();
     for (reader, news) in [(&late, vec![10.0, 11.0]), (&later, vec![11.0])] {
         let mut got = Vec::new();
-        wait("what is new", || {
+        until("what is new", || {
             while let Some(sample) = reader.take().unwrap() {
                 got.push(sample.data.celsius);
             }
@@ -164,7 +149,7 @@ fn writer_is_killed(transports: Transports) {
         });
         assert_eq!(got, news, "and nothing twice");
     }
-    until(&recorder, "the twelfth", |stats| stats.recorded() == 12);
+    until_stats(&recorder, "the twelfth", |stats| stats.recorded() == 12);
     let stats = recorder.stop(TIMEOUT).unwrap();
     let durable = stats.durable.unwrap();
     assert_eq!((durable.kept, durable.answered, durable.served), (4, 2, 8));
@@ -188,7 +173,7 @@ fn service_is_killed(transports: Transports) {
     let mut writers: Vec<_> = ["transient", "persistent"]
         .map(|task| Other::start(task, domain, transports, dir.path()))
         .into();
-    wait("twenty samples on disk", || {
+    until("twenty samples on disk", || {
         let reader = tidewire_store::StoreReader::open(dir.path());
         reader.is_ok_and(|reader| reader.topics().iter().map(|t| t.samples).sum::<u64>() == 20)
     });
@@ -233,7 +218,7 @@ fn a_dispose_is_served_until_its_instance_is_cleaned_up() {
     writer.write(&temperature(0, 1.0)).unwrap();
     writer.write(&temperature(1, 2.0)).unwrap();
     writer.dispose(&temperature(0, 0.0)).unwrap();
-    until(&recorder, "both and the end of one", |stats| stats.recorded() == 3);
+    until_stats(&recorder, "both and the end of one", |stats| stats.recorded() == 3);
     let desk = participant(domain, "desk", BOTH);
     transient.history = History::KeepAll;
     let late = |number: usize| {
@@ -251,7 +236,7 @@ fn a_dispose_is_served_until_its_instance_is_cleaned_up() {
         other => panic!("no end: {other:?}"),
     }
     drop(writer);
-    until(&recorder, "the clean-up", |stats| stats.durable.unwrap().kept == 1);
+    until_stats(&recorder, "the clean-up", |stats| stats.durable.unwrap().kept == 1);
     late(1);
 }
 
@@ -270,7 +255,7 @@ fn a_topic_without_key_has_one_instance_and_readers_get_what_they_match() {
         writer.write(&Block64 { data: [i; 64] }).unwrap();
         local.write(&Block64 { data: [i; 64] }).unwrap();
     }
-    until(&recorder, "all samples", |stats| stats.recorded() == 18);
+    until_stats(&recorder, "all samples", |stats| stats.recorded() == 18);
     drop((writer, local));
     let desk = participant(domain, "desk", BOTH);
     let get = |topic: &str, durability| {
@@ -303,7 +288,7 @@ fn the_instance_with_key_zero_is_kept_and_restored_like_others() {
     for seq in 0..8 {
         writer.write(&KeyedSeq { seq, keyval: seq % 2, baggage: vec![] }).unwrap();
     }
-    until(&recorder, "all samples", |stats| stats.recorded() == 8);
+    until_stats(&recorder, "all samples", |stats| stats.recorded() == 8);
     drop(writer);
     let desk = participant(domain, "desk", BOTH);
     let late = || {

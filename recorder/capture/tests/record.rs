@@ -14,6 +14,7 @@ use tidewire_qos::{Qos, Reliability};
 use tidewire_store::{Scan, Store, StoreReader};
 use tidewire_types::sensor::{Temperature, Vibration};
 
+const BOTH: Transports = Transports { dds: true, shm: true };
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn participant(domain: u16, name: &str, transports: Transports) -> Participant {
@@ -56,7 +57,7 @@ fn encoded<T: TypeSupport>(data: &T) -> Vec<u8> {
 }
 
 /// RELIABLE, on a machine that may be slow.
-fn patient() -> Qos {
+fn blocking_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::from_secs(20);
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
 }
@@ -64,14 +65,14 @@ fn patient() -> Qos {
 fn both_ways(transports: Transports) {
     let domain = testing::free_domain();
     let site = participant(domain, "plant", transports);
-    let desk = participant(domain, "desk", transports);
+    let office = participant(domain, "desk", transports);
     let dir = tempfile::tempdir().unwrap();
     let recorder =
-        recorder(&desk, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
 
-    let vibration = site.writer::<Vibration>("plant/vibration", &patient()).unwrap();
+    let vibration = site.writer::<Vibration>("plant/vibration", &blocking_qos()).unwrap();
     let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
-    let blob = site.raw_writer(&raw, &patient()).unwrap();
+    let blob = site.raw_writer(&raw, &blocking_qos()).unwrap();
     vibration.wait_for_readers(1, TIMEOUT).unwrap();
     blob.wait_for_readers(1, TIMEOUT).unwrap();
 
@@ -123,7 +124,7 @@ fn both_ways(transports: Transports) {
     assert_eq!(meta.descriptor.as_ref(), Some(&*Vibration::descriptor()));
     assert!(meta.keyed);
     let qos: Qos = serde_json::from_value(meta.qos.clone()).unwrap();
-    assert_eq!(qos.reliability, patient().reliability);
+    assert_eq!(qos.reliability, blocking_qos().reliability);
     assert_eq!(topics["plant/vibration"].points, ["pump1", "pump2", "pump3"]);
 }
 
@@ -133,7 +134,8 @@ fn samples_of_any_source_time_are_recorded() {
     let bus = participant(testing::free_domain(), "plant", transports);
     let dir = tempfile::tempdir().unwrap();
     let recorder = recorder(&bus, dir.path(), CaptureOptions::default(), TypeRegistry::new());
-    let writer = bus.raw_writer(&RawTopic::new("t", "vendor::Blob", false), &patient()).unwrap();
+    let writer =
+        bus.raw_writer(&RawTopic::new("t", "vendor::Blob", false), &blocking_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     let times = [i64::MIN, now_ns(), i64::MAX];
     for time in times {
@@ -149,7 +151,7 @@ fn samples_of_any_source_time_are_recorded() {
 
 #[test]
 fn everything_is_recorded_over_shared_memory() {
-    both_ways(Transports { dds: true, shm: true });
+    both_ways(BOTH);
 }
 
 #[test]
@@ -160,8 +162,8 @@ fn everything_is_recorded_over_dds() {
 #[test]
 fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     let domain = testing::free_domain();
-    let site = participant(domain, "plant", Transports { dds: true, shm: true });
-    let desk = participant(domain, "desk", Transports { dds: true, shm: true });
+    let site = participant(domain, "plant", BOTH);
+    let office = participant(domain, "desk", BOTH);
     // Written before any reader exists: only a reader that requests history gets it.
     let early = site.writer::<Temperature>("t", &Qos::event()).unwrap();
     for i in 0..10 {
@@ -169,7 +171,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
     }
     let dir = tempfile::tempdir().unwrap();
     let recorder =
-        recorder(&desk, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
     until(&recorder, "history", |stats| stats.recorded() == 10);
 
     let strict = site.writer::<Temperature>("t", &Qos::reliable()).unwrap();
@@ -201,7 +203,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
 #[test]
 fn disposes_are_recorded_at_their_point() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", Transports { dds: true, shm: true });
+    let bus = participant(domain, "plant", BOTH);
     let dir = tempfile::tempdir().unwrap();
     let recorder =
         recorder(&bus, dir.path(), CaptureOptions::default(), tidewire_types::registry());
@@ -225,7 +227,7 @@ fn disposes_are_recorded_at_their_point() {
 #[test]
 fn options_choose_topics_and_a_second_type_is_reported() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", Transports { dds: true, shm: true });
+    let bus = participant(domain, "plant", BOTH);
     let dir = tempfile::tempdir().unwrap();
     let options = CaptureOptions {
         topics: vec!["plant/*".into()],
@@ -256,7 +258,7 @@ fn options_choose_topics_and_a_second_type_is_reported() {
 #[test]
 fn a_recorder_that_comes_back_records_no_history_twice() {
     let bus = testing::free_domain();
-    let site = participant(bus, "plant", Transports { dds: true, shm: true });
+    let site = participant(bus, "plant", BOTH);
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("recording");
     let writer = site.writer::<Temperature>("state", &Qos::event()).unwrap();
@@ -267,14 +269,14 @@ fn a_recorder_that_comes_back_records_no_history_twice() {
     };
     let options = CaptureOptions::default();
     (0..10).for_each(write);
-    let first = participant(bus, "recorder", Transports { dds: true, shm: true });
+    let first = participant(bus, "recorder", BOTH);
     let recorder_1 = recorder(&first, &dir, options.clone(), tidewire_types::registry());
     until(&recorder_1, "history", |s| s.topics.iter().any(|t| t.recorded == 10));
     recorder_1.stop(Duration::from_millis(200)).unwrap();
     drop(first);
 
     (10..13).for_each(write);
-    let second = participant(bus, "recorder", Transports { dds: true, shm: true });
+    let second = participant(bus, "recorder", BOTH);
     let recorder_2 = recorder(&second, &dir, options, tidewire_types::registry());
     until(&recorder_2, "what came meanwhile", |s| s.topics.iter().any(|t| t.recorded == 3));
     let stats = recorder_2.stop(Duration::from_millis(200)).unwrap();
@@ -290,14 +292,14 @@ fn a_recorder_that_comes_back_records_no_history_twice() {
 fn a_recording_stops_on_time_while_sources_keep_writing() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
-    let desk = participant(domain, "desk", Transports { dds: true, shm: true });
+    let office = participant(domain, "desk", BOTH);
     let recorder =
-        recorder(&desk, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let site = participant(domain, "plant", Transports { dds: true, shm: true });
-            let writer = site.writer::<Temperature>("t", &patient()).unwrap();
+            let site = participant(domain, "plant", BOTH);
+            let writer = site.writer::<Temperature>("t", &blocking_qos()).unwrap();
             while !done.load(Ordering::Relaxed) {
                 writer.write(&Temperature { point: "pump1".into(), celsius: 20.0 }).unwrap();
                 std::thread::sleep(Duration::from_micros(200));
@@ -316,7 +318,7 @@ fn a_recording_stops_on_time_while_sources_keep_writing() {
 #[test]
 fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
     let domain = testing::free_domain();
-    let bus = participant(domain, "plant", Transports { dds: true, shm: true });
+    let bus = participant(domain, "plant", BOTH);
     let dir = tempfile::tempdir().unwrap();
     let options = CaptureOptions {
         filters: vec![
@@ -372,8 +374,8 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     };
     let recorder = recorder(&bus, dir.path(), options, tidewire_types::registry());
     let writer = |topic: &str, qos: &Qos| bus.writer::<Temperature>(topic, qos).unwrap();
-    let (state, speed) = (writer("state", &Qos::event()), writer("speed", &patient()));
-    let alarm = writer("alarm", &patient());
+    let (state, speed) = (writer("state", &Qos::event()), writer("speed", &blocking_qos()));
+    let alarm = writer("alarm", &blocking_qos());
     for writer in [&state, &speed, &alarm] {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
     }

@@ -4,5 +4,7 @@ mod changes;
 mod conformance;
 mod differences;
 mod errors;
+#[path = "../../../middleware/filter/tests/mutate.rs"]
+mod mutate;
 mod mutations;
 mod support;

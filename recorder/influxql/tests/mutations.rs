@@ -1,5 +1,6 @@
 //! No text makes the parser panic, and no statement the rest.
 
+use crate::mutate::Rng;
 use crate::support::{Database, Server};
 use tidewire_influxql::{Options, parse, run};
 
@@ -62,18 +63,6 @@ const WORDS: [&str; 36] = [
     ";",
 ];
 
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((z ^ (z >> 31)) % n.max(1) as u64) as usize
-    }
-}
-
 /// Something to read for the statements above.
 fn data() -> Server {
     let mut server = Server::new(5, true);
@@ -98,22 +87,7 @@ fn mutated_statements_are_read_or_refused() {
         assert!(parse(seed).is_ok(), "{seed}: {}", parse(seed).unwrap_err());
         for round in 0..1500 {
             let mut rng = Rng((s * 100_000 + round) as u64);
-            let mut text: Vec<char> = seed.chars().collect();
-            for _ in 0..rng.below(5) {
-                let at = rng.below(text.len());
-                match rng.below(6) {
-                    0 if !text.is_empty() => drop(text.remove(at)),
-                    1 if !text.is_empty() => text[at] = char::from(rng.below(256) as u8),
-                    2 | 3 => drop(text.splice(at..at, WORDS[rng.below(WORDS.len())].chars())),
-                    4 => {
-                        let copy: Vec<char> =
-                            text[at..(at + rng.below(12)).min(text.len())].to_vec();
-                        text.splice(at..at, copy);
-                    }
-                    _ => text.truncate(at.max(1)),
-                }
-            }
-            let text: String = text.into_iter().collect();
+            let text = rng.mutate(seed, 5, &WORDS);
             match parse(&text) {
                 Ok(statements) => {
                     accepted += 1;

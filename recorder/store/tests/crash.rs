@@ -3,14 +3,14 @@
 //! The victim is this test binary itself, started again with a folder in its environment.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_skip::{kill_after, test_command};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta, verify};
 
 const DIR: &str = "TIDEWIRE_STORE_VICTIM";
@@ -50,42 +50,12 @@ fn victim() {
     }
 }
 
-fn start(dir: &Path, from: u64) -> Child {
-    Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "crash::victim", "--nocapture", "--test-threads=1"])
-        .env(DIR, dir)
-        .env(START, from.to_string())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::inherit())
-        .spawn()
-        .unwrap()
-}
-
-/// Kills the victim after `life` and returns the last number it called acknowledged.
-fn kill(mut child: Child, life: Duration) -> Option<u64> {
-    let mut lines = BufReader::new(child.stdout.take().unwrap());
-    let pid = child.id();
-    let killer = std::thread::spawn(move || {
-        let begun = Instant::now();
-        while begun.elapsed() < life {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        // `Child::kill` is SIGKILL.
-        child.kill().unwrap();
-        child.wait().unwrap()
-    });
-    let mut last = None;
-    let mut line = String::new();
-    while lines.read_line(&mut line).unwrap() > 0 {
-        // The harness may print the test's name in front of the first line.
-        if let Some((_, number)) = line.trim_end().rsplit_once("acknowledged ") {
-            last = Some(number.parse().unwrap());
-        }
-        line.clear();
-    }
-    let status = killer.join().unwrap();
-    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(9), "victim {pid}");
-    last
+/// Runs the victim from number `from` for `life`, and returns the last number that it reported as acknowledged.
+fn kill(dir: &Path, from: u64, life: Duration) -> Option<u64> {
+    let mut victim = test_command("crash::victim");
+    victim.arg("--test-threads=1").env(DIR, dir).env(START, from.to_string());
+    let lines = kill_after(&mut victim, life);
+    lines.iter().rev().find_map(|line| Some(line.rsplit_once("acknowledged ")?.1.parse().unwrap()))
 }
 
 fn numbers(dir: &Path) -> Vec<u64> {
@@ -117,9 +87,8 @@ fn killed_at_random_moments_nothing_acknowledged_is_lost_or_doubled() {
         if round >= 10 && next > 100 {
             break;
         }
-        let child = start(dir.path(), next);
         let life = Duration::from_millis(random.random_range(5..400));
-        let acknowledged = kill(child, life);
+        let acknowledged = kill(dir.path(), next, life);
         if !dir.path().join("tidewire.json").exists() {
             continue;
         }

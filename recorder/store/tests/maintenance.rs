@@ -8,6 +8,7 @@ use crate::common::folder::{copy, files, readable};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_skip::test_command;
 use tidewire_store::repair::{RepairOptions, repair};
 use tidewire_store::tables::compact;
 use tidewire_store::{Store, StoreError, StoreReader, verify};
@@ -75,8 +76,8 @@ fn a_killed_compaction_changes_nothing() {
     for round in 0..10 {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "maintenance::victim", "--test-threads=1"])
+        let mut child = test_command("maintenance::victim")
+            .arg("--test-threads=1")
             .env(DIR, &own)
             .stdout(Stdio::null())
             .stderr(Stdio::null())

@@ -4,13 +4,14 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use crate::common::folder::{copy, files, readable};
 use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_skip::test_command;
 use tidewire_store::repair::{RepairOptions, Repaired, repair};
 use tidewire_store::{Store, StoreError, StoreReader, verify};
 
@@ -173,8 +174,8 @@ fn a_repair_that_is_killed_loses_nothing() {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
         for _ in 0..3 {
-            let mut child = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "repair::victim", "--nocapture", "--test-threads=1"])
+            let mut child = test_command("repair::victim")
+                .arg("--test-threads=1")
                 .env(DIR, &own)
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())

@@ -1,9 +1,10 @@
 //! Programs that read the index through LMDB and are killed must not make it grow for ever.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::common::*;
+use tidewire_skip::test_command;
 use tidewire_store::{Store, TopicMeta};
 
 const INDEX: &str = "TIDEWIRE_TEST_SHARD";
@@ -35,8 +36,7 @@ fn a_reader_that_was_killed_does_not_keep_old_pages() {
         seal(0..2);
         let shard = dir.path().join("index");
         if with_reader {
-            let mut reader = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "stale_readers::reads_until_it_is_killed", "--nocapture"])
+            let mut reader = test_command("stale_readers::reads_until_it_is_killed")
                 .env(INDEX, &shard)
                 .stdout(Stdio::piped())
                 .spawn()

@@ -2,15 +2,15 @@
 //!
 //! The victim is this test binary itself, started again with a folder in its environment.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::common::fast;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_skip::{kill_after, test_command};
 use tidewire_store::tables::Tables;
 use tidewire_store::{Store, StoreOptions, StoreReader, TableName, Value, Want, verify};
 
@@ -88,31 +88,17 @@ fn numbers(tables: &Tables) -> Vec<i64> {
 
 /// Runs the victim for a while; what it said last of each kind.
 fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "tables_crash::victim", "--nocapture", "--test-threads=1"])
-        .env(DIR, dir)
-        .env(START, from.to_string())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let killer = std::thread::spawn(move || {
-        std::thread::sleep(life);
-        // `Child::kill` is SIGKILL.
-        child.kill().unwrap();
-        child.wait().unwrap()
-    });
-    let mut said = [-1; 3];
-    for line in lines.map_while(Result::ok) {
-        for (word, last) in ["acknowledged ", "deleting ", "deleted "].iter().zip(&mut said) {
+    let mut victim = test_command("tables_crash::victim");
+    victim.arg("--test-threads=1").env(DIR, dir).env(START, from.to_string());
+    let mut reported = [-1; 3];
+    for line in kill_after(&mut victim, life) {
+        for (word, last) in ["acknowledged ", "deleting ", "deleted "].iter().zip(&mut reported) {
             if let Some((_, number)) = line.rsplit_once(word) {
                 *last = number.parse().unwrap();
             }
         }
     }
-    let status = killer.join().unwrap();
-    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(9));
-    said
+    reported
 }
 
 #[test]
@@ -122,10 +108,10 @@ fn killed_at_200_random_moments_no_acknowledged_row_is_lost_or_doubled() {
     let (mut next, mut acknowledged, mut begun, mut gone) = (0, -1, -1, -1);
     for round in 0..200 {
         let life = Duration::from_millis(random.random_range(2..90));
-        let said = kill(dir.path(), next, life);
-        acknowledged = acknowledged.max(said[0]);
-        begun = begun.max(said[1]);
-        gone = gone.max(said[2]);
+        let reported = kill(dir.path(), next, life);
+        acknowledged = acknowledged.max(reported[0]);
+        begun = begun.max(reported[1]);
+        gone = gone.max(reported[2]);
         if !dir.path().join("tidewire.json").exists() {
             continue;
         }

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::{
     ALL, HOUR, Model, fast, fill, read, sample, vibration_payload, vibration_topic,
@@ -213,12 +213,8 @@ fn listen(reader: &StoreReader) -> SeriesSummary {
 }
 
 /// Waits until a store has made what it has to in the background.
-fn until(what: &str, mut is: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is() {
-        assert!(start.elapsed() < Duration::from_secs(60), "{what} takes too long");
-        std::thread::sleep(Duration::from_millis(2));
-    }
+fn until(what: &str, done: impl FnMut() -> bool) {
+    tidewire_skip::until_within(Duration::from_secs(60), what, done);
 }
 
 #[test]

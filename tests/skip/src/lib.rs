@@ -1,12 +1,14 @@
-//! Test support for all crates: skipping a test that cannot run on this machine, free ports for servers, and polling.
+//! Test support for all crates: skipping a test that cannot run on this machine, free ports, polling and child processes.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/skip/allowed.txt` lists it.
 
 mod port;
+mod process;
 mod wait;
 
 pub use port::free_port;
+pub use process::{KillOnDrop, kill_after, test_command};
 pub use wait::{poll, until, until_within};
 
 const ALLOWED: &str = include_str!("../allowed.txt");
@@ -42,8 +44,6 @@ fn is_listed(list: &str, test: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
     #[test]
@@ -60,9 +60,8 @@ mod tests {
             return skip!("no {} here", "camera");
         }
         for (ci, passes) in [("", true), ("true", false)] {
-            let mut again = Command::new(std::env::current_exe().unwrap());
-            again.args(["--exact", TEST, "--nocapture"]).env("TIDEWIRE_TEST_SKIPS", "1");
-            let output = again.env("CI", ci).output().unwrap();
+            let mut again = test_command(TEST);
+            let output = again.env("TIDEWIRE_TEST_SKIPS", "1").env("CI", ci).output().unwrap();
             assert_eq!(output.status.success(), passes, "CI={ci}");
             assert!(String::from_utf8_lossy(&output.stderr).contains("no camera here"));
         }

@@ -2,11 +2,11 @@
 
 pub mod writing;
 
-use std::process::Child;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_bus::{Participant, RawTopic, Sample, Transports, testing};
 use tidewire_qos::Qos;
+pub use tidewire_skip::{KillOnDrop, test_command, until};
 
 /// Long enough for a loaded machine; nothing waits it out unless it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,24 +27,6 @@ pub fn pair_of(a: Transports, b: Transports) -> (Participant, Participant) {
 
 pub fn join(domain: u16, name: &str, transports: Transports) -> Participant {
     Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
-
-/// A child process that is killed when this is dropped.
-pub struct Other(pub Child);
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-pub fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 /// Waits long enough for samples in flight to arrive, before asserting that no more do.

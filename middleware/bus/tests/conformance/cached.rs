@@ -6,7 +6,7 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::{everything, wait};
+use crate::common::{everything, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::{Combination, W};
 
@@ -44,7 +44,7 @@ impl C {
         let reader = Self::new(c, name, requested).unwrap();
         let writer = c.writer(name, &everything()).unwrap();
         writer.meets(1);
-        wait("the writer", || each!(&reader, reader => reader.matched_writers()) == 1);
+        until("the writer", || each!(&reader, reader => reader.matched_writers()) == 1);
         (writer, reader)
     }
 
@@ -67,16 +67,16 @@ pub fn autopurge(c: &Combination<'_>) -> Found {
     writer.put(1, 1);
     if c.keyed {
         writer.put(2, 2);
-        wait("both instances", || reader.count(States::ANY) == 2);
+        until("both instances", || reader.count(States::ANY) == 2);
         writer.end(1, true).unwrap();
-        wait("the disposed one to go", || reader.count(States::ANY) == 1);
+        until("the disposed one to go", || reader.count(States::ANY) == 1);
     } else {
-        wait("the sample", || reader.count(States::ANY) == 1);
+        until("the sample", || reader.count(States::ANY) == 1);
     }
     std::thread::sleep(std::time::Duration::from_millis(300));
     assert_eq!(reader.count(States::ALIVE), 1, "what lives stays");
     drop(writer);
-    wait("the rest to go", || reader.count(States::ANY) == 0);
+    until("the rest to go", || reader.count(States::ANY) == 0);
     Found::kept()
 }
 
@@ -86,13 +86,13 @@ pub fn rejects(c: &Combination<'_>) -> Found {
     few.resource_limits.max_samples_per_instance = Some(2);
     let (writer, reader) = C::matched(c, "rejected", &few);
     (1..=3).for_each(|value| writer.put(1, value));
-    wait("the rejection", || {
+    until("the rejection", || {
         reader.count(States::ANY) == 2
             && each!(&reader, reader => reader.sample_rejected()).last_reason
                 == RejectedReason::BySamplesPerInstanceLimit
     });
     assert!(reader.take_one());
-    wait("the third", || reader.count(States::ANY) == 2);
+    until("the third", || reader.count(States::ANY) == 2);
     assert_eq!(each!(&reader, reader => reader.sample_rejected()).total, 1);
     Found::kept()
 }

@@ -8,7 +8,7 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Duration, Qos};
 
-use crate::common::{everything, settle, wait};
+use crate::common::{everything, settle, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::Combination;
 
@@ -35,7 +35,7 @@ pub fn best_effort(c: &Combination<'_>) -> Found {
     settle();
     let mut got = Vec::new();
     // Sockets may be full still of what others of this suite send.
-    wait("one after the burst", || {
+    until("one after the burst", || {
         writer.put(0, 5_001);
         got.extend(reader.drain().iter().map(|it| it.value));
         got.contains(&5_001)
@@ -233,7 +233,7 @@ pub fn shared(c: &Combination<'_>) -> Found {
     second.is_acknowledged();
     first.put(1, 3);
     let mut got = Vec::new();
-    wait("all three", || {
+    until("all three", || {
         got.extend(reader.drain().iter().map(|it| it.value));
         got.len() >= 3
     });

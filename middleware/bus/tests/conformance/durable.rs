@@ -6,7 +6,7 @@ use tidewire_bus::{DurabilityService, Participant, Sample};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
 
-use crate::common::{everything, settle, wait};
+use crate::common::{everything, settle, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::{Combination, Hosts};
 
@@ -49,13 +49,13 @@ fn outlives(c: &Combination<'_>, durability: Durability) -> Found {
     first.meets(2);
     (1..=6).for_each(|value| first.put((value % 3) as u8, value));
     let mut kept = Vec::new();
-    wait("the recorder", || {
+    until("the recorder", || {
         recorder.take_into(&mut kept, 100);
         kept.len() == 6
     });
     assert_eq!(early.up_to(6), [1, 2, 3, 4, 5, 6]);
     drop(first);
-    wait("the writer's end", || early.writers() == 0);
+    until("the writer's end", || early.writers() == 0);
 
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {

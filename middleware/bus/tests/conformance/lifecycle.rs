@@ -6,7 +6,7 @@ use tidewire_idl::InstanceState;
 use tidewire_qos::support::Support;
 use tidewire_qos::{Duration, Qos};
 
-use crate::common::{everything, wait};
+use crate::common::{everything, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::{Combination, Received, instance};
 
@@ -16,7 +16,7 @@ pub fn automatic(c: &Combination<'_>) -> Found {
     writer.put(1, 5);
     assert_eq!(reader.up_to(5), [5]);
     drop(writer);
-    wait("the writer's end", || reader.writers() == 0);
+    until("the writer's end", || reader.writers() == 0);
     Found::kept()
 }
 
@@ -51,7 +51,7 @@ pub fn deadline(c: &Combination<'_>) -> Found {
     }
     let mut got = Vec::new();
     if c.keyed {
-        wait("the other instance to be missed", || {
+        until("the other instance to be missed", || {
             put(1, 1);
             longest = longest.max(last.elapsed());
             last = Instant::now();
@@ -66,7 +66,7 @@ pub fn deadline(c: &Combination<'_>) -> Found {
         }
         writer.end(2, true).unwrap();
         writer.end(1, true).unwrap();
-        wait("both ends", || {
+        until("both ends", || {
             got.extend(reader.drain());
             got.iter().filter(|it| it.state != InstanceState::Alive).count() == 2
         });
@@ -78,9 +78,9 @@ pub fn deadline(c: &Combination<'_>) -> Found {
         let missed = (writer.missed().total, reader.missed().total);
         let in_time = longest.max(last.elapsed()) < Span::from_millis(period * 4 / 5);
         assert!(!in_time || missed == (0, 0), "{missed:?}");
-        wait("both to miss", || writer.missed().total > 1 && reader.missed().total > 1);
+        until("both to miss", || writer.missed().total > 1 && reader.missed().total > 1);
     }
-    wait("every sample, as waiting for the deadline loses nothing", || {
+    until("every sample, as waiting for the deadline loses nothing", || {
         got.extend(reader.drain());
         got.iter().filter(|it| it.state == InstanceState::Alive).count() == puts.get()
     });
@@ -97,7 +97,7 @@ pub fn autodispose(c: &Combination<'_>) -> Found {
         writer.end(1, dispose).unwrap();
         writer.put(2, 6);
         let mut got = Vec::new();
-        wait("the other instance", || {
+        until("the other instance", || {
             got.extend(reader.drain());
             got.last().is_some_and(|it: &Received| it.value == 6)
         });
@@ -132,7 +132,7 @@ pub fn no_autodispose(c: &Combination<'_>) -> Found {
         };
     }
     let mut got = Vec::new();
-    wait("the end", || {
+    until("the end", || {
         got.extend(reader.drain());
         !got.is_empty()
     });

@@ -7,7 +7,7 @@ use tidewire_idl::InstanceState;
 use tidewire_qos::policy::{LivelinessKind, Ownership, Policy};
 use tidewire_qos::{Duration, Liveliness, Qos};
 
-use crate::common::{everything, wait};
+use crate::common::{everything, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::{Combination, R, W};
 use crate::conformance::refusals::refused;
@@ -87,7 +87,7 @@ pub fn lease(c: &Combination<'_>) -> Found {
     // lease leaves.
     c.alone(|c| {
         let (writer, reader) = c.matched("automatic", &qos, &qos).unwrap();
-        wait("it to be seen alive", || counts(&reader) == (1, 0));
+        until("it to be seen alive", || counts(&reader) == (1, 0));
         let see = || (reader.liveliness().changes, writer.lost_liveliness().total);
         if let Some([first, end]) = keep_up(lease_of(c), || {}, see)
             && end.1 == 0
@@ -95,7 +95,7 @@ pub fn lease(c: &Combination<'_>) -> Found {
             assert_eq!(end, first, "a writer that has nothing to say");
         }
         drop(writer);
-        wait("the writer's end", || counts(&reader) == (0, 0));
+        until("the writer's end", || counts(&reader) == (0, 0));
     });
     Found::kept()
 }
@@ -126,14 +126,14 @@ pub fn manual_by_topic(c: &Combination<'_>) -> Found {
         assert_eq!(end, ((2, 0), first.1));
     }
     let before = (writer.lost_liveliness().total, reader.liveliness().changes);
-    wait("both sides to see it silent", || {
+    until("both sides to see it silent", || {
         weak.assert_liveliness();
         counts(&reader) == (1, 1) && writer.lost_liveliness().total > before.0
     });
     assert!(reader.liveliness().changes > before.1);
     let mut got = Vec::new();
     if c.typed && c.keyed {
-        wait("the end of the instance", || {
+        until("the end of the instance", || {
             weak.assert_liveliness();
             got.extend(reader.drain());
             got.last().is_some_and(|it| it.state == InstanceState::Unregistered)
@@ -146,13 +146,13 @@ pub fn manual_by_topic(c: &Combination<'_>) -> Found {
     }
     weak.put(1, 2);
     assert_eq!(reader.up_to(2), [2], "the weaker takes over");
-    wait("its return", || {
+    until("its return", || {
         weak.assert_liveliness();
         come_back(c, &writer);
         counts(&reader) == (2, 0)
     });
     if apart {
-        wait("the stronger to be heard, and the weaker no more", || {
+        until("the stronger to be heard, and the weaker no more", || {
             writer.put(1, 3);
             weak.put(1, 4);
             settle_briefly();
@@ -189,7 +189,7 @@ pub fn manual_by_participant(c: &Combination<'_>) -> Found {
         let (quiet, reader) = c.matched("manual", &qos, &qos).unwrap();
         let (loud, other) = c.matched("other", &qos, &qos).unwrap();
         let return_both = || {
-            wait("both to be alive", || {
+            until("both to be alive", || {
                 if !c.is_shm() {
                     come_back(c, &quiet);
                 }
@@ -208,8 +208,8 @@ pub fn manual_by_participant(c: &Combination<'_>) -> Found {
         };
         kept_up(&|| c.assert_liveliness());
         kept_up(&|| loud.put(0, 1));
-        wait("both to fall silent", || counts(&reader) == (0, 1) && counts(&other) == (0, 1));
-        wait("both to know", || {
+        until("both to fall silent", || counts(&reader) == (0, 1) && counts(&other) == (0, 1));
+        until("both to know", || {
             quiet.lost_liveliness().total > lost[0] && loud.lost_liveliness().total > lost[1]
         });
         return_both();

@@ -92,7 +92,7 @@ pub fn type_name(c: &Combination<'_>) -> Found {
     let reader = c.reader("types", &everything()).unwrap();
     let witness = c.foreign_reader("types");
     let foreign = c.foreign_writer("types");
-    crate::common::wait("the other type's reader", || {
+    crate::common::until("the other type's reader", || {
         foreign.write(&[0, 1, 0, 0, 1, 0, 0, 0], now_ns(), None).unwrap();
         witness.take().unwrap().is_some()
     });

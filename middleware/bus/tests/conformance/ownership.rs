@@ -4,7 +4,7 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::{History, Ownership};
 use tidewire_qos::support::Support;
 
-use crate::common::{everything, settle, wait};
+use crate::common::{everything, settle, until};
 use crate::conformance::cases::Found;
 use crate::conformance::harness::{Combination, R};
 
@@ -92,7 +92,7 @@ pub fn hand_over(c: &Combination<'_>) -> Found {
         assert_eq!(reader.up_to(4), [4]);
     }
     drop(strong);
-    wait("the end of the strong writer", || reader.writers() == 1);
+    until("the end of the strong writer", || reader.writers() == 1);
     weak.put(1, 5);
     assert_eq!(reader.up_to(5), [5]);
     Found::kept()

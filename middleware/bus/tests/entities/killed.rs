@@ -1,6 +1,6 @@
 //! A writer that is killed: this test runs its own binary again as that writer.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use tidewire_bus::{InstanceStateKind, Participant, States, StatusMask, Transports};
@@ -46,17 +46,14 @@ fn kill_its_writer(over: &str, transports: Transports) {
     let set = bus.wait_set();
     let ended = reader.read_condition(States::NOT_ALIVE);
     set.attach(&ended).unwrap();
-    let mut other = Other(
-        Command::new(std::env::current_exe().unwrap())
-            .args(["entities::killed::as_the_writer_to_be_killed", "--exact", "--nocapture"])
+    let mut other = KillOnDrop::spawn(
+        test_command("entities::killed::as_the_writer_to_be_killed")
             .env("TIDEWIRE_TEST_ENTITIES_DOMAIN", domain.to_string())
             .env("TIDEWIRE_TEST_ENTITIES_OVER", over)
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
+            .stdout(Stdio::null()),
     );
-    wait("its samples", || reader.read(9, States::ALIVE).unwrap().len() == 3);
-    wait("the match", || reader.subscription_matched().current == 1);
+    until("its samples", || reader.read(9, States::ALIVE).unwrap().len() == 3);
+    until("the match", || reader.subscription_matched().current == 1);
     other.0.kill().unwrap();
     other.0.wait().unwrap();
     let active = set.wait(LEASE);

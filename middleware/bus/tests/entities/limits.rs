@@ -12,7 +12,7 @@ use crate::entities::harness::*;
 
 fn all_of(reader: &R, last: u32) -> Vec<u32> {
     let mut got = Vec::new();
-    wait("the last sample", || {
+    until("the last sample", || {
         got.extend(values(&reader.take(States::ANY)));
         got.contains(&last)
     });
@@ -27,7 +27,7 @@ fn a_full_reliable_reader_rejects_and_loses_nothing() {
         let (writer, reader) = bench.matched("full", &everything(), &few);
         std::thread::scope(|scope| {
             scope.spawn(|| (1..=300).for_each(|value| writer.put(1, value)));
-            wait("a rejection", || {
+            until("a rejection", || {
                 !reader.read(States::ANY).is_empty() && reader.rejected().total > 0
             });
             assert_eq!(reader.read(States::ANY).len(), 20);
@@ -49,7 +49,7 @@ fn a_full_best_effort_reader_drops_what_comes() {
         few.resource_limits.max_samples = None;
         let (writer, reader) = bench.matched("drops", &everything(), &few);
         let mut value = 0;
-        wait("rejections", || {
+        until("rejections", || {
             value += 1;
             writer.put(1, value);
             reader.take_some(0);
@@ -58,7 +58,7 @@ fn a_full_best_effort_reader_drops_what_comes() {
         let kept = values(&reader.read(States::ANY));
         assert!(kept.len() == 3 && kept.is_sorted() && kept[2] < value - 2, "{kept:?} of {value}");
         assert_eq!(values(&reader.take(States::ANY)), kept);
-        wait("the next to be kept", || {
+        until("the next to be kept", || {
             writer.put(1, 1_000_000);
             values(&reader.take(States::ANY)).contains(&1_000_000)
         });
@@ -100,10 +100,10 @@ fn keep_last_applies_while_the_reader_is_idle() {
         };
         // As many as RustDDS caches of an unknown type before it has seen their size.
         put(1..=300);
-        wait("the first", || values(&reader.read(States::ANY)).contains(&300));
+        until("the first", || values(&reader.read(States::ANY)).contains(&300));
         // Far more than a queue on shared memory holds.
         put(301..=4_000);
-        wait("the last", || values(&reader.read(States::ANY)).contains(&4_000));
+        until("the last", || values(&reader.read(States::ANY)).contains(&4_000));
         let mut got = values(&reader.take(States::ANY));
         got.sort_unstable();
         let kept: &[u32] =
@@ -122,8 +122,8 @@ fn expired_samples_leave_the_cache() {
         // A slow machine may be late for the sample itself.
         std::thread::sleep(Span::from_millis(50));
         reader.read(States::ANY);
-        wait("its end", || reader.read(States::ANY).is_empty());
-        wait("the next", || {
+        until("its end", || reader.read(States::ANY).is_empty());
+        until("the next", || {
             writer.put(1, 2);
             reader.read(States::ANY).iter().any(|seen| seen.value == Some(2))
         });
@@ -147,7 +147,7 @@ fn ended_instances_are_purged() {
             writer.put(1, 1);
             writer.put(2, 2);
             writer.end(1, true).unwrap();
-            wait("the purge", || {
+            until("the purge", || {
                 reader.lookup(2).is_some()
                     && reader.lookup(1).is_some()
                     && reader.read_instance(bench.handle(1)).unwrap().is_empty()
@@ -156,10 +156,10 @@ fn ended_instances_are_purged() {
             assert_eq!(reader.lookup(1), Some(bench.handle(1)), "its writer may come back to it");
         } else {
             writer.put(0, 1);
-            wait("the sample", || values(&reader.read(States::ANY)) == [1]);
+            until("the sample", || values(&reader.read(States::ANY)) == [1]);
         }
         drop(writer);
-        wait("everything to go", || {
+        until("everything to go", || {
             reader.lookup(2).is_none() && reader.read(States::ANY).is_empty()
         });
         assert_eq!(reader.lookup(1), None);

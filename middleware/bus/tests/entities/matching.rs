@@ -43,7 +43,7 @@ fn a_match_counts_once() {
 
         let gone = writer.guid();
         drop(writer);
-        wait("its end", || reader.status_changes().contains(StatusMask::SUBSCRIPTION_MATCHED));
+        until("its end", || reader.status_changes().contains(StatusMask::SUBSCRIPTION_MATCHED));
         settle();
         let left = Matched { current: 0, current_change: -1, last: Some(gone), ..seen };
         assert_eq!(reader.subscription_matched(), left, "{transports:?}");
@@ -76,7 +76,7 @@ fn another_type_on_the_topic_is_no_match() {
         let other = tidewire_bus::RawTopic::new("types", "test::Other", false);
         let witness = b.raw_reader(&other, &everything()).unwrap();
         let writer = a.raw_writer(&other, &everything()).unwrap();
-        wait("the witness", || witness.subscription_matched().current == 1);
+        until("the witness", || witness.subscription_matched().current == 1);
         settle();
         assert_eq!(reader.subscription_matched(), Matched::default(), "{transports:?}");
         assert_eq!(writer.publication_matched().total, 1, "{transports:?}");
@@ -89,7 +89,7 @@ fn incompatible_qos_is_reported_once_by_policy() {
         let topic = raw("misfit", false);
         let reader = b.raw_reader(&topic, &Qos::event()).unwrap();
         let writer = a.raw_writer(&topic, &Qos::sensor_data()).unwrap();
-        wait("both sides' word", || {
+        until("both sides' word", || {
             reader.status_changes().contains(StatusMask::REQUESTED_INCOMPATIBLE_QOS)
                 && writer.status_changes().contains(StatusMask::OFFERED_INCOMPATIBLE_QOS)
         });
@@ -105,7 +105,7 @@ fn incompatible_qos_is_reported_once_by_policy() {
         assert_eq!(reader.subscription_matched(), Matched::default());
         assert_eq!(writer.publication_matched(), Matched::default());
         let _second = a.raw_writer(&topic, &Qos::reliable()).unwrap();
-        wait("the second", || reader.requested_incompatible_qos().total == 2);
+        until("the second", || reader.requested_incompatible_qos().total == 2);
         let found = reader.requested_incompatible_qos();
         assert_eq!(found.policies, [(Policy::Durability, 2), (Policy::Reliability, 1)]);
         assert_eq!(found.last_policy, Some(Policy::Durability));
@@ -143,7 +143,7 @@ fn missed_deadlines_are_a_status_of_both_sides() {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         reader.wait_for_writers(1, TIMEOUT).unwrap();
         writer.write_at(&temperature(1, 1), now_ns()).unwrap();
-        wait("both to miss", || {
+        until("both to miss", || {
             reader.status_changes().contains(StatusMask::REQUESTED_DEADLINE_MISSED)
                 && writer.status_changes().contains(StatusMask::OFFERED_DEADLINE_MISSED)
         });
@@ -151,6 +151,6 @@ fn missed_deadlines_are_a_status_of_both_sides() {
             (reader.requested_deadline_missed(), writer.offered_deadline_missed());
         assert!(requested.total_change > 0 && requested.total_change == requested.total);
         assert!(offered.total_change > 0 && offered.last == requested.last);
-        wait("another", || reader.requested_deadline_missed().total > requested.total);
+        until("another", || reader.requested_deadline_missed().total > requested.total);
     });
 }

@@ -13,7 +13,7 @@ use crate::common::*;
 use crate::entities::harness::*;
 
 fn until(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
-    wait(what, || enough(reader));
+    until(what, || enough(reader));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn the_last_writer_takes_the_instance_along() {
         second.put(1, 2);
         until(&reader, "both samples", |reader| values(&reader.read(States::ANY)).len() == 2);
         drop(first);
-        wait("the first writer's end", || reader_writers(&reader) == 1);
+        until("the first writer's end", || reader_writers(&reader) == 1);
         settle();
         assert!(reader.read(States::NOT_ALIVE).is_empty(), "the second writes it still");
         drop(second);
@@ -161,7 +161,7 @@ fn a_weaker_writer_writes_on(bench: &Bench, history: History) {
     settle();
     assert_eq!(values(&reader.read(States::ANY)), [1], "the weaker is not heard");
     drop(strong);
-    wait("the owner's end", || reader_writers(&reader) == 1);
+    until("the owner's end", || reader_writers(&reader) == 1);
     settle();
     assert!(reader.read(States::NOT_ALIVE).is_empty(), "the weaker one writes it still");
     weak.put(1, 3);
@@ -303,7 +303,7 @@ fn a_broken_sample_is_dropped_with_an_error() {
         writer.write(&good, 1, hash).unwrap();
         writer.write(&broken, 2, hash).unwrap();
         writer.write(&good, 3, hash).unwrap();
-        wait("all three", || reader.received() == 3);
+        until("all three", || reader.received() == 3);
         let error = reader.take(9, States::ANY).unwrap_err();
         assert!(matches!(error, ReadError::Decode { .. }), "{error}");
         let rest = reader.take(9, States::ANY).unwrap();

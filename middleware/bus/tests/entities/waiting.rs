@@ -42,7 +42,7 @@ fn data_and_matches_wake_waiters() {
         // Both at once.
         writer.write(&temperature(1, 6)).unwrap();
         drop(writer);
-        wait("both", || set.wait(TIMEOUT).len() == 2);
+        until("both", || set.wait(TIMEOUT).len() == 2);
         assert_eq!(set.wait(TIMEOUT), [Condition::from(&matched), Condition::from(&fresh)]);
     });
 }
@@ -57,7 +57,7 @@ fn the_last_sample_of_a_time_filter_wakes_waiters() {
         let writer = a.writer::<Temperature>("last", &everything()).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
         (1..=3).for_each(|value| writer.write(&temperature(1, value)).unwrap());
-        wait("the first", || reader.read(9, States::NOT_READ).unwrap().len() == 1);
+        until("the first", || reader.read(9, States::NOT_READ).unwrap().len() == 1);
         let (set, fresh) = (b.wait_set(), reader.read_condition(States::NOT_READ));
         set.attach(&fresh).unwrap();
         let (woken, heard) = std::sync::mpsc::channel();
@@ -79,7 +79,7 @@ fn queries_look_at_values_and_states() {
         let set = b.wait_set();
         set.attach(&hot).unwrap();
         (1..=40).for_each(|value| writer.write(&temperature(1, value)).unwrap());
-        wait("all", || {
+        until("all", || {
             reader.read(99, States::ANY.samples(Ss::NotRead)).is_ok() && reader.received() == 40
         });
         assert!(set.wait(Span::from_millis(20)).is_empty(), "none is hot");
@@ -135,7 +135,7 @@ fn rejections_losses_and_ends_wake_waiters() {
         let mut writer = Some(writer);
         asleep((&ended).into(), &mut || {
             writer = None;
-            wait("another thread to notice", || reader.subscription_matched().current == 0);
+            until("another thread to notice", || reader.subscription_matched().current == 0);
         });
     });
     let (a, b) = pair(SHM);
@@ -208,7 +208,7 @@ fn conditions_do_not_keep_their_entities() {
     writer.write(&temperature(1, 1)).unwrap();
     assert!(set.wait(TIMEOUT)[0] == any);
     drop(reader);
-    wait("the reader's end", || writer.matched_readers() == 0);
+    until("the reader's end", || writer.matched_readers() == 0);
     assert!(set.wait(Span::from_millis(5)).is_empty());
     assert!(matches!(set.attach(&any), Err(BusError::Gone)));
 }
@@ -230,7 +230,7 @@ fn available_data_is_a_status() {
         set.attach(&of_cached).unwrap();
         assert!(set.wait(Span::from_millis(5)).is_empty());
         writer.write(&temperature(1, 1)).unwrap();
-        wait("both", || set.wait(TIMEOUT).len() == 2);
+        until("both", || set.wait(TIMEOUT).len() == 2);
         assert_eq!(of_plain.changes(), StatusMask::DATA_AVAILABLE);
         assert!(cached.read(9, States::ANY.samples(Ss::Read)).unwrap().is_empty());
         assert!(

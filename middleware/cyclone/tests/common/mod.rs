@@ -16,6 +16,7 @@ use tidewire_transport::dds::{DdsSample, Sink};
 
 pub use crate::collect::{Collect, key};
 pub use crate::domain::domain;
+pub use tidewire_skip::until;
 
 impl Collect {
     pub fn len(&self) -> usize {
@@ -50,14 +51,6 @@ impl Sink for Slow {
         let _ = self.1.lock().recv();
     }
     fn flush(&self) {}
-}
-
-pub fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(30), "waited 30 s for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 pub fn payload(header: [u8; 2], body: &[u8]) -> Bytes {
@@ -102,26 +95,37 @@ pub fn python() -> Command {
     command
 }
 
-/// Writes a thousand samples, or until one is refused, and counts them.
-pub fn write_on(writer: &DdsWriter, payload: &Bytes, written: &AtomicUsize) {
-    for _ in 0..1000 {
-        if writer.write(payload.clone(), KeyHash::default(), 1).is_err() {
-            return;
-        }
-        written.fetch_add(1, Ordering::AcqRel);
-    }
-}
-
-/// Waits until the writer blocks, and returns how many samples it has written.
-pub fn until_blocked(written: &AtomicUsize) -> usize {
-    // Longer than a thread is likely to be preempted.
-    let (mut seen, mut since) = (0, Instant::now());
-    wait("the writer to block", || {
-        let now = written.load(Ordering::Acquire);
-        if now != seen {
-            (seen, since) = (now, Instant::now());
-        }
-        seen > 0 && since.elapsed() > Duration::from_secs(1)
+/// Blocks `writer` on its [`Slow`] reader, runs `check`, and asserts that the writer stayed blocked meanwhile.
+pub fn while_blocked(
+    writer: &DdsWriter,
+    inside: &Receiver<()>,
+    release: Sender<()>,
+    check: impl FnOnce(),
+) {
+    let payload = large(64 << 10);
+    let write = || writer.write(payload.clone(), KeyHash::default(), 1);
+    write().unwrap();
+    inside.recv_timeout(Duration::from_secs(30)).unwrap();
+    let written = AtomicUsize::new(0);
+    std::thread::scope(|scope| {
+        let writing = scope.spawn(|| {
+            for _ in (0..1000).take_while(|_| write().is_ok()) {
+                written.fetch_add(1, Ordering::AcqRel);
+            }
+        });
+        // Longer than a thread is likely to be preempted.
+        let (mut seen, mut since) = (0, Instant::now());
+        until("the writer to block", || {
+            let now = written.load(Ordering::Acquire);
+            if now != seen {
+                (seen, since) = (now, Instant::now());
+            }
+            seen > 0 && since.elapsed() > Duration::from_secs(1)
+        });
+        check();
+        let is_blocked = !writing.is_finished() && written.load(Ordering::Acquire) == seen;
+        assert!(is_blocked, "the writer is still blocked");
+        drop(release);
+        writing.join().unwrap();
     });
-    seen
 }

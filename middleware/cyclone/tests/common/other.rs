@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsReader, DdsWriter};
 use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Security};
+use tidewire_skip::test_command;
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsSample, Sink};
 
-use crate::common::{key, large, wait};
+use crate::common::{key, large, until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const FOLDER: &str = "TIDEWIRE_TEST_KEYS";
@@ -32,8 +33,7 @@ impl Other {
     /// With the credentials in `folder`. The test binary has a test `as_the_other_side` that calls
     /// [`run`].
     pub fn start(domain: u16, folder: &Path) -> Self {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["security::as_the_other_side", "--exact", "--nocapture"])
+        let mut child = test_command("security::as_the_other_side")
             .env(FOLDER, folder)
             .env(DOMAIN, domain.to_string())
             .stdin(Stdio::piped())
@@ -143,7 +143,7 @@ pub fn run() {
         let (Some(writer), Some(reader)) = (&*writer, &*reader) else { return };
         match words[..] {
             ["await"] => {
-                wait("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
+                until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
                 say(json!({ "event": "matched" }));
             }
             ["write", size] => {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::support::*;
 use rustix::process::{Pid, WaitOptions, waitpid};
 use tidewire_shm::{ShmDomain, ShmOptions};
+use tidewire_skip::test_command;
 
 /// A process of ours, killed when dropped.
 pub struct Process {
@@ -17,8 +18,8 @@ pub struct Process {
 impl Process {
     /// Starts `role` as participant `id` and waits until it says it is ready.
     pub fn start(place: &Place, role: &str, id: u8) -> Self {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "child::plays_its_role", "--nocapture", "--test-threads=1"])
+        let mut child = test_command("child::plays_its_role")
+            .arg("--test-threads=1")
             .env("TIDEWIRE_TEST_ROLE", role)
             .env("TIDEWIRE_TEST_ID", id.to_string())
             .env("TIDEWIRE_TEST_DOMAIN", place.domain.to_string())

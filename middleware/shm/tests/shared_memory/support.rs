@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 use tidewire_idl::Guid;
 use tidewire_qos::{Qos, Reliability};
 use tidewire_shm::{ShmDomain, ShmError, ShmOptions, ShmReader, ShmSample, ShmWriter};
+pub use tidewire_skip::until;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
 /// A root directory and a domain id of the test's own.
@@ -110,13 +111,4 @@ pub fn checked(sample: &ShmSample) -> u64 {
     let sequence = sample.meta().sequence;
     assert_eq!(&sample[..], payload(sequence, sample.len()));
     sequence
-}
-
-/// Waits for something that must come about; the limit only ends a broken test.
-pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(20), "waited in vain for: {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }

@@ -3,9 +3,8 @@
 //!
 //! The victim is this test binary itself, started again with a folder in its environment. `TIDEWIRE_KILLS=300` kills it more often.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
 use tidewire_query::rollup::{Builder, Spec};
+use tidewire_skip::{kill_after, test_command};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, Value, verify};
 
 const DIR: &str = "TIDEWIRE_ROLLUPS_VICTIM";
@@ -77,30 +77,16 @@ fn victim() {
 
 /// Runs the victim for a while; how many samples and rows it called acknowledged.
 fn kill(dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "killed::victim", "--nocapture", "--test-threads=1"])
-        .env(DIR, dir)
-        .env(START, format!("{} {}", from[0], from[1]))
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let killer = std::thread::spawn(move || {
-        std::thread::sleep(life);
-        // `Child::kill` is SIGKILL.
-        child.kill().unwrap();
-        child.wait().unwrap()
-    });
-    let mut said = from;
-    for line in lines.map_while(Result::ok) {
+    let mut victim = test_command("killed::victim");
+    victim.arg("--test-threads=1").env(DIR, dir).env(START, format!("{} {}", from[0], from[1]));
+    let mut reported = from;
+    for line in kill_after(&mut victim, life) {
         if let Some((_, counts)) = line.rsplit_once("acknowledged ") {
             let (samples, rows) = counts.split_once(' ').unwrap();
-            said = [samples.parse().unwrap(), rows.parse().unwrap()];
+            reported = [samples.parse().unwrap(), rows.parse().unwrap()];
         }
     }
-    let status = killer.join().unwrap();
-    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(9));
-    said
+    reported
 }
 
 /// How many numbers there are: each once, from the first one on. No rollup can compute this.
@@ -120,9 +106,9 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
     for round in 0..kills {
         chance =
             chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let said = kill(dir.path(), next, Duration::from_millis(50 + (chance >> 33) % 400));
+        let reported = kill(dir.path(), next, Duration::from_millis(50 + (chance >> 33) % 400));
         let Ok(engine) = Engine::open(dir.path()) else {
-            assert_eq!(said, [0, 0], "round {round}");
+            assert_eq!(reported, [0, 0], "round {round}");
             continue;
         };
         let tables =
@@ -137,7 +123,10 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
             )),
             false => 0,
         });
-        assert!(found[0] >= said[0] && found[1] >= said[1], "round {round}: {found:?} of {said:?}");
+        assert!(
+            found[0] >= reported[0] && found[1] >= reported[1],
+            "round {round}: {found:?} of {reported:?}"
+        );
         next = found;
     }
     assert!(next[0] > 500 && next[1] > 500, "the victim lived long enough: {next:?}");

@@ -40,7 +40,7 @@ fn write(store: &Store, from: i64, until: i64, add: f64) {
     store.wait(store.write(batch).unwrap()).unwrap();
 }
 
-fn wanted(every: u64) -> Spec {
+fn rollup_spec(every: u64) -> Spec {
     Spec { tables: "pu*".into(), every: Duration::from_secs(every), keep: None }
 }
 
@@ -49,14 +49,17 @@ fn query(engine: &Engine, sql: &str) -> Vec<Vec<Json>> {
     table.rows().collect()
 }
 
-/// Equal but for the order in which numbers were added.
-fn same(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
-    let equal = |(a, b): (&Json, &Json)| match (a.as_f64(), b.as_f64()) {
-        (Some(a), Some(b)) => (a - b).abs() <= 1e-9 * a.abs().max(1.0),
-        _ => a == b,
-    };
+/// Whether two results are equal, with `is_close` for their numbers.
+fn equal_by(one: &[Vec<Json>], other: &[Vec<Json>], is_close: fn(f64, f64) -> bool) -> bool {
+    let equal =
+        |(a, b): (&Json, &Json)| a.as_f64().zip(b.as_f64()).map_or(a == b, |(a, b)| is_close(a, b));
     one.len() == other.len()
         && one.iter().zip(other).all(|(a, b)| a.len() == b.len() && a.iter().zip(b).all(equal))
+}
+
+/// Equal but for the order in which numbers were added.
+fn same(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
+    equal_by(one, other, |a, b| (a - b).abs() <= 1e-9 * a.abs().max(1.0))
 }
 
 #[test]
@@ -84,7 +87,7 @@ fn results_equal_those_of_the_raw_rows() {
         sql.chain(influx).collect()
     };
     let plain = all(&engine);
-    let mut builder = Builder::new(store.clone(), vec![wanted(60), wanted(300)]);
+    let mut builder = Builder::new(store.clone(), vec![rollup_spec(60), rollup_spec(300)]);
     assert_eq!(builder.run_once().unwrap(), 2 * 120 + 2 * 24);
     assert_eq!(builder.run_once().unwrap(), 0);
     let explain = |sql: &str| {
@@ -137,12 +140,7 @@ fn results_equal_those_of_the_raw_rows() {
 
 /// Within one percent, the accuracy of percentiles from rollups.
 fn near(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
-    let near = |(a, b): (&Json, &Json)| match (a.as_f64(), b.as_f64()) {
-        (Some(a), Some(b)) => (a - b).abs() <= 0.010_001 * b.abs(),
-        _ => a == b,
-    };
-    one.len() == other.len()
-        && one.iter().zip(other).all(|(a, b)| a.len() == b.len() && a.iter().zip(b).all(near))
+    equal_by(one, other, |a, b| (a - b).abs() <= 0.010_001 * b.abs())
 }
 
 #[test]
@@ -152,7 +150,7 @@ fn percentiles_stay_exact_until_the_rows_go() {
     let begin = begin();
     write(&store, begin, begin + 120 * MINUTE, 0.0);
     let engine = Engine::open(dir.path()).unwrap();
-    let mut builder = Builder::new(store.clone(), vec![wanted(60)]);
+    let mut builder = Builder::new(store.clone(), vec![rollup_spec(60)]);
     builder.run_once().unwrap();
     // A late row changes them, too.
     write(&store, begin + 5 * MINUTE, begin + 6 * MINUTE, -700.0);
@@ -263,8 +261,8 @@ fn topics_have_rollups_of_each_instance() {
     let influx = r#"SELECT mean("motorCurrent"), min("accel.x") FROM "plant/pumps" GROUP BY time(2s), point fill(none)"#;
     let all = || (query(&engine, sql), engine.influxql(influx).unwrap().rows().collect::<Vec<_>>());
     let plain = all();
-    let wanted = Spec { tables: "plant/*".into(), ..wanted(1) };
-    let mut builder = Builder::new(store.clone(), vec![wanted]);
+    let rollup_spec = Spec { tables: "plant/*".into(), ..rollup_spec(1) };
+    let mut builder = Builder::new(store.clone(), vec![rollup_spec]);
     assert_eq!(builder.run_once().unwrap(), 2 * 4);
     let plan = format!("{:?}", query(&engine, &format!("EXPLAIN {sql}")));
     assert!(plan.contains("rollup_1s.plant/pumps"), "{plan}");
@@ -283,7 +281,7 @@ fn deleting_the_last_sample_of_a_block_hides_no_other_from_a_rollup() {
     let store = Arc::new(common::open(dir.path()));
     let topic = common::register(&store, "pumps", true);
     let mut builder =
-        Builder::new(store.clone(), vec![Spec { tables: "pumps".into(), ..wanted(1) }]);
+        Builder::new(store.clone(), vec![Spec { tables: "pumps".into(), ..rollup_spec(1) }]);
     common::record(&store, topic, &["east"], 0..1);
     assert_eq!(builder.run_once().unwrap(), 1);
     common::record(&store, topic, &["east"], 1000..1001);
@@ -304,7 +302,7 @@ fn a_table_has_its_own_fields_alone() {
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();
     write(&store, begin, begin + 2 * MINUTE, 0.0);
-    Builder::new(store, vec![wanted(60)]).run_once().unwrap();
+    Builder::new(store, vec![rollup_spec(60)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
     let fields = |from: &str| {
         let table = engine.influxql(&format!("SHOW FIELD KEYS{from}")).unwrap();
@@ -322,7 +320,7 @@ fn pumps() -> (tempfile::TempDir, Arc<Store>, Engine, i64) {
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();
     write(&store, begin, begin + 120 * MINUTE, 0.0);
-    Builder::new(store.clone(), vec![wanted(60), wanted(300)]).run_once().unwrap();
+    Builder::new(store.clone(), vec![rollup_spec(60), rollup_spec(300)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
     (dir, store, engine, begin)
 }

@@ -3,13 +3,14 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::{Ledger, Mock, Reply, Request, STORED, TEST_TIMEOUT, until};
 use tidewire_client::{Buffer, BufferError, BufferOptions, Client, ClientOptions, WhenFull};
+use tidewire_skip::test_command;
 
 fn line(number: usize) -> String {
     format!("pump,site=oslo turns={number}i")
@@ -138,8 +139,7 @@ fn a_killed_program_loses_nothing_and_doubles_nothing() {
     });
     let (dir, mut next) = (tempfile::tempdir().unwrap(), 0);
     for round in 0..8 {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["buffer::pushes_until_it_is_killed", "--exact", "--nocapture"])
+        let mut child = test_command("buffer::pushes_until_it_is_killed")
             .env("TIDEWIRE_TEST_BUFFER", dir.path())
             .env("TIDEWIRE_TEST_SERVER", format!("http://{}", server.address))
             .env("TIDEWIRE_TEST_BEGIN", next.to_string())

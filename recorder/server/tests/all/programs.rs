@@ -2,8 +2,7 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{TestServer, curl, program};
 
@@ -24,15 +23,8 @@ impl Drop for Running {
 }
 
 /// Waits for something that others do.
-fn until<T>(what: &str, mut get: impl FnMut() -> Option<T>) -> T {
-    let since = Instant::now();
-    loop {
-        if let Some(found) = get() {
-            return found;
-        }
-        assert!(since.elapsed() < Duration::from_secs(120), "never came: {what}");
-        sleep(Duration::from_millis(100));
-    }
+fn until<T>(what: &str, attempt: impl FnMut() -> Option<T>) -> T {
+    tidewire_skip::poll(Duration::from_secs(120), Duration::from_millis(100), what, attempt)
 }
 
 fn prometheus(program: &Path, dir: &Path, port: u16, config: &str) -> Running {

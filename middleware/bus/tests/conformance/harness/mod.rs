@@ -17,7 +17,7 @@ use tidewire_types::sensor::Temperature;
 pub use crate::conformance::writing::W;
 pub use reader::{R, instance};
 
-use crate::common::{DDS, SHM, everything, pair, settle, wait};
+use crate::common::{DDS, SHM, everything, pair, settle, until};
 use crate::conformance::cases::Case;
 
 /// Two participants of one domain.
@@ -123,7 +123,7 @@ impl<'hosts> Combination<'hosts> {
         let (topic, mut seen) = (self.topic(name), (None, None));
         let find = |host: &Participant| host.topics().into_iter().find(|t| t.name == topic);
         let theirs = |all: Vec<EndpointInfo>| all.into_iter().find(|e| !e.own).map(|e| e.qos);
-        wait("discovery of both", || {
+        until("discovery of both", || {
             seen.0 = find(&self.hosts.reading).and_then(|topic| theirs(topic.writers));
             seen.1 = find(&self.hosts.writing).and_then(|topic| theirs(topic.readers));
             seen.0.is_some() && seen.1.is_some()
@@ -186,7 +186,7 @@ impl<'hosts> Combination<'hosts> {
     pub fn fits(&self, name: &str, offered: &Qos, requested: &Qos) {
         let reader = self.reader(name, requested).unwrap();
         let writer = self.writer(name, offered).unwrap();
-        wait("a sample", || {
+        until("a sample", || {
             writer.put(0, 7);
             reader.next().is_some()
         });
@@ -197,7 +197,7 @@ impl<'hosts> Combination<'hosts> {
         let reader = self.reader(name, requested).unwrap();
         let witness = self.reader(name, offered).unwrap();
         let writer = self.writer(name, offered).unwrap();
-        wait("the witness", || {
+        until("the witness", || {
             writer.put(0, 7);
             witness.next().is_some()
         });

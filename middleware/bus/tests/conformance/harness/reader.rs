@@ -4,7 +4,7 @@ use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
 use super::Received;
-use crate::common::{TIMEOUT, wait};
+use crate::common::{TIMEOUT, until};
 use crate::conformance::writing::temperature;
 
 pub enum R {
@@ -66,7 +66,7 @@ impl R {
     /// Values of live samples up to `last`, waiting for it.
     pub fn up_to(&self, last: u32) -> Vec<u32> {
         let mut got: Vec<u32> = Vec::new();
-        wait("the last sample", || {
+        until("the last sample", || {
             let data = self.drain().into_iter().filter(|t| t.state == InstanceState::Alive);
             got.extend(data.map(|it| it.value));
             got.contains(&last)

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_cluster::{Cluster, ClusterOptions};
 use tidewire_query::rollup::{Builder, Spec};
@@ -20,12 +20,8 @@ pub struct Node {
     pub store: Arc<Store>,
 }
 
-pub fn until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !is_done() {
-        assert!(began.elapsed() < Duration::from_secs(90), "gave up waiting until {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+pub fn until(what: &str, done: impl FnMut() -> bool) {
+    tidewire_skip::until_within(Duration::from_secs(90), what, done);
 }
 
 impl Node {
