@@ -45,7 +45,7 @@ error: `P` already has a member `x`
 }
 
 #[test]
-fn a_missing_include_says_where_it_was_searched() {
+fn a_missing_include_lists_the_search_path() {
     let mut types = TypeRegistry::new();
     types.include_dir("/nowhere/idl");
     let error = types.add_str("here/a.idl", "#include \"geometry.idl\"\n").unwrap_err();

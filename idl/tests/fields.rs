@@ -179,7 +179,7 @@ fn members_an_older_writer_lacks_have_their_defaults() {
 }
 
 #[test]
-fn paths_that_lead_nowhere_say_where_and_why() {
+fn invalid_paths_are_reported_with_position_and_reason() {
     let types = types(
         "struct V { float x; float y; }; enum E { A };
          struct P { string name; V v; V list[3]; sequence<long, 2> s; double grid[2][3]; E e; };",

@@ -101,7 +101,7 @@ fn mutated_texts_are_read_or_refused() {
 }
 
 #[test]
-fn bottomless_texts_are_refused() {
+fn unbounded_nesting_is_refused() {
     let repeat = |open: &str, middle: &str, close: &str| {
         [&open.repeat(20_000), middle, &close.repeat(20_000)].concat()
     };

@@ -145,7 +145,7 @@ fn an_installation_is_a_folder_of_types() {
 }
 
 #[test]
-fn what_cannot_be_used_costs_itself() {
+fn an_unusable_file_does_not_affect_the_others() {
     let dir = folder(&[
         ("silo/msg/Fill.msg", "float64 at\n"),
         ("silo/msg/Route.msg", "# Lane by Lane\n\nroad_msgs/Lane[] lanes\n"),

@@ -208,20 +208,6 @@ fn columns_hold_what_decoding_finds() {
     assert!(compared > 10_000, "{compared}");
 }
 
-/// Refuses nothing, keeps nothing.
-struct Null;
-
-impl ColumnSink for Null {
-    fn null(&mut self, _: usize) {}
-    fn bool(&mut self, _: usize, _: bool) {}
-    fn i64(&mut self, _: usize, _: i64) {}
-    fn u64(&mut self, _: usize, _: u64) {}
-    fn f32(&mut self, _: usize, _: f32) {}
-    fn f64(&mut self, _: usize, _: f64) {}
-    fn text(&mut self, _: usize, _: &str) {}
-    fn bytes(&mut self, _: usize, _: &[u8]) {}
-}
-
 #[test]
 fn cut_and_mutated_payloads_never_panic() {
     let mut errors = 0;
@@ -257,7 +243,7 @@ fn cut_and_mutated_payloads_never_panic() {
                     assert!(!error.to_string().is_empty());
                 }
                 let _ = codec.decode_key(&input);
-                let _ = columns.read(&input, &mut Null);
+                let _ = columns.read(&input, &mut random::Discard);
                 if let Some(keys) = &keys {
                     let _ = keys.key_hash(&input);
                     let _ = keys.key_payload(&input);
@@ -277,7 +263,10 @@ fn hostile_descriptions_are_refused() {
         assert!(KeyReader::new(&descriptor).is_none());
         let columns = Columns::new(&descriptor);
         assert!(columns.columns().is_empty());
-        assert_eq!(columns.read(&[0, 1, 0, 0], &mut Null).unwrap_err().to_string(), error);
+        assert_eq!(
+            columns.read(&[0, 1, 0, 0], &mut random::Discard).unwrap_err().to_string(),
+            error
+        );
         error
     };
     let of = |ty: serde_json::Value| {

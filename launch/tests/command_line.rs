@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command, Stdio};
 
-use crate::common::{command, finish, text, tidewire};
+use crate::common::{command, exits_with, finish, text, tidewire};
 
 /// A pipe whose reader has gone.
 fn closed() -> Stdio {
@@ -46,7 +46,7 @@ fn wrong_usage_exits_with_2() {
 }
 
 #[test]
-fn failed_work_exits_with_1_and_says_what_to_do() {
+fn a_failure_exits_with_1_and_an_error_message() {
     let dir = tempfile::tempdir().unwrap();
     let nothing = dir.path().join("nothing").display().to_string();
     for args in [
@@ -134,13 +134,11 @@ fn bus_facing_commands_take_domain_types_and_qos() {
 }
 
 #[test]
-fn a_typo_in_a_launch_file_is_pointed_at() {
+fn a_typo_in_a_launch_file_is_reported_with_its_location() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("typo.yaml");
     std::fs::write(&file, "nodes:\n  pump1:\n    knid: pump\n").unwrap();
-    let out = tidewire(&["check", &file.display().to_string()]);
-    assert_eq!(out.status.code(), Some(1));
-    let error = text(&out.stderr);
+    let error = exits_with(1, &tidewire(&["check", &file.display().to_string()]));
     assert!(error.contains("typo.yaml:3:5") && error.contains("kind"), "{error}");
 }
 
@@ -150,9 +148,7 @@ fn a_wrong_parameter_inside_faults_is_named() {
     let file = dir.path().join("faults.yaml");
     std::fs::write(&file, "nodes:\n  p:\n    kind: pump\n    params: {faults: {kinds: [rust]}}\n")
         .unwrap();
-    let out = tidewire(&["check", &file.display().to_string()]);
-    let error = text(&out.stderr);
-    assert_eq!(out.status.code(), Some(1));
+    let error = exits_with(1, &tidewire(&["check", &file.display().to_string()]));
     assert!(
         error.contains("faults.yaml:") && error.contains("rust") && error.contains("bearing"),
         "{error}"
@@ -182,7 +178,7 @@ fn the_test_bed_is_read_from_the_folder_that_the_environment_names()
     let file = |given: &[&str]| -> Result<String, Box<dyn std::error::Error>> {
         let args = [&["graph", &path, "--json"][..], given].concat();
         let out = command(&args).env("TIDEWIRE_DATA", dir.path()).output()?;
-        assert_eq!(out.status.code(), Some(0), "{}", text(&out.stderr));
+        exits_with(0, &out);
         let graph: serde_json::Value = serde_json::from_slice(&out.stdout)?;
         let played = |node: &serde_json::Value| {
             Some(node.pointer("/command/builtin/params/file")?.as_str()?.to_owned())
@@ -224,7 +220,7 @@ fn vendor_settings_of_a_profile_are_reported_once() {
 }
 
 #[test]
-fn qos_check_answers_by_exit_code_and_json() {
+fn qos_check_reports_by_exit_code_and_json() {
     let same = tidewire(&["qos", "check", "Telemetry", "Telemetry", "--json"]);
     assert_eq!(same.status.code(), Some(0), "{}", text(&same.stderr));
     let other = tidewire(&["qos", "check", "Sensor", "Event", "--json"]);
@@ -255,8 +251,7 @@ fn an_error_in_an_included_file_is_reported_once() {
     for paths in [&["."][..], &["north.idl", "south.idl", "valve.idl"]] {
         let args = [&["idl", "check"][..], paths].concat();
         let out = command(&args).current_dir(dir.path()).output().unwrap();
-        let printed = text(&out.stderr);
-        assert_eq!(out.status.code(), Some(1), "{printed}");
+        let printed = exits_with(1, &out);
         assert_eq!(printed.matches("valve.idl:1:").count(), 1, "{printed}");
     }
 }
@@ -280,12 +275,11 @@ fn files_of_one_folder_of_types_include_those_of_another() {
 }
 
 #[test]
-fn an_unknown_topic_times_out_with_what_there_is() {
+fn an_unknown_topic_times_out_with_a_remedy() {
     let domain = tidewire_bus::testing::free_domain();
     let out =
         tidewire(&["topic", "echo", "nowhere", "--timeout", "1s", "--domain", &domain.to_string()]);
-    assert_eq!(out.status.code(), Some(1));
-    let error = text(&out.stderr);
+    let error = exits_with(1, &out);
     assert!(
         error.contains("no writer for topic `nowhere`") && error.contains("--domain"),
         "{error}"
@@ -306,9 +300,7 @@ fn a_wrong_value_is_reported_before_waiting_for_readers() {
     }
     assert!(publish("{\"celsius\": \"hot\"}").contains("VALUE:1:13: member `celsius`"));
     assert!(publish("{celsius: 1").contains("VALUE:1:"), "cut short");
-    let out = tidewire(&["topic", "pub", "t", "Temprature", "{}", "--once"]);
-    assert_eq!(out.status.code(), Some(1));
-    let error = text(&out.stderr);
+    let error = exits_with(1, &tidewire(&["topic", "pub", "t", "Temprature", "{}", "--once"]));
     assert!(error.contains("did you mean `tidewire::sensor::Temperature`?"), "{error}");
 }
 
@@ -316,7 +308,7 @@ fn a_wrong_value_is_reported_before_waiting_for_readers() {
 fn completion_knows_commands_and_options_in_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let out = tidewire(&["completion", shell]);
-        assert_eq!(out.status.code(), Some(0), "{}", text(&out.stderr));
+        exits_with(0, &out);
         let script = text(&out.stdout);
         for word in ["topic", "delay", "window", "completion"] {
             assert!(script.contains(word), "{shell} does not know {word}");

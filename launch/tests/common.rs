@@ -52,3 +52,11 @@ pub fn interrupt(child: Child) -> Output {
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     finish(child)
 }
+
+/// Asserts the exit code, and returns standard error.
+#[track_caller]
+pub fn exits_with(code: i32, output: &Output) -> String {
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{stderr}");
+    stderr
+}

@@ -9,14 +9,13 @@ use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 
-use crate::common::{finish, interrupt, start, tidewire, until};
+use crate::common::{exits_with, finish, interrupt, start, tidewire, until};
 
 const ROWS: &str = "time,level\n2026-02-03T04:05:06Z,7\n2026-02-03T04:05:07Z,8\n";
 
 /// The standard output of a command that must succeed.
 fn stdout_of(output: &Output) -> String {
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{errors}");
+    exits_with(0, output);
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 

@@ -3,6 +3,6 @@
 mod command_line;
 mod common;
 mod first_sample;
+mod maintenance;
 mod on_a_bus;
 mod up;
-mod upkeep;

@@ -11,7 +11,7 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::Ownership;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::{TIMEOUT, finish, interrupt, start, text, until};
+use crate::common::{TIMEOUT, exits_with, finish, interrupt, start, text, until};
 
 fn join(domain: u16, name: &str) -> Participant {
     Participant::builder().domain(domain).name(name).build().unwrap()
@@ -22,7 +22,7 @@ fn write(participant: &Participant, topic: &str) -> RawWriter {
     participant.raw_writer(&topic, &Qos::reliable()).unwrap()
 }
 
-fn say(args: &[&str], domain: u16) -> Output {
+fn run(args: &[&str], domain: u16) -> Output {
     finish(start(args, domain))
 }
 
@@ -40,12 +40,11 @@ fn a_list_that_is_watched_ends_with_its_reader() {
     out.read_line(&mut String::new()).unwrap();
     drop(out);
     let _second = write(&here, "second");
-    let output = finish(child);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    exits_with(0, &finish(child));
 }
 
 #[test]
-fn what_comes_late_is_waited_for() {
+fn commands_wait_for_late_topics_and_nodes() {
     for (args, name) in [
         (["topic", "info", "late", "--timeout", "40s"], "topic-info"),
         (["node", "info", "plant/late", "--timeout", "40s"], "node-info"),
@@ -75,10 +74,10 @@ fn several_participants_of_a_name_are_one_line_of_json_each() {
     let twins = [join(domain, "twin"), join(domain, "twin")];
     let _single = join(domain, "single");
     let _writer = write(&twins[0], "first");
-    let one = say(&["node", "info", "single", "--json"], domain).stdout;
+    let one = run(&["node", "info", "single", "--json"], domain).stdout;
     let one: Value = serde_json::from_slice(&one).unwrap();
     assert_eq!(one["node"], "single");
-    let two = text(&say(&["node", "info", "twin", "--json"], domain).stdout);
+    let two = text(&run(&["node", "info", "twin", "--json"], domain).stdout);
     let two: Vec<Value> =
         two.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
     assert_eq!(two.len(), 2);
@@ -99,7 +98,7 @@ fn names_of_others_cannot_drive_the_terminal() {
         &["why", wild, "--timeout", "1s"],
         &["topic", "echo", "no-such", "--timeout", "1s"],
     ] {
-        let output = say(args, domain);
+        let output = run(args, domain);
         let printed = [text(&output.stdout), text(&output.stderr)].concat();
         assert!(
             printed.contains("wild\\u{1b}[2J") && !printed.contains('\x1b'),
@@ -185,14 +184,12 @@ fn ros_names_are_written_too() {
     let words = ["topic", "pub", "--ros", "/chatter", "std_msgs/msg/String", "{data: hi}"];
     let child = start(&[&words[..], &["--once", "--timeout", "40s"]].concat(), domain);
     let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("it comes");
-    let output = finish(child);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    exits_with(0, &finish(child));
     assert!(sample.payload.ends_with(b"\x03\0\0\0hi\0"), "{:?}", sample.payload);
 }
 
 fn ends_well_when_interrupted(child: Child) {
-    let output = interrupt(child);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    exits_with(0, &interrupt(child));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::common::until;
+use crate::common::{command, until};
 use serde_json::Value;
 
 fn launch_file(dir: &Path, domain: u16) -> String {
@@ -20,8 +20,7 @@ fn launch_file(dir: &Path, domain: u16) -> String {
 }
 
 fn up(file: &str, out: &Path, more: &[&str]) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(["up", file, "--json", "-o", &out.display().to_string()])
+    command(&["up", file, "--json", "-o", &out.display().to_string()])
         .args(more)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -72,16 +71,16 @@ fn the_sample_counts_of_a_short_run_match() {
     );
     let topics = summary["topics"].as_array().unwrap();
     for name in ["vibration", "current", "temperature", "imu", "joint_states", "truth"] {
-        let book = topics
+        let counts = topics
             .iter()
             .find(|b| b["topic"] == name)
             .unwrap_or_else(|| panic!("no {name} in {summary}"));
-        let written = book["written"].as_u64().unwrap();
-        assert!(written > 0, "{book}");
+        let written = counts["written"].as_u64().unwrap();
+        assert!(written > 0, "{counts}");
         for count in ["received", "recorded", "queried"] {
-            assert_eq!(book[count].as_u64(), Some(written), "{book}");
+            assert_eq!(counts[count].as_u64(), Some(written), "{counts}");
         }
-        assert_eq!(book["site"], "plant");
+        assert_eq!(counts["site"], "plant");
     }
     assert!(summary["anomalies"]["injected"].as_u64().unwrap() >= 1);
     assert!(summary["bytes_per_sample"].as_f64().unwrap() > 0.0);
@@ -101,14 +100,11 @@ fn a_killed_recorder_restarts_and_the_gap_is_reported() {
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     let summary = summary(&output);
     assert!(printed.contains("recorder was down for"), "{printed}");
-    for book in summary["topics"].as_array().unwrap() {
-        assert_eq!(book["recorded"], book["queried"], "{book}");
-        assert!(book["recorded"].as_u64() > Some(0), "{book}");
+    for counts in summary["topics"].as_array().unwrap() {
+        assert_eq!(counts["recorded"], counts["queried"], "{counts}");
+        assert!(counts["recorded"].as_u64() > Some(0), "{counts}");
     }
-    let verify = Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(["verify", &out.join("plant").display().to_string()])
-        .output()
-        .unwrap();
+    let verify = command(&["verify", &out.join("plant").display().to_string()]).output().unwrap();
     assert_eq!(verify.status.code(), Some(0), "{}", String::from_utf8_lossy(&verify.stdout));
 }
 
@@ -139,10 +135,10 @@ fn an_anomaly_has_what_came_before_it_recorded() {
         topic.and_then(|topic| topic.first).unwrap_or_else(|| panic!("no {name} in {summary}"))
     };
     assert!(first("anomaly") > first("vibration"));
-    let book = summary["topics"].as_array().unwrap().iter().find(|b| b["topic"] == "vibration");
-    let book = book.unwrap();
+    let counts = summary["topics"].as_array().unwrap().iter().find(|b| b["topic"] == "vibration");
+    let counts = counts.unwrap();
     // The fault begins after 3 s: what was longer ago than 2 s is not there.
-    assert!(book["recorded"].as_u64() < book["received"].as_u64(), "{book}");
+    assert!(counts["recorded"].as_u64() < counts["received"].as_u64(), "{counts}");
 
     // A parameter that is wrong is reported with its place.
     std::fs::write(&file, text.replace("2s", "soon")).unwrap();

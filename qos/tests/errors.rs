@@ -122,7 +122,7 @@ fn attributes_and_text_are_not_ignored() {
 }
 
 #[test]
-fn things_said_twice() {
+fn duplicate_elements() {
     let text = in_profile(
         "<datawriter_qos><history><depth>1</depth><depth>2</depth></history><history/></datawriter_qos>
 <datawriter_qos/>

@@ -232,7 +232,7 @@ fn an_entity_may_inherit_from_a_profile_or_from_a_named_entity() {
 }
 
 #[test]
-fn what_is_said_of_the_topic_holds_for_its_endpoints_until_they_say_otherwise() {
+fn topic_qos_applies_to_endpoints_unless_they_override_it() {
     let profile = only(
         r#"
         <topic_qos topic_filter="pump*">
@@ -323,7 +323,7 @@ fn a_qos_is_stored_as_json_and_read_back() {
 }
 
 #[test]
-fn properties_of_a_base_stay_unless_said_anew() {
+fn properties_of_a_base_stay_unless_overridden() {
     let element = |name: &str, value: &str| {
         format!(
             "<element><name>{name}</name><value>{value}</value><propagate>false</propagate></element>"

@@ -128,7 +128,7 @@ fn one_warning_names_what_was_left_out_where_it_stands() {
     assert!(warning.ends_with(" more") && !warning.contains('\n'), "{warning}");
     let warning = profile(RTI, "Quay::Crane").warning().unwrap();
     assert!(warning.contains("<publication_name> (line 13)"), "{warning}");
-    // A file of policies alone has nothing to say, whatever its schema and comments are.
+    // A file of policies alone causes no warning, whatever its schema and comments are.
     let plain = r#"<dds xmlns="http://www.omg.org/spec/DDS-XML" version="1"><!-- x --><qos_library name="L">
         <qos_profile name="P" base_name="BuiltinQosLib::Generic.KeepLastReliable.Transient"/></qos_library></dds>"#;
     let plain = profile(plain, "P");
@@ -138,7 +138,7 @@ fn one_warning_names_what_was_left_out_where_it_stands() {
 }
 
 #[test]
-fn a_slip_in_a_policy_is_an_error_still() {
+fn a_typo_in_a_policy_is_still_an_error() {
     for (body, what) in [
         (
             "<reliability><knid>RELIABLE_RELIABILITY_QOS</knid></reliability>",
@@ -253,7 +253,7 @@ fn each_name_that_is_listed_leads_to_its_profile() {
 }
 
 #[test]
-fn a_slip_in_a_profile_of_fast_dds_is_an_error_in_its_own_words() {
+fn a_typo_in_a_fast_dds_profile_is_reported_in_its_terms() {
     let text = "<profiles><data_reader profile_name=\"r\"><qos><durability><kind>TRANSIENTLOCAL</kind></durability>\
                 <latencyBuget/></qos></data_reader><data_reader profile_name=\"r\"/><data_wrter/></profiles>";
     let error = Library::parse("v.xml", text).err().unwrap().to_string();

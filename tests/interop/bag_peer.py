@@ -105,7 +105,7 @@ def events(path: str) -> None:
 
 
 def many(path: str) -> None:
-    """Writes a file that takes a while to read, and some room."""
+    """Writes a file that is large enough to take a while to read."""
     noise = numpy.random.default_rng(5).bytes(20_000_000).hex()
     with open(path, "wb") as file:
         writer = McapWriter(file)

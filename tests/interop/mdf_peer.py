@@ -51,7 +51,7 @@ def write(folder):
 
 
 def unfinished():
-    """Records of two groups and the texts of one in a single block. Nobody wrote its length, or how many they are."""
+    """Records of two groups and the strings of one in a single block, without its length or their number."""
     out = bytearray(b"UnFinMF 4.11    logger  " + struct.pack("<4xH30xHH", 411, 0x25, 0) + bytes(104))
 
     def block(kind, links, data=b""):

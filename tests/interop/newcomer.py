@@ -1,4 +1,4 @@
-"""Goes the way of somebody who opens the demo's page for the first time; argument 1 is its address."""
+"""Acts as a user who opens the demo's dashboard for the first time; argument 1 is its address."""
 
 import asyncio
 import sys
@@ -22,7 +22,7 @@ async def main(port, page):
     await here.click("Ask why")
     await here.until("/plant.pump1/.test(document.querySelector('caption')?.parentElement.innerText ?? '')")
 
-    # Somebody else opens the link.
+    # Another user opens the link.
     other = await tab(port, "about:blank")
     await other.call("Page.navigate", url=shared)
     await other.until(f"/vibration .*Newest values: .*[0-9]/.test({CHARTS})")

@@ -91,7 +91,7 @@ def discovered(participant, topic_name):
             if endpoint.topic_name == topic_name and endpoint.type_id is not None:
                 return get_types_for_typeid(participant, endpoint.type_id, duration(seconds=10))[0]
         time.sleep(0.02)
-    say(event="error", what="nobody announces a type")
+    say(event="error", what="no participant announces a type")
     sys.exit(1)
 
 

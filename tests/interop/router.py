@@ -1,4 +1,4 @@
-"""A zenoh router as sites have it between them: listens where it is told, ends with its stdin.
+"""A zenoh router as sites have it between them: listens at the given endpoint, ends with its stdin.
 
   router.py tcp/127.0.0.1:PORT
 """

@@ -1,4 +1,4 @@
-"""Runs a program in a terminal, as somebody would who types and reads.
+"""Runs a program in a terminal, and types and reads like a user.
 
     terminal.py STEPS COMMAND…
 
@@ -15,7 +15,7 @@ import sys
 import termios
 import time
 
-PATIENCE = 60
+TIMEOUT = 60
 
 
 class Terminal:
@@ -40,7 +40,7 @@ class Terminal:
         return bool(text)
 
     def until(self, text, again):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         due = time.monotonic()
         while text not in self.new:
             if again and time.monotonic() >= due:
@@ -58,7 +58,7 @@ for text, typed in json.loads(sys.argv[1]):
     again = typed[0].encode() if isinstance(typed, list) else b""
     if not again:
         os.write(terminal.end, typed.encode())
-while terminal.read(PATIENCE):
+while terminal.read(TIMEOUT):
     pass
 sys.stdout.buffer.write(terminal.all)
 sys.stdout.flush()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 BUILT = Path(os.environ.get("TIDEWIRE_BUILT", Path.home() / ".cache/tidewire/target/demo"))
-PATIENCE = 30
+TIMEOUT = 30
 
 
 def command(words):
@@ -18,13 +18,13 @@ def command(words):
 
 
 def run(*words, code=0):
-    done = subprocess.run(command(words), capture_output=True, text=True, timeout=6 * PATIENCE, check=False)
+    done = subprocess.run(command(words), capture_output=True, text=True, timeout=6 * TIMEOUT, check=False)
     assert code in (None, done.returncode), f"{done.stdout}\n{done.stderr}"
     return done
 
 
 def until(done):
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while not (found := done()):
         assert time.monotonic() < end, "it never came to that"
         time.sleep(0.02)
@@ -42,12 +42,12 @@ class Program:
         threading.Thread(target=lambda: [self.lines.put(it.rstrip()) for it in self.process.stdout], daemon=True).start()
 
     def line(self):
-        return self.lines.get(timeout=PATIENCE)
+        return self.lines.get(timeout=TIMEOUT)
 
     def interrupt(self):
         """Its exit code after Ctrl-C."""
         self.process.send_signal(signal.SIGINT)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
     def end(self):
         try:

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 import tidewire
-from helpers import PATIENCE, ROOT, run, shared_files, until
+from helpers import ROOT, TIMEOUT, run, shared_files, until
 from tidewire.types.sensor import Temperature, Vibration
 from tidewire.types.sensor_msgs.msg import Image
 
@@ -25,13 +25,13 @@ def events(peer, kind, count):
 @pytest.mark.parametrize("name", ["Valve", "Machine", "Batch", "Gauge"])
 def test_a_type_that_only_a_cyclone_dds_program_knows_goes_both_ways(bus, start, domain, name):
     theirs = start(PEER, "pub", domain, "there", name, 12)
-    reader = bus.reader("there", reliable=True, timeout=PATIENCE)
+    reader = bus.reader("there", reliable=True, timeout=TIMEOUT)
     sent = events(theirs, "sent", 12)
-    samples = [reader.recv(PATIENCE).data for _ in sent]
+    samples = [reader.recv(TIMEOUT).data for _ in sent]
     assert type(samples[0]).__name__ == name
     listener = start(PEER, "sub", domain, "back", name, 12)
     writer = bus.writer("back", reader.type)
-    writer.wait_for_readers(1, PATIENCE)
+    writer.wait_for_readers(1, TIMEOUT)
     for sample in samples:
         writer.write(sample)
     # It takes them instance by instance.
@@ -41,18 +41,18 @@ def test_a_type_that_only_a_cyclone_dds_program_knows_goes_both_ways(bus, start,
 def test_a_cyclone_dds_program_reads_our_type_without_a_file(bus, start, domain):
     writer = bus.writer("ours", Vibration)
     listener = start(PEER, "read", domain, "ours", "-", 1)
-    writer.wait_for_readers(1, PATIENCE)
+    writer.wait_for_readers(1, TIMEOUT)
     writer.write({"point": "pump1", "x": 0.5})
     assert events(listener, "received", 1)[0]["value"] == {"point": "pump1", "x": 0.5, "y": 0, "z": 0}
 
 
-def test_rustdds_carries_samples_too_and_says_that_it_knows_no_types(start, domain):
+def test_rustdds_carries_samples_too_and_reports_that_it_knows_no_types(start, domain):
     start(PEER, "pub", domain, "valve", "Valve", 3)
     with tidewire.Participant(dds="rustdds") as bus:
         with pytest.raises(tidewire.TypesError, match="works::Valve.*tidewire.load"):
-            bus.reader("valve", timeout=PATIENCE)
+            bus.reader("valve", timeout=TIMEOUT)
         reader = bus.reader("valve", tidewire.load(ROOT / "tests/interop/works.idl").works.Valve, reliable=True)
-        assert [reader.recv(PATIENCE).data.opened for _ in range(3)] == [0, -1, -2]
+        assert [reader.recv(TIMEOUT).data.opened for _ in range(3)] == [0, -1, -2]
 
 
 def mapping_of(array):
@@ -68,13 +68,13 @@ def frame(number, size=1 << 20):
 def test_a_large_array_lies_in_shared_memory_until_its_last_view_is_gone(bus):
     reader, writer = bus.reader("camera", Image, reliable=True), bus.writer("camera", Image)
     writer.write(frame(1))
-    view = reader.recv(PATIENCE).data.data[1000:2000].reshape(10, 100)
+    view = reader.recv(TIMEOUT).data.data[1000:2000].reshape(10, 100)
     assert "/dev/shm/" in mapping_of(view) and reader.loans == 1
     with pytest.raises(ValueError, match="WRITEABLE"):
         view.flags.writeable = True
     for number in range(2, 200):
         writer.write(frame(number))
-        assert reader.recv(PATIENCE).data.data[-1] == number
+        assert reader.recv(TIMEOUT).data.data[-1] == number
     assert reader.loans == 1
     bus.close()
     gc.collect()
@@ -88,15 +88,15 @@ def test_a_list_of_large_samples_does_not_starve_their_writer(bus):
     kept = []
     for number in range(50):
         writer.write(frame(number, 5 << 20))
-        kept.append(reader.recv(PATIENCE).data)
+        kept.append(reader.recv(TIMEOUT).data)
     assert reader.loans == 8 and all((it.data == number).all() for number, it in enumerate(kept))
 
 
-def test_a_forgotten_reader_holds_nobody_up_and_counts_what_it_lost(bus):
+def test_a_forgotten_reader_blocks_no_writer_and_counts_what_it_lost(bus):
     reader, newest = bus.reader("heat", Temperature), bus.reader("heat", Temperature, depth=2)
     writer = bus.writer("heat", Temperature)
     writer.write(Temperature("oven", -1))
-    assert reader.recv(PATIENCE).data.celsius == -1
+    assert reader.recv(TIMEOUT).data.celsius == -1
     for number in range(5000):
         writer.write(Temperature("oven", number))
     assert [it.data.celsius for it in iter(reader.take, None)] == list(range(5000 - 1024, 5000))
@@ -112,10 +112,10 @@ def test_durable_filtered_and_disposed(bus):
     for point, celsius in [("a", 90), ("b", 10), ("a", 95), ("c", 99)]:
         writer.write(Temperature(point, celsius), time_ns=celsius)
     reader = bus.reader("heat", durable=True, where="celsius > 80")
-    assert sorted((it.point, it.time_ns) for it in (reader.recv(PATIENCE), reader.recv(PATIENCE))) == [("a", 95), ("c", 99)]
+    assert sorted((it.point, it.time_ns) for it in (reader.recv(TIMEOUT), reader.recv(TIMEOUT))) == [("a", 95), ("c", 99)]
     writer.dispose({"point": "a"})
     writer.write(Temperature("d", 81))
-    assert reader.recv(PATIENCE).point == "d"
+    assert reader.recv(TIMEOUT).point == "d"
 
 
 def test_async_readers_share_a_loop_lose_nothing_when_cancelled_and_end_when_closed(bus):
@@ -133,7 +133,7 @@ def test_async_readers_share_a_loop_lose_nothing_when_cancelled_and_end_when_clo
         await asyncio.to_thread(lambda: [writer.write(Temperature("oven", it)) for it in range(20_000)])
         await asyncio.to_thread(until, lambda: len(taken) == 20_000)
         reader.close()
-        await asyncio.wait_for(asyncio.gather(*tasks), PATIENCE)
+        await asyncio.wait_for(asyncio.gather(*tasks), TIMEOUT)
 
     asyncio.run(main())
     assert taken == list(range(20_000))
@@ -143,14 +143,14 @@ def test_other_threads_run_while_one_waits_and_closing_ends_the_wait(bus):
     reader, writer = bus.reader("heat", Temperature), bus.writer("heat", Temperature)
     with ThreadPoolExecutor() as threads:
         # This is one call: if it kept the lock, nothing would be written before its time is over.
-        waiting = threads.submit(reader.recv, PATIENCE)
+        waiting = threads.submit(reader.recv, TIMEOUT)
         time.sleep(0.3)
         writer.write(Temperature("oven", 7))
         assert waiting.result().data.celsius == 7
         waiting = threads.submit(list, reader)
         time.sleep(0.3)
         bus.close()
-        assert waiting.result(PATIENCE) == []
+        assert waiting.result(TIMEOUT) == []
     with pytest.raises(tidewire.Closed):
         writer.write(Temperature())
 
@@ -178,12 +178,12 @@ def test_ctrl_c_ends_every_wait_and_leaves_nothing_behind(start, domain, wait):
         "timer = threading.Timer(1, os.kill, [os.getpid(), signal.SIGINT])\n"
         f"try: timer.start(); {wait}\nexcept KeyboardInterrupt: print('interrupted')",
     )
-    assert program.line() == "interrupted" and program.process.wait(PATIENCE) == 0
+    assert program.line() == "interrupted" and program.process.wait(TIMEOUT) == 0
     assert shared_files(domain) <= before
 
 
 def test_a_child_of_fork_leaves_what_its_parent_has_alone():
-    said = run(
+    output = run(
         "-c",
         "import os, sys, tidewire\n"
         "bus = tidewire.Participant()\n"
@@ -193,10 +193,10 @@ def test_a_child_of_fork_leaves_what_its_parent_has_alone():
         "    except tidewire.Error as error: sys.exit(print(error))\n"
         "os.wait(); writer.write({'celsius': 5}); print(reader.recv(30).data.celsius)",
     )
-    assert "make one in each process\n5.0" in said.stdout
+    assert "make one in each process\n5.0" in output.stdout
 
 
-def test_what_does_not_come_says_why(bus):
+def test_a_timeout_names_its_cause(bus):
     writer = bus.writer("temperature", Temperature, reliable=False)
     with pytest.raises(tidewire.Timeout, match="no participant writes `temprature`.*did you mean `temperature`"):
         bus.reader("temprature", timeout=0.1)
@@ -212,7 +212,7 @@ def test_what_does_not_come_says_why(bus):
         tidewire.Participant(300)
 
 
-def test_samples_of_another_layout_are_counted_and_told_once():
+def test_samples_of_another_layout_are_counted_and_reported_once():
     old, new = (tidewire.parse(f"struct Pump {{ {it} }};").Pump for it in ("string name;", "string name; double speed;"))
     with tidewire.Participant(dds="rustdds") as bus:
         reader, wrong, right = bus.reader("pump", new), bus.writer("pump", old), bus.writer("pump", new)
@@ -221,19 +221,19 @@ def test_samples_of_another_layout_are_counted_and_told_once():
         with pytest.warns(tidewire.Note, match="is no Pump as it is known here") as notes:
             assert reader.take() is None
         right.write(new("c", 1))
-        assert (reader.recv(PATIENCE).data.name, reader.undecodable, len(notes)) == ("c", 2, 1)
+        assert (reader.recv(TIMEOUT).data.name, reader.undecodable, len(notes)) == ("c", 2, 1)
 
 
 def test_a_program_that_closes_nothing_ends_quietly_and_leaves_nothing_behind(domain):
     before = shared_files(domain)
-    said = run(
+    output = run(
         "-c",
         "import threading, tidewire\n"
         "bus = tidewire.Participant()\n"
         "threading.Thread(target=list, args=[bus.reader('a', 'sensor.Imu')], daemon=True).start()\n"
         "bus.own = bus.writer('a', 'sensor.Imu'), tidewire.record('run')",
     )
-    assert said.stderr == "" and shared_files(domain) <= before
+    assert output.stderr == "" and shared_files(domain) <= before
     run("tidewire", "verify", "run")
 
 

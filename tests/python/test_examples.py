@@ -16,7 +16,7 @@ from cyclonedds.sub import DataReader
 from cyclonedds.topic import Topic
 
 import tidewire
-from helpers import BUILT, PATIENCE, ROOT, run, until
+from helpers import BUILT, ROOT, TIMEOUT, run, until
 from tidewire.types.event import Anomaly
 
 EXAMPLES = ROOT / "examples"
@@ -62,20 +62,20 @@ def test_publish_reaches_cyclone_dds(example, theirs, start):
     assert got[:5] == [Temperature("oven", got[0].celsius + it) for it in range(5)]
 
 
-def test_subscribe_hears_cyclone_dds_and_ends_on_ctrl_c(example, theirs, start):
+def test_subscribe_receives_from_cyclone_dds_and_ends_on_ctrl_c(example, theirs, start):
     writer, program = theirs(DataWriter, "temperature", Temperature), start(example("subscribe"))
     until(lambda: writer.write(Temperature("kiln", 900.25)) or not program.lines.empty())
     assert program.line() == "kiln 900.2" and program.interrupt() == 0
 
 
-def test_the_neighbour_answers_under_the_names_of_ros_2(example, theirs, start):
+def test_the_neighbour_replies_under_the_names_of_ros_2(example, theirs, start):
     writer, reader = theirs(DataWriter, "rt/chatter", String), theirs(DataReader, "rt/echo", String)
     program = start(example("neighbour"))
     assert until(lambda: writer.write(String("hello")) or taken(reader, String))[0] == String("HELLO")
     assert program.interrupt() == 0
 
 
-def test_what_is_recorded_is_asked(example):
+def test_the_recording_is_queried(example):
     assert run(example("record"), "run").stdout == "1000 temperatures are recorded\n"
     assert run(example("query"), "run").stdout == "".join(f"oven{it}: 210.0 at most, in 500 samples\n" for it in range(2))
 
@@ -83,7 +83,7 @@ def test_what_is_recorded_is_asked(example):
 def test_the_detector_in_rust_finds_a_hot_oven(bus, start):
     start(BUILT / "examples/detect", 22.5)
     start(EXAMPLES / "publish/publish.py", 600)
-    found = bus.reader("anomaly", Anomaly, durable=True).recv(PATIENCE).data
+    found = bus.reader("anomaly", Anomaly, durable=True).recv(TIMEOUT).data
     assert (found.point, found.model) == ("oven", "too_hot") and found.score > 0
 
 
@@ -94,7 +94,7 @@ def test_the_examples_run_beside_the_demo_of_the_wheel(start, monkeypatch):
     assert run(EXAMPLES / "publish/publish.py", 5).stdout == "5 samples written, 0 of them without a reader\n"
     until(lambda: "oven: 24.0 at most, in 5 samples" in run(EXAMPLES / "query/query.py", "demo/plant", code=None).stdout)
     with tidewire.Participant(43) as exchange:
-        assert exchange.reader("quotes", timeout=PATIENCE).recv(PATIENCE).data.ask > 0
+        assert exchange.reader("quotes", timeout=TIMEOUT).recv(TIMEOUT).data.ask > 0
     demo.interrupt()
     assert len(json.loads(demo.line())["topics"]) > 5
 
@@ -107,9 +107,9 @@ def test_the_notebook_runs_and_shows_a_bar():
             shown.append(message["content"].get("data", {}).get("text/html", ""))
             return super().process_message(message, *rest)
 
-    notebook = Client(nbformat.read(EXAMPLES / "notebook/pump.ipynb", 4), timeout=2 * PATIENCE).execute()
-    said = "".join(it.get("text", "") for cell in notebook.cells for it in cell.get("outputs", []))
-    assert re.fullmatch(r"the shaft turns 2\d times a second\n", said) and any("<progress" in it for it in shown)
+    notebook = Client(nbformat.read(EXAMPLES / "notebook/pump.ipynb", 4), timeout=2 * TIMEOUT).execute()
+    output = "".join(it.get("text", "") for cell in notebook.cells for it in cell.get("outputs", []))
+    assert re.fullmatch(r"the shaft turns 2\d times a second\n", output) and any("<progress" in it for it in shown)
 
 
 def test_the_code_in_the_manual_runs():

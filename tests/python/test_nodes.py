@@ -38,7 +38,7 @@ def test_the_command_has_its_exit_codes_and_no_benchmarks_but_one():
 
 
 @pytest.mark.parametrize("launcher", ["tidewire", BUILT / "tidewire"], ids=["wheel", "binary"])
-def test_the_example_detects_and_enriches_and_the_books_balance(domain, launcher):
+def test_the_example_detects_and_enriches_and_sample_counts_match(domain, launcher):
     shutil.copytree(ROOT / "examples/detect", "example")
     # Whatever pauses this machine makes, no sample is lost and no anomaly is cut in two.
     file = Path("example/detect.yaml")
@@ -78,7 +78,7 @@ def test_scores_become_events_and_an_exception_costs_one_sample(bus, start, doma
 
 
 @pytest.mark.parametrize(
-    ("params", "told"),
+    ("params", "message"),
     [
         ({"function": "scor"}, "did you mean `score`"),
         ({"file": "gone.py"}, "gone.py"),
@@ -88,13 +88,13 @@ def test_scores_become_events_and_an_exception_costs_one_sample(bus, start, doma
         ({"topics": []}, "has to name one"),
     ],
 )
-def test_a_wrong_node_says_what_to_change(domain, params, told):
+def test_an_invalid_node_names_the_remedy(domain, params, message):
     plant(domain, params)
-    said = run("tidewire", "up", "plant.yaml", "--for", "20s", "-o", "out", code=1)
-    assert told in said.stderr + said.stdout
+    output = run("tidewire", "up", "plant.yaml", "--for", "20s", "-o", "out", code=1)
+    assert message in output.stderr + output.stdout
 
 
-def test_a_function_that_gives_two_types_is_told_so(start, domain):
+def test_a_function_that_returns_two_types_is_reported(start, domain):
     plant(domain, {"file": "both.py", "topics": "temperature", "output": "both"})
     start(ROOT / "examples/publish/publish.py", 600)
     start("tidewire", "up", "plant.yaml", "--for", "0", "-o", "out")
@@ -104,5 +104,5 @@ def test_a_function_that_gives_two_types_is_told_so(start, domain):
 
 def test_check_names_a_file_that_is_not_there(domain):
     plant(domain, {"file": "gone.py"})
-    said = run("tidewire", "check", "plant.yaml", code=1)
-    assert "there is no file gone.py" in said.stdout + said.stderr
+    output = run("tidewire", "check", "plant.yaml", code=1)
+    assert "there is no file gone.py" in output.stdout + output.stderr

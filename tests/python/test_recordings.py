@@ -29,7 +29,7 @@ def recording(bus):
     return tidewire.open("run")
 
 
-def test_an_answer_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recording):
+def test_a_result_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recording):
     before = pa.total_allocated_bytes()
     answer = recording.sql('SELECT time, point, celsius FROM "plant/""heat"""')
     assert answer.num_rows == 1000 and pa.total_allocated_bytes() - before < 4000
@@ -40,7 +40,7 @@ def test_an_answer_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recordin
         recording.topics()
 
 
-def test_a_long_condition_is_answered_and_a_deep_one_refused(recording):
+def test_a_long_condition_works_and_a_deep_one_is_refused(recording):
     select = 'SELECT celsius FROM "plant/""heat""" WHERE '
     assert recording.sql(select + " OR ".join(f"celsius - {n} = 0" for n in range(500, 2500))).num_rows == 500
     with pytest.raises(tidewire.Error, match="operators above each other"):
@@ -68,13 +68,13 @@ def test_topics_are_tables_in_order_and_cut_by_time(recording):
     assert recording.table(name, end=EPOCH).schema == recording[name].schema
 
 
-def test_a_long_answer_comes_in_pieces(recording):
+def test_a_long_result_comes_in_batches(recording):
     pieces = recording.batches("SELECT value FROM range(1000000000000)")
     assert next(pieces)["value"][0].as_py() == 0
     pieces.close()
 
 
-def test_mistakes_say_what_to_do(recording):
+def test_errors_name_the_remedy(recording):
     with pytest.raises(tidewire.QueryError, match="did you mean.*heat"):
         recording['plant/"hea"']
     with pytest.raises(tidewire.QueryError, match="syntax error"):
@@ -118,13 +118,13 @@ def test_a_file_of_mcap_s_own_writer_is_read():
         assert frame.volts.tolist() == [it / 2 for it in range(100)] and set(frame.name) == {"main"}
 
 
-def test_rows_of_a_file_that_are_left_out_are_told():
+def test_rows_of_a_file_that_are_left_out_are_reported():
     Path("tank.csv").write_text("time,level\n" + "".join(f"2027-01-15 08:00:{it:02}Z,{it}\n" for it in range(50)) + "soon,7\n")
     with pytest.warns(tidewire.Note, match="(?s)tank.csv.*52"):
         assert tidewire.read("tank.csv")["tank"].num_rows == 50
 
 
-def test_recorded_samples_that_are_not_of_their_type_are_told():
+def test_recorded_samples_that_are_not_of_their_type_are_reported():
     Path("pump.idl").write_text("struct Pump { string name; double speed; };")
     older = tidewire.parse("struct Pump { string name; };").Pump
     with tidewire.record("run", types="pump.idl"), tidewire.Participant(dds="rustdds") as bus:

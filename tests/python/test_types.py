@@ -82,7 +82,7 @@ def test_messages_of_ros_2_use_the_shipped_ones():
 
 
 @pytest.mark.parametrize(
-    ("members", "told"),
+    ("members", "message"),
     [
         ({"name": "far too long"}, "name"),
         ({"name": 5}, "Pump.name: it takes a str, not int"),
@@ -99,12 +99,12 @@ def test_messages_of_ros_2_use_the_shipped_ones():
         ({"reading": {"speed": 1, "reason": "x"}}, "a union has one member"),
     ],
 )
-def test_a_member_that_does_not_fit_is_named(members, told):
-    with pytest.raises(tidewire.SampleError, match=told):
+def test_a_member_that_does_not_fit_is_named(members, message):
+    with pytest.raises(tidewire.SampleError, match=message):
         tidewire.encode(tidewire.parse(PLANT).plant.Pump(**members))
 
 
-def test_mistakes_say_what_to_do():
+def test_errors_name_the_remedy():
     with pytest.raises(tidewire.TypesError, match=r"(?s)text.idl:1:15.*did you mean `float`"):
         tidewire.parse("struct Pump { flot speed; };")
     with pytest.raises(tidewire.TypesError, match="nowhere.idl"):
@@ -119,7 +119,7 @@ def test_mistakes_say_what_to_do():
             tidewire.decode(Imu, whole[:length])
 
 
-def test_stubs_tell_a_type_checker_the_members():
+def test_stubs_give_a_type_checker_the_members():
     Path("plant.idl").write_text(PLANT + "struct Top { plant::Pump plant; std_msgs::msg::dds_::Header_ header; };")
     run("-m", "tidewire.stubs", "plant.idl", "-o", "mine")
     Path("plant.idl").unlink()
@@ -131,8 +131,8 @@ def test_stubs_tell_a_type_checker_the_members():
         "    for sample in bus.reader('pump', Pump):\n        sample.data.limt\n"
     )
     assert run("use.py").stdout == "3.5\n"
-    said = run("-m", "mypy", "--strict", "use.py", code=1).stdout
-    assert 'use.py:8: error: "Pump" has no attribute "limt"' in said and "Found 1 error" in said, said
+    output = run("-m", "mypy", "--strict", "use.py", code=1).stdout
+    assert 'use.py:8: error: "Pump" has no attribute "limt"' in output and "Found 1 error" in output, output
     assert "but the shipped ones" in run("-m", "tidewire.stubs", "-o", "mine", code=1).stderr
 
 

@@ -39,6 +39,13 @@ pub fn query(dir: &Path, sql: &str) -> Value {
     cli(&["query", "-d", text(dir), "--json", sql]).succeeds().json()
 }
 
+/// Runs a system tool, without a timeout, and panics if it fails.
+pub(crate) fn run(command: &mut Command) {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{command:?}: {}\n{out}{err}", output.status);
+}
+
 impl CommandOutput {
     /// Runs any command until it ends.
     ///

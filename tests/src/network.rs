@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
+use crate::command::run;
 use crate::{Child, TIMEOUT, interop};
 
 /// A network namespace that stands in for another host. It is removed on drop, or when the test process is killed.
@@ -125,11 +126,6 @@ impl Namespace {
             std::thread::sleep(Duration::from_millis(20));
         }
     }
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
 /// Link impairments: loss, delay and reordering.

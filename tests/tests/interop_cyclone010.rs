@@ -4,6 +4,8 @@
 use tidewire_tests::interop::Vendor::Cyclone010;
 use tidewire_tests::interop::{self, Load};
 
+tidewire_tests::common_interop_tests!(Cyclone010);
+
 #[test]
 fn keyed_samples_go_both_ways() {
     interop::both_ways(Cyclone010, "Valve", Load::small(200));
@@ -24,21 +26,6 @@ fn large_samples_go_both_ways() {
 #[test]
 fn large_keyed_samples_go_both_ways() {
     interop::both_ways(Cyclone010, "View", Load::large(6, 4 << 20));
-}
-
-#[test]
-fn samples_around_the_size_of_a_datagram_go_both_ways() {
-    interop::both_ways(Cyclone010, "View", Load::large(20, 65_000));
-}
-
-#[test]
-fn late_joiners_get_history_of_a_topic_without_key() {
-    interop::late_joiners_get_history(Cyclone010, "Tick");
-}
-
-#[test]
-fn late_joiners_get_history_of_each_instance() {
-    interop::late_joiners_get_history(Cyclone010, "Valve");
 }
 
 #[test]
@@ -70,20 +57,4 @@ fn mutable_types_change_on_either_side() {
 #[test]
 fn the_tools_list_and_echo_their_topics() {
     interop::the_tools_list_and_echo_their_topics(Cyclone010, "Cyclone DDS");
-}
-
-#[test]
-fn unknown_types_are_recorded_and_replayed() {
-    interop::unknown_types_are_recorded_and_replayed(Cyclone010, "Valve");
-    interop::unknown_types_are_recorded_and_replayed(Cyclone010, "Tick");
-}
-
-#[test]
-fn a_ros_talker_is_understood() {
-    interop::a_ros_talker_is_understood(Cyclone010);
-}
-
-#[test]
-fn a_ros_listener_receives_our_samples() {
-    interop::a_ros_listener_receives_our_samples(Cyclone010);
 }

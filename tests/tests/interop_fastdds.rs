@@ -4,6 +4,8 @@
 use tidewire_tests::interop::Vendor::FastDds;
 use tidewire_tests::interop::{self, Load};
 
+tidewire_tests::common_interop_tests!(FastDds);
+
 #[test]
 fn keyed_samples_go_both_ways() {
     interop::both_ways(FastDds, "Valve", Load::small(200));
@@ -26,21 +28,6 @@ fn large_keyed_samples_go_both_ways() {
 }
 
 #[test]
-fn samples_around_the_size_of_a_datagram_go_both_ways() {
-    interop::both_ways(FastDds, "View", Load::large(20, 65_000));
-}
-
-#[test]
-fn late_joiners_get_history_of_a_topic_without_key() {
-    interop::late_joiners_get_history(FastDds, "Tick");
-}
-
-#[test]
-fn late_joiners_get_history_of_each_instance() {
-    interop::late_joiners_get_history(FastDds, "Valve");
-}
-
-#[test]
 fn disposes_go_both_ways() {
     // Fast DDS 2.9 wants a key hash with a dispose, which RustDDS does not send.
     interop::disposes_of_the_last_instance_go_both_ways(FastDds, "Valve");
@@ -60,20 +47,4 @@ fn types_may_have_grown_on_our_side() {
 #[test]
 fn the_tools_list_and_echo_their_topics() {
     interop::the_tools_list_and_echo_their_topics(FastDds, "Fast DDS");
-}
-
-#[test]
-fn unknown_types_are_recorded_and_replayed() {
-    interop::unknown_types_are_recorded_and_replayed(FastDds, "Valve");
-    interop::unknown_types_are_recorded_and_replayed(FastDds, "Tick");
-}
-
-#[test]
-fn a_ros_talker_is_understood() {
-    interop::a_ros_talker_is_understood(FastDds);
-}
-
-#[test]
-fn a_ros_listener_receives_our_samples() {
-    interop::a_ros_listener_receives_our_samples(FastDds);
 }

@@ -192,7 +192,7 @@ fn the_only_replica_of_a_volume_survives_installing_a_snapshot() {
     cluster.check(&rows, "one has it");
     cluster.nodes[replica].kill();
     let other = (replica + 1) % 4;
-    // After this change, only files that are fetched anew are valid.
+    // After this change, only files that are fetched again are valid.
     until("a quorum commits the delete", || {
         cluster.nodes[other].endpoint().influxql("DELETE FROM other").is_ok()
     });

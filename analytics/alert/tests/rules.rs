@@ -48,13 +48,13 @@ send:
 "#;
 
 #[test]
-fn every_key_has_its_place() {
+fn every_key_has_its_location() {
     let rules = Rules::parse("r.yaml", EXAMPLE).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(rules.names().collect::<Vec<_>>(), ["pump-hot", "pump-silent", "anything-odd"]);
 }
 
 #[test]
-fn a_condition_is_pointed_at_where_it_is_wrong() {
+fn an_invalid_condition_is_reported_with_its_location() {
     let text = "alerts:\n  hot:\n    query: SELECT 1 AS n\n    when: n > 2 ANT n < 5\n";
     let error = Rules::parse("r.yaml", text).unwrap_err().to_string();
     assert_eq!(
@@ -78,7 +78,7 @@ r.yaml:4:17: expected `AND`, `OR` or the end, found `ANT`
 }
 
 #[test]
-fn a_statement_is_pointed_at_where_it_is_wrong() {
+fn an_invalid_query_is_reported_with_its_location() {
     let message = one(
         "alerts:\n  hot:\n    query: >\n      SELECT point,\n      FORM temperature GRUOP BY point\n",
     );
@@ -166,7 +166,7 @@ fn errors_suggest_what_is_meant() {
 }
 
 #[test]
-fn a_broken_file_is_refused_with_places() {
+fn a_broken_file_is_refused_with_locations() {
     let cut = EXAMPLE.char_indices().step_by(5).map(|(at, _)| EXAMPLE[..at].to_owned());
     let torn = EXAMPLE
         .char_indices()

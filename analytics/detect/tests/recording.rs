@@ -74,7 +74,7 @@ fn the_same_recording_gives_the_same_detections_twice() {
 }
 
 #[test]
-fn a_feed_that_falls_silent_is_reported_until_it_speaks_again() {
+fn a_silent_feed_is_reported_until_it_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let file = trained(dir.path(), Kind::Pca);
     let recording = dir.path().join("run");
@@ -160,7 +160,7 @@ fn training_can_be_narrowed_to_fields_points_and_a_range() {
 }
 
 #[test]
-fn what_cannot_be_trained_is_said_with_the_remedy() {
+fn training_errors_name_the_remedy() {
     let dir = tempfile::tempdir().unwrap();
     record(dir.path(), 2, 3, &[]);
     let types = tidewire_types::registry();

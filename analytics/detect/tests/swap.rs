@@ -8,7 +8,7 @@ use tidewire_models::{Kind, Model};
 use tidewire_types::sensor::Vibration;
 
 #[test]
-fn a_new_file_is_taken_between_two_samples_and_a_wrong_one_is_not() {
+fn a_new_model_is_loaded_between_two_samples_and_an_invalid_one_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let file = trained(dir.path(), Kind::Pca);
     let (types, stats) = (tidewire_types::registry(), Arc::new(DetectStats::default()));
@@ -45,7 +45,7 @@ fn a_new_file_is_taken_between_two_samples_and_a_wrong_one_is_not() {
 }
 
 #[test]
-fn a_sister_pump_begins_with_what_the_other_has_learned() {
+fn training_starts_from_the_model_of_a_similar_pump() {
     let dir = tempfile::tempdir().unwrap();
     let file = trained(dir.path(), Kind::Autoencoder);
     let few = dir.path().join("few");

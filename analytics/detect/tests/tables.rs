@@ -89,7 +89,7 @@ fn a_table_is_learned_and_searched_in_one_run_with_a_topic() {
 }
 
 #[test]
-fn damage_costs_itself_and_is_counted() {
+fn damaged_data_is_skipped_and_counted() {
     let dir = tempfile::tempdir().unwrap();
     let recording = dir.path().join("run");
     add_rows(&recording, 20, 1, |_| false);
@@ -116,7 +116,7 @@ fn damage_costs_itself_and_is_counted() {
 }
 
 #[test]
-fn what_a_table_lacks_is_said() {
+fn missing_fields_of_a_table_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     record(dir.path(), 2, 3, &[]);
     add_rows(dir.path(), 2, 3, |_| false);

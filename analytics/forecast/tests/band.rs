@@ -79,7 +79,7 @@ fn few_and_missing_values_are_no_trouble() {
     let mut far = Forecaster::new(ForecastOptions { steps: 1000, ..ForecastOptions::default() });
     (0..6000).for_each(|at| far.push(f64::from(at % 100)));
     assert_eq!(far.forecast().values.len(), 1000);
-    // Monthly figures of some years.
+    // Monthly values of some years.
     (0..60).for_each(|month| forecaster.push(f64::from(month % 12)));
     assert!((forecaster.forecast().values[3] - 3.0).abs() < 1.0, "{:?}", forecaster.forecast());
 }

@@ -67,7 +67,7 @@ fn a_pump_that_training_never_saw_is_calibrated_before_it_is_judged() {
 }
 
 #[test]
-fn a_known_pump_that_runs_otherwise_from_the_beginning_is_calibrated_anew() {
+fn a_known_pump_that_runs_differently_from_the_start_is_recalibrated() {
     for kind in [Kind::Pca, Kind::Autoencoder] {
         let model = vibration_model(kind);
         let mut data = vibration(12_000, 5, Some(8_000));

@@ -69,7 +69,7 @@ fn every_truncation_and_every_damage_is_refused() {
 }
 
 #[test]
-fn a_newer_format_and_a_missing_file_say_so() {
+fn a_newer_format_and_a_missing_file_are_reported() {
     let mut bytes = model(Kind::Stale).to_bytes().unwrap();
     bytes[8] = 9;
     let error = Model::from_bytes(&bytes, "m.twm").unwrap_err();

@@ -35,7 +35,7 @@ fn the_loss_goes_down_and_the_seed_decides_everything() {
 }
 
 #[test]
-fn too_little_data_is_said_with_the_remedy() {
+fn too_little_data_is_reported_with_the_remedy() {
     let Err(error) = train_on(200, 1) else { panic!("trained on 200 rows") };
     assert!(matches!(error, ModelError::TooLittleData { needed: 32, .. }), "{error}");
     assert!(error.to_string().contains("record for longer"), "{error}");
@@ -88,7 +88,7 @@ fn begun_with(other: Option<&Model>, rows_there: Vec<tidewire_stream::Row>) -> M
 }
 
 #[test]
-fn a_sister_machine_is_a_start_and_another_kind_is_none() {
+fn a_warm_start_needs_a_model_of_the_same_kind() {
     let (sister, _) = train_on(20_000, 1).unwrap();
     let few = || rows(vibration(1_500, 9, None), MS);
     let start = begun_with(Some(&sister), few()).start().unwrap();

@@ -63,7 +63,7 @@ fn states_are_judged_as_by_the_reference() {
 }
 
 #[test]
-fn rows_together_say_what_they_say_one_by_one() {
+fn batches_score_like_single_rows() {
     let rows: Vec<(i64, Vec<f64>)> = (0..6000)
         .map(|at| {
             let broken = if (2000..2030).contains(&at) { f64::NAN } else { 0.0 };

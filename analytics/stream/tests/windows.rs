@@ -148,7 +148,7 @@ fn rows_that_are_not_numbers_are_counted_and_dropped() {
 }
 
 #[test]
-fn an_idle_series_is_released_by_the_clock_and_says_how_long_it_has_been_idle() {
+fn an_idle_series_is_released_by_the_clock_and_reports_its_idle_time() {
     let spec = WindowSpec { length: 4, hop: 4, lateness: 100 * MS, ..WindowSpec::default() };
     let mut windows = Windows::new(spec).unwrap();
     let series = SeriesKey::new("t", "p", "");

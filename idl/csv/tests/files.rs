@@ -83,7 +83,7 @@ fn a_count_that_can_have_two_units_asks_for_one() {
 }
 
 #[test]
-fn times_from_the_start_are_said_to_lie_in_1970() {
+fn relative_times_are_reported_to_lie_in_1970() {
     for (header, second) in [("t", "0.5"), ("time (ms)", "500")] {
         let table = read(&format!("{header};a\n0;1\n{second};2\n"));
         assert_eq!(rows(&table)[1].0, 0.5);
@@ -300,7 +300,7 @@ fn a_sign_for_comments_may_be_data() {
 }
 
 #[test]
-fn what_cannot_be_kept_is_said() {
+fn values_that_cannot_be_stored_are_reported() {
     let text = "time,id\n2023-05-17,9007199254740993\n";
     assert!(read(text).guesses()[1].contains("--text 'id'"), "{:?}", read(text).guesses());
     assert_eq!(read(&text.replace("993", "992")).guesses().len(), 1);
@@ -309,7 +309,7 @@ fn what_cannot_be_kept_is_said() {
 }
 
 #[test]
-fn what_is_no_text_is_named() {
+fn binary_files_are_reported() {
     let error = |bytes: &[u8]| {
         Table::parse("a.csv".as_ref(), bytes, &Options::default()).unwrap_err().to_string()
     };

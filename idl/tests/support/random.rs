@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use tidewire_idl::{
-    Case, Definition, Extensibility, Member, Primitive, TypeDescriptor, TypeRef, Value,
+    Case, ColumnSink, Definition, Extensibility, Member, Primitive, TypeDescriptor, TypeRef, Value,
 };
 
 /// SplitMix64.
@@ -121,17 +121,17 @@ fn type_ref(d: &TypeDescriptor, ty: &TypeRef, rng: &mut impl Dice) -> Value {
     match ty {
         TypeRef::Primitive(p) => primitive(*p, rng),
         TypeRef::String { bound } | TypeRef::WString { bound } => {
-            let most = bound.map_or(9, |b| b.min(9)) as usize;
+            let max = bound.map_or(9, |b| b.min(9)) as usize;
             let ascii = bound.is_some();
-            let length = rng.below(most + 1);
+            let length = rng.below(max + 1);
             let letters = if ascii { "abc XYZ/_9" } else { "aé€ 𝄞x" };
             let letters: Vec<char> = letters.chars().collect();
             Value::String((0..length).map(|_| letters[rng.below(letters.len())]).collect())
         }
         TypeRef::Named(name) => named(d, name, rng),
         TypeRef::Sequence { element, bound } => {
-            let most = bound.map_or(4, |b| b.min(4)) as usize;
-            let length = rng.below(most + 1);
+            let max = bound.map_or(4, |b| b.min(4)) as usize;
+            let length = rng.below(max + 1);
             list(d, element, length, rng)
         }
         TypeRef::Array { element, dims } => array(d, element, dims, rng),
@@ -278,4 +278,18 @@ fn random_type<D: Dice>(names: &[String], rng: &mut D, depth: usize) -> TypeRef 
         _ if names.is_empty() => TypeRef::Primitive(Primitive::F64),
         _ => TypeRef::Named(names[rng.below(names.len())].clone()),
     }
+}
+
+/// Accepts and discards every value.
+pub struct Discard;
+
+impl ColumnSink for Discard {
+    fn null(&mut self, _: usize) {}
+    fn bool(&mut self, _: usize, _: bool) {}
+    fn i64(&mut self, _: usize, _: i64) {}
+    fn u64(&mut self, _: usize, _: u64) {}
+    fn f32(&mut self, _: usize, _: f32) {}
+    fn f64(&mut self, _: usize, _: f64) {}
+    fn text(&mut self, _: usize, _: &str) {}
+    fn bytes(&mut self, _: usize, _: &[u8]) {}
 }

@@ -12,7 +12,7 @@ fn assert_comes_back(ty: &TypeDescriptor) {
 }
 
 #[test]
-fn all_types_that_we_ship_come_back_from_their_idl() {
+fn all_shipped_types_round_trip_through_idl() {
     let types = tidewire_types::registry();
     let names = types.names();
     assert!(names.len() > 50);
@@ -22,7 +22,7 @@ fn all_types_that_we_ship_come_back_from_their_idl() {
 }
 
 #[test]
-fn what_idl_can_say_comes_back() {
+fn every_idl_construct_round_trips() {
     let mut types = TypeRegistry::new();
     let text = r#"
         module a { @bit_bound(8) enum Colour { @value(3) RED, @default_literal GREEN };
@@ -43,7 +43,7 @@ fn what_idl_can_say_comes_back() {
 }
 
 #[test]
-fn messages_of_ros_come_back_from_their_own_language() {
+fn ros_messages_round_trip_through_msg_files() {
     let types = tidewire_types::registry();
     let dir = tempfile::tempdir().unwrap();
     let mut checked = 0;

@@ -207,7 +207,7 @@ nodes:
 }
 
 #[test]
-fn the_files_defaults_hold_where_a_node_says_nothing() {
+fn the_files_defaults_apply_unless_a_node_overrides_them() {
     let graph = graph(
         "
 domain: 7

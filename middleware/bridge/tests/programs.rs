@@ -104,7 +104,7 @@ fn a_bridge_ends_while_another_site_keeps_sending() {
 
 /// They subscribe to all topics and know only version 1 of headers. They warn their user of other versions.
 #[test]
-fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
+fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
     let domain = free_domain();
     let bridge = Bridge::start(domain);
     let older = site(&bridge.endpoint);
@@ -114,7 +114,7 @@ fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
     let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
     let writer = bus.raw_writer(&RawTopic::new("a//topic", "T", false), &Qos::reliable()).unwrap();
     let mut notice = None;
-    until("it is told", || {
+    until("it is notified", || {
         writer.write(&[0, 1, 0, 0, 1, 2, 3, 4], 1, None).unwrap();
         notice = samples.try_recv().unwrap();
         notice.is_some()

@@ -97,7 +97,7 @@ fn typed_and_raw_endpoints_of_one_participant_meet() {
 
 /// The sample that restores its liveliness is filtered as one of a live writer.
 #[test]
-fn an_owner_that_was_silent_is_heard_with_its_first_sample() {
+fn the_first_sample_of_an_owner_that_was_silent_is_delivered() {
     let domain = testing::free_domain();
     let (a, b) = (join(domain, "a", Backend::Cyclone), join(domain, "b", Backend::Cyclone));
     let qos = |lease, strength| Qos {

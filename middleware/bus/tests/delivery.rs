@@ -14,9 +14,7 @@ fn each_raw_sample_comes_once(transports: Transports) {
     let (a, b) = pair(transports);
     for keyed in [false, true] {
         let topic = raw(if keyed { "raw/keyed" } else { "raw/unkeyed" }, keyed);
-        let reader = b.raw_reader(&topic, &everything()).unwrap();
-        let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        let (reader, writer) = connect(&a, &b, &topic);
         let before = tidewire_bus::now_ns();
         for i in 0..100 {
             writer.write(&payload(&[i % 4, i]), before + i64::from(i), None).unwrap();
@@ -122,13 +120,11 @@ fn over_both() {
 }
 
 #[test]
-fn a_participant_hears_itself_once_over_each_transport() {
+fn a_participant_receives_its_own_samples_once_over_each_transport() {
     for transports in [DDS, SHM, BOTH] {
         let (a, _b) = pair(transports);
         let topic = raw("self", true);
-        let reader = a.raw_reader(&topic, &everything()).unwrap();
-        let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        let (reader, writer) = connect(&a, &a, &topic);
         writer.write(&payload(&[1, 2]), 5, None).unwrap();
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("our own sample");
         assert_eq!((word(&sample, 1), &*sample.info.point), (2, "plant/a"));

@@ -120,7 +120,7 @@ fn wrong_use_gets_a_clear_error() {
 }
 
 #[test]
-fn without_a_place_for_shared_memory_dds_carries_everything() {
+fn without_a_shared_memory_directory_dds_carries_everything() {
     let domain = testing::free_domain();
     let options = tidewire_shm::ShmOptions {
         root: Some("/proc/no/shared/memory/here".into()),
@@ -130,9 +130,7 @@ fn without_a_place_for_shared_memory_dds_carries_everything() {
     assert_eq!(a.transports(), DDS);
     let b = Participant::builder().domain(domain).name("b").build().unwrap();
     let topic = raw("anyway", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[3]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 3);
 }
@@ -151,9 +149,7 @@ fn loopback_only_still_finds_its_neighbours() {
     };
     let (a, b) = (make("a"), make("b"));
     let topic = raw("lo", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[4]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 4);
 }
@@ -174,9 +170,7 @@ impl Random {
 fn malformed_datagrams_do_not_stop_the_traffic() {
     let (a, b) = pair(DDS);
     let topic = raw("tough", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
 
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let base = 7400 + 250 * a.domain();
@@ -237,9 +231,7 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
     b.check().unwrap();
     // New endpoints still find each other.
     let topic = raw("after", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[8]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 8);
 }

@@ -116,7 +116,7 @@ fn live_samples_wait_for_history_and_come_once() {
             let start = now_ns();
             let mut kept: Vec<Sample> =
                 (1..=4).map(|i| left(i % 2, i as f64, start - 100 + i as i64)).collect();
-            // The service has also what the writer writes before the answer.
+            // The service has also what the writer writes before the response.
             let recorder = server.raw_reader(&raw_temperature(), &everything()).unwrap();
             writer.wait_for_readers(1, TIMEOUT).unwrap();
             for i in 5..=8 {
@@ -184,7 +184,7 @@ fn a_departed_or_silent_service_blocks_no_reader_for_ever() {
     writer.write(&temperature(0, 1.0)).unwrap();
     settle();
     assert_eq!(drain(&reader), NOTHING);
-    // It never answers.
+    // It never responds.
     let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the request times out");
     assert_eq!(sample.data.celsius, 1.0);
     let second = console.reader::<Temperature>("pumps", &transient()).unwrap();

@@ -68,7 +68,7 @@ fn only_what_matches_is_delivered_and_nothing_counts_as_lost() {
 }
 
 #[test]
-fn what_does_not_match_takes_no_place_in_the_dds_queue() {
+fn filtered_samples_take_no_space_in_the_dds_queue() {
     let (a, b) = pair(DDS);
     let qos = Qos { history: History::KeepLast(2), ..Qos::reliable() };
     let writer = a.writer::<Temperature>("t", &everything()).unwrap();
@@ -106,7 +106,7 @@ fn history_is_filtered_too() {
 }
 
 #[test]
-fn ends_of_instances_pass_unless_their_key_says_otherwise() {
+fn disposes_pass_unless_the_filter_rejects_their_key() {
     for transports in [DDS, SHM] {
         let (a, b) = pair(transports);
         let writer = a.writer::<Temperature>("t", &everything()).unwrap();

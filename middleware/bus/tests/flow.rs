@@ -13,16 +13,14 @@ fn burst(transports: Transports) {
     const COUNT: u32 = 20_000;
     let (a, b) = pair(transports);
     let topic = raw("burst", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     // RustDDS acknowledges more than it caches if the taking thread gets no CPU. The type is
     // unknown, so it must see some samples first to size its cache.
     let taken = Arc::new(AtomicU32::new(0));
     let seen = taken.clone();
     let feeder = std::thread::spawn(move || {
         for i in 0..COUNT {
-            until("room", || {
+            until("the reader to catch up", || {
                 let taken = seen.load(Ordering::Relaxed);
                 i - taken < if taken < 300 { 500 } else { 4_000 }
             });
@@ -59,9 +57,7 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
     // RustDDS alone would keep 64.
     let (a, b) = pair(DDS);
     let topic = raw("sleep", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     // These let it size its cache.
     let put = |i| writer.write(&payload(&[i % 7, i]), 0, None).unwrap();
     let mut got = Vec::new();
@@ -105,9 +101,7 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
     for transports in [DDS, SHM, BOTH] {
         let (a, b) = pair(transports);
         let topic = raw("wake", false);
-        let reader = b.raw_reader(&topic, &everything()).unwrap();
-        let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        let (reader, writer) = connect(&a, &b, &topic);
         let feeder = std::thread::spawn(move || {
             for i in 0..50 {
                 std::thread::sleep(Duration::from_millis(u64::from(i % 3)));
@@ -132,9 +126,7 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
 fn async_readers_are_woken() {
     let (a, b) = pair(BOTH);
     let topic = raw("async", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     let feeder = std::thread::spawn(move || {
         for i in 0..20 {
             std::thread::sleep(Duration::from_millis(1));
@@ -239,9 +231,9 @@ fn an_undelivered_sample_can_be_retried_without_a_gap() {
     let large = payload(&[7; 1 << 20]);
     let (mut written, mut refused, mut got) = (0, 0, 0);
     // Samples that are held take the writer's memory.
-    let take = |most| {
+    let take = |max| {
         let mut some = Vec::new();
-        reader.take_into(&mut some, most);
+        reader.take_into(&mut some, max);
         some.len()
     };
     while written < 100 {

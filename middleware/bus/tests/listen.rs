@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tidewire_bus::{Backend, Participant, RawTopic, Transports, testing};
 use tidewire_qos::{History, Qos, Reliability};
+use tidewire_skip::test_command;
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
@@ -45,7 +46,7 @@ fn a_listener_takes_every_sample_in_order() {
         let (near, far) = pair(way);
         let reader = far.reader::<KeyedSeq>("seq", &all()).unwrap();
         let writer = near.writer::<KeyedSeq>("seq", &all()).unwrap();
-        let (found, heard) = mpsc::channel();
+        let (found, received) = mpsc::channel();
         reader
             .on_data(move |reader| {
                 while let Some(sample) = reader.take().unwrap() {
@@ -58,7 +59,7 @@ fn a_listener_takes_every_sample_in_order() {
             writer.write(&KeyedSeq { seq, keyval: 1, baggage: vec![7; 100] }).unwrap();
         }
         for seq in 0..500 {
-            assert_eq!(heard.recv_timeout(TIMEOUT), Ok(seq), "{way:?}");
+            assert_eq!(received.recv_timeout(TIMEOUT), Ok(seq), "{way:?}");
         }
         assert_eq!((reader.received(), reader.lost()), (500, 0), "{way:?}");
     }
@@ -73,7 +74,7 @@ fn what_comes_while_a_listener_is_busy_is_not_lost() {
     let reader = far.reader::<Temperature>("busy", &all()).unwrap();
     let writer = near.writer::<Temperature>("busy", &all()).unwrap();
     let (begin, begun) = mpsc::channel();
-    let (found, heard) = mpsc::channel();
+    let (found, received) = mpsc::channel();
     let (go, may_go) = mpsc::channel();
     reader
         .on_data(move |reader| {
@@ -97,24 +98,24 @@ fn what_comes_while_a_listener_is_busy_is_not_lost() {
     assert!(writer.wait_for_acknowledgments(TIMEOUT));
     go.send(()).unwrap();
     for i in 0..COUNT {
-        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(f64::from(i)));
+        assert_eq!(received.recv_timeout(TIMEOUT), Ok(f64::from(i)));
     }
     assert_eq!(reader.lost(), 0);
 }
 
 #[test]
-fn a_listener_may_answer_with_a_sample() {
+fn a_listener_may_reply_with_a_sample() {
     const ROUNDS: u8 = 200;
     for way in ways() {
         let (near, far) = pair(way);
         let (ask, answer) = (Qos::reliable(), Qos::reliable());
         let ping = near.writer::<Block64>("ping", &ask).unwrap();
         let pong = near.reader::<Block64>("pong", &answer).unwrap();
-        let heard = far.reader::<Block64>("ping", &ask).unwrap();
+        let received = far.reader::<Block64>("ping", &ask).unwrap();
         let back = far.writer::<Block64>("pong", &answer).unwrap();
         back.wait_for_readers(1, TIMEOUT).unwrap();
         ping.wait_for_readers(1, TIMEOUT).unwrap();
-        heard
+        received
             .on_data(move |reader| {
                 while let Some(sample) = reader.take().unwrap() {
                     back.write(&sample.data).unwrap();
@@ -135,11 +136,11 @@ fn answers_more_than_a_window_holds(way: (Transports, Backend), rounds: u32) {
     let (near, far) = pair(way);
     let ask = near.writer::<Block64>("ask", &all()).unwrap();
     let answers = near.reader::<KeyedSeq>("answers", &all()).unwrap();
-    let heard = far.reader::<Block64>("ask", &all()).unwrap();
+    let received = far.reader::<Block64>("ask", &all()).unwrap();
     let back = far.writer::<KeyedSeq>("answers", &all()).unwrap();
     ask.wait_for_readers(1, TIMEOUT).unwrap();
     back.wait_for_readers(1, TIMEOUT).unwrap();
-    heard
+    received
         .on_data(move |reader| {
             while reader.take().unwrap().is_some() {
                 for seq in 0..BURST {
@@ -202,7 +203,7 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
         };
         write(1);
         reader.wait_for_writers(1, TIMEOUT).unwrap();
-        let (found, heard) = mpsc::channel();
+        let (found, received) = mpsc::channel();
         let listen = |found: mpsc::Sender<u8>| {
             reader.on_data(move |reader| {
                 while let Some(sample) = reader.take().unwrap() {
@@ -211,15 +212,15 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
             })
         };
         listen(found.clone()).unwrap();
-        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(1), "{way:?}");
+        assert_eq!(received.recv_timeout(TIMEOUT), Ok(1), "{way:?}");
         // Another one in its place, then none.
         listen(found).unwrap();
         write(2);
-        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(2), "{way:?}");
+        assert_eq!(received.recv_timeout(TIMEOUT), Ok(2), "{way:?}");
         reader.no_listener();
         write(3);
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("for a plain take");
-        assert_eq!((sample.payload[4], heard.try_recv().is_err()), (3, true), "{way:?}");
+        assert_eq!((sample.payload[4], received.try_recv().is_err()), (3, true), "{way:?}");
     }
 }
 
@@ -233,7 +234,7 @@ fn a_reader_may_go_while_its_listener_runs_or_inside_it() {
             let reader = Arc::new(far.reader::<Block64>(topic, &all()).unwrap());
             let calls = Arc::new(AtomicU64::new(0));
             let (own, counted) = (std::sync::Mutex::new(Some(reader.clone())), calls.clone());
-            let (found, heard) = mpsc::channel();
+            let (found, received) = mpsc::channel();
             reader
                 .on_data(move |reader| {
                     counted.fetch_add(1, Ordering::Relaxed);
@@ -248,7 +249,7 @@ fn a_reader_may_go_while_its_listener_runs_or_inside_it() {
             writer.wait_for_readers(1, TIMEOUT).unwrap();
             drop(reader);
             writer.write(&Block64 { data: [1; 64] }).unwrap();
-            heard.recv_timeout(TIMEOUT).unwrap();
+            received.recv_timeout(TIMEOUT).unwrap();
             assert!(calls.load(Ordering::Relaxed) >= 1);
         }
     }
@@ -261,7 +262,7 @@ fn a_listener_that_panics_is_called_no_more_and_nothing_else_suffers() {
         let reader = far.reader::<Block64>("blocks", &all()).unwrap();
         let writer = near.writer::<Block64>("blocks", &all()).unwrap();
         writer.wait_for_readers(1, TIMEOUT).unwrap();
-        let (found, heard) = mpsc::channel();
+        let (found, received) = mpsc::channel();
         reader
             .on_data(move |reader| {
                 if reader.take().unwrap().is_some() {
@@ -271,7 +272,7 @@ fn a_listener_that_panics_is_called_no_more_and_nothing_else_suffers() {
             })
             .unwrap();
         writer.write(&Block64 { data: [1; 64] }).unwrap();
-        heard.recv_timeout(TIMEOUT).unwrap();
+        received.recv_timeout(TIMEOUT).unwrap();
         writer.write(&Block64 { data: [2; 64] }).unwrap();
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("delivered all the same");
         assert_eq!(sample.data.data[0], 2, "{way:?}");

@@ -1,8 +1,8 @@
-//! Writers in a process that is stopped, goes on, and is killed. This test runs its own binary again
+//! Writers in a process that is stopped, resumed and killed. This test runs its own binary again
 //! as that process.
 
 use std::io::{BufRead, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 
 use crate::common::*;
 use tidewire_bus::{Change, Participant, Reader, Transports};
@@ -13,7 +13,7 @@ use tidewire_types::sensor::Temperature;
 
 const TOPIC: &str = "plant/temperature";
 
-/// Cyclone DDS says after four fifths of it that a writer is alive, which a loaded machine may delay.
+/// Cyclone DDS asserts a writer's liveliness after four fifths of it, which a loaded machine may delay.
 const LEASE: std::time::Duration = std::time::Duration::from_millis(2_500);
 
 fn lively() -> Qos {
@@ -48,40 +48,33 @@ fn as_the_other_process() {
 }
 
 struct Other {
-    process: Child,
-    says: Lines<BufReader<ChildStdout>>,
+    process: KillOnDrop,
+    lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Other {
     fn start(domain: u16, transports: &str) -> Self {
-        let mut process = test_command("liveliness::as_the_other_process")
-            .env("TIDEWIRE_TEST_LIVELINESS", transports)
-            .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
-            .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let says = BufReader::new(process.stdout.take().unwrap()).lines();
-        Self { process, says }
+        let mut process = KillOnDrop::spawn(
+            test_command("liveliness::as_the_other_process")
+                .env("TIDEWIRE_TEST_LIVELINESS", transports)
+                .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
+                .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
+                .stdout(Stdio::piped()),
+        );
+        let lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
+        Self { process, lines }
     }
 
-    fn waits_until_it_says(&mut self, word: &str) {
+    fn await_line(&mut self, word: &str) {
         assert!(
-            self.says.by_ref().any(|line| line.unwrap().contains(word)),
-            "it never said {word}"
+            self.lines.by_ref().any(|line| line.unwrap().contains(word)),
+            "it never printed {word}"
         );
     }
 
     fn signal(&self, signal: &str) {
-        let pid = self.process.id().to_string();
+        let pid = self.process.0.id().to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
-    }
-}
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -102,7 +95,7 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let reader = bus.reader::<Temperature>(TOPIC, &lively()).unwrap();
     let mut other = Other::start(domain, name);
-    other.waits_until_it_says("written");
+    other.await_line("written");
     let counts = || {
         let status = reader.liveliness_changed();
         (status.alive_count, status.not_alive_count)
@@ -127,11 +120,11 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     weak.write(&temperature(2.0)).unwrap();
     next("the weaker writer", Ok(2.0));
 
-    // On Cyclone DDS it may have said a while before it was stopped that it is alive, and has not been
+    // On Cyclone DDS it may have asserted its liveliness a while before it was stopped, and has not been
     // stopped for its lease yet.
     std::thread::sleep(LEASE + LEASE / 5);
     other.signal("-CONT");
-    other.waits_until_it_says("lost");
+    other.await_line("lost");
     next("the stronger writer", Ok(3.0));
     until("both to be alive", || counts() == (2, 0));
 

@@ -125,7 +125,7 @@ fn a_writer_releases_unused_memory_and_continues() {
 }
 
 #[test]
-fn a_sample_that_outlives_its_reader_holds_no_writer_up() {
+fn a_sample_that_outlives_its_reader_blocks_no_writer() {
     let bus = join(testing::free_domain(), "a", BOTH);
     let topic = RawTopic::new("frames", "test::Frame", false);
     let [gone, other] = [(); 2].map(|()| bus.raw_reader(&topic, &Qos::reliable()).unwrap());

@@ -10,7 +10,7 @@ mod entities;
 mod filtered;
 mod flow;
 mod followers;
-mod late;
+mod late_joiners;
 mod listen;
 mod liveliness;
 mod loaned;

@@ -61,16 +61,16 @@ fn receive(transports: &str) {
 }
 
 #[test]
-fn another_process_is_heard_over_dds() {
+fn another_process_is_received_over_dds() {
     receive("dds");
 }
 
 #[test]
-fn another_process_is_heard_over_shared_memory() {
+fn another_process_is_received_over_shared_memory() {
     receive("shm");
 }
 
 #[test]
-fn another_process_is_heard_once_over_both_and_sends_no_dds_data() {
+fn another_process_is_received_once_over_both_and_sends_no_dds_data() {
     receive("both");
 }

@@ -31,7 +31,7 @@ fn profile_of(folder: &std::path::Path) -> Profile {
 }
 
 #[test]
-fn rustdds_refuses_and_says_who_has_it() {
+fn rustdds_refuses_security_and_names_the_backend_that_has_it() {
     let keys = Keys::new(&["us"]);
     let builder = || {
         let builder = Participant::builder().domain(testing::free_domain());
@@ -48,7 +48,7 @@ fn rustdds_refuses_and_says_who_has_it() {
 }
 
 #[test]
-fn shared_memory_is_refused_beside_it() {
+fn shared_memory_is_refused_with_security() {
     let keys = Keys::new(&["us"]);
     for transports in [BOTH, SHM] {
         let builder = Participant::builder().domain(testing::free_domain()).transports(transports);
@@ -111,7 +111,7 @@ mod cyclone {
     }
 
     #[test]
-    fn a_profile_switches_it_on() {
+    fn a_profile_enables_security() {
         let keys = Keys::new(&["us", "them"]);
         let domain = testing::free_domain();
         let us = secured(domain, &keys.folder("us"), "plant/us");

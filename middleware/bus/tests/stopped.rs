@@ -1,11 +1,11 @@
-//! A process that is stopped and goes on: this test runs its own binary again as that process.
+//! A process that is stopped and resumed: this test runs its own binary again as that process.
 
 use crate::common::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
 
-/// The other side: answers what it reads, when this process was started for it, else does nothing.
+/// The other side: echoes what it reads, when this process was started for it, else does nothing.
 #[test]
 fn as_the_stopped_process() {
     let Ok(domain) = std::env::var("TIDEWIRE_TEST_STOPPED") else { return };
@@ -24,7 +24,7 @@ fn as_the_stopped_process() {
 
 /// epoll_wait(2) ends with EINTR then, which RustDDS takes for the end of its event loop.
 #[test]
-fn goes_on_reading_and_writing() {
+fn a_resumed_process_keeps_reading_and_writing() {
     let domain = tidewire_bus::testing::free_domain();
     let other = KillOnDrop::spawn(
         test_command("stopped::as_the_stopped_process")
@@ -58,7 +58,7 @@ fn as_the_killed_process() {
 /// A killed process stays matched for its lease, 50 s on RustDDS, while RELIABLE writers wait for
 /// its readers. Processes that shared memory with it detect its death and dispose it.
 #[test]
-fn a_killed_process_is_gone_for_those_elsewhere() {
+fn a_killed_process_is_disposed_for_remote_participants() {
     let domain = tidewire_bus::testing::free_domain();
     let make =
         |transports| Participant::builder().domain(domain).transports(transports).build().unwrap();

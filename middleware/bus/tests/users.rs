@@ -15,7 +15,7 @@ use tidewire_types::sensor::Temperature;
 
 const USER: u32 = 54_321;
 
-/// The other side: answers what it reads until it reads a last one, when this process was started for
+/// The other side: echoes what it reads until it reads a last one, when this process was started for
 /// it, else does nothing.
 #[test]
 fn as_the_other_user() {
@@ -31,7 +31,7 @@ fn as_the_other_user() {
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample");
         writer.write(&sample.data).unwrap();
         if sample.data.celsius < 0.0 {
-            // The reader goes first: it has taken the answer then.
+            // The reader goes first: it has taken the reply then.
             until("the reader to go", || writer.matched_readers() == 0);
             return;
         }
@@ -106,7 +106,7 @@ fn bus(domain: u16) -> Participant {
     Participant::builder().domain(domain).build().unwrap()
 }
 
-/// Both sides on both transports: samples go by DDS, each once, and the other side says nothing.
+/// Both sides on both transports: samples go by DDS, each once, and the other side logs nothing.
 fn exchange(bus: &Participant, mut other: KillOnDrop) {
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
@@ -151,7 +151,7 @@ fn another_user_is_matched_over_dds_in_either_order() {
 }
 
 #[test]
-fn another_user_at_our_place_goes_on_without_shared_memory() {
+fn another_user_in_our_directory_continues_without_shared_memory() {
     if !is_root() {
         return;
     }

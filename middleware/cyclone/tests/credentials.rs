@@ -1,4 +1,4 @@
-//! What a participant's credentials may look like, and what is said of wrong ones: which property, what is
+//! What a participant's credentials may look like, and the errors for invalid ones: which property, what is
 //! wrong, what to do.
 
 use crate::keys::{Keys, file};
@@ -23,7 +23,7 @@ fn refused(security: Security) -> String {
 }
 
 #[track_caller]
-fn says(error: &str, parts: &[&str]) {
+fn assert_contains(error: &str, parts: &[&str]) {
     for part in parts {
         assert!(error.contains(part), "no `{part}` in: {error}");
     }
@@ -35,28 +35,31 @@ fn files_that_are_not_what_they_should_be() {
     let good = || keys.of("us");
 
     let error = refused(Security { private_key: "file:/nowhere/key.pem".into(), ..good() });
-    says(
+    assert_contains(
         &error,
         &["/nowhere/key.pem", "dds.sec.auth.private_key", "No such file", "correct the path"],
     );
     let error = refused(Security { identity_ca: "data:,not PEM".into(), ..good() });
-    says(&error, &["the text in dds.sec.auth.identity_ca is not a certificate"]);
+    assert_contains(&error, &["the text in dds.sec.auth.identity_ca is not a certificate"]);
     assert!(!error.contains("not PEM"), "{error}");
     let error = refused(Security { permissions: "pkcs11:object=p".into(), ..good() });
-    says(&error, &["dds.sec.access.permissions is not a supported URI", "file:PATH"]);
+    assert_contains(&error, &["dds.sec.access.permissions is not a supported URI", "file:PATH"]);
     let of_them = keys.of("them").private_key;
     let error = refused(Security { private_key: of_them, ..good() });
-    says(&error, &["them/key.pem", "is not the key of the certificate", "requested with"]);
+    assert_contains(
+        &error,
+        &["them/key.pem", "is not the key of the certificate", "requested with"],
+    );
     let certificate = good().identity_certificate;
     let error = refused(Security { private_key: certificate, ..good() });
-    says(&error, &["us/cert.pem in dds.sec.auth.private_key is not a private key"]);
+    assert_contains(&error, &["us/cert.pem in dds.sec.auth.private_key is not a private key"]);
 }
 
 #[test]
 fn an_untrusted_or_expired_certificate() {
     let (keys, others) = (Keys::new(&["us"]), Keys::new(&["us"]));
     let error = refused(Security { identity_ca: others.of("us").identity_ca, ..keys.of("us") });
-    says(&error, &["us/cert.pem", "not accepted by the identity CA", "that the CA in"]);
+    assert_contains(&error, &["us/cert.pem", "not accepted by the identity CA", "that the CA in"]);
 
     let ca = ["-CA", "ca/identity_ca.cert.pem", "-CAkey", "ca/identity_ca.key.pem"];
     keys.openssl(&["req", "-new", "-key", "us/key.pem", "-subj", "/CN=us", "-out", "request.pem"]);
@@ -65,7 +68,7 @@ fn an_untrusted_or_expired_certificate() {
     keys.openssl(&issue);
     let old = file(keys.folder("old.pem"));
     let error = refused(Security { identity_certificate: old, ..keys.of("us") });
-    says(&error, &["old.pem", "certificate has expired", "issue a new certificate"]);
+    assert_contains(&error, &["old.pem", "certificate has expired", "issue a new certificate"]);
 }
 
 #[test]
@@ -73,7 +76,10 @@ fn documents_must_be_signed_by_the_permissions_authority() {
     let keys = Keys::new(&["us", "them"]);
     let plain = file(keys.folder("governance.xml"));
     let error = refused(Security { governance: plain, ..keys.of("us") });
-    says(&error, &["governance.xml", "dds.sec.access.governance", "is not signed", "smime -sign"]);
+    assert_contains(
+        &error,
+        &["governance.xml", "dds.sec.access.governance", "is not signed", "smime -sign"],
+    );
 
     let signer = ["-signer", "ca/identity_ca.cert.pem", "-inkey", "ca/identity_ca.key.pem"];
     let mut sign = vec!["smime", "-sign", "-text", "-in", "us/permissions.xml"];
@@ -81,28 +87,34 @@ fn documents_must_be_signed_by_the_permissions_authority() {
     keys.openssl(&sign);
     let forged = file(keys.folder("forged.p7s"));
     let error = refused(Security { permissions: forged, ..keys.of("us") });
-    says(&error, &["forged.p7s", "dds.sec.access.permissions", "not signed by the certificate"]);
+    assert_contains(
+        &error,
+        &["forged.p7s", "dds.sec.access.permissions", "not signed by the certificate"],
+    );
 
     let path = keys.folder("us/permissions.p7s");
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, text.replace("<max>230</max>", "<max>231</max>")).unwrap();
     let error = refused(keys.of("us"));
-    says(&error, &["permissions.p7s", "or was changed"]);
+    assert_contains(&error, &["permissions.p7s", "or was changed"]);
 }
 
 #[test]
-fn documents_that_do_not_let_one_in() {
+fn governance_and_permissions_that_deny_access() {
     let keys = Keys::new(&["us", "them"]);
     let theirs = keys.of("them").permissions;
     let error = refused(Security { permissions: theirs, ..keys.of("us") });
-    says(&error, &["Subject name is invalid", "a grant for the subject of the certificate"]);
+    assert_contains(
+        &error,
+        &["Subject name is invalid", "a grant for the subject of the certificate"],
+    );
     let everywhere = "<id_range><min>0</min><max>230</max></id_range>";
     keys.edit("us/permissions.xml", everywhere, "<id>42</id>");
     let error = refused(keys.of("us"));
-    says(&error, &["name this domain"]);
+    assert_contains(&error, &["name this domain"]);
     keys.edit("governance.xml", everywhere, "<id>42</id>");
     let error = refused(keys.of("us"));
-    says(&error, &["domain 58"]);
+    assert_contains(&error, &["domain 58"]);
     start(42, keys.of("us")).map(drop).expect("what domain 42 asks for");
 }
 
@@ -115,7 +127,10 @@ fn a_key_may_have_a_password_and_text_may_stand_in_the_property() {
     let of_us = || Security { private_key: locked(), ..keys.of("us") };
     for password in [None, Some("wrong".to_owned())] {
         let error = refused(Security { password, ..of_us() });
-        says(&error, &["locked.pem", "the password does not open it", "dds.sec.auth.password"]);
+        assert_contains(
+            &error,
+            &["locked.pem", "the password does not open it", "dds.sec.auth.password"],
+        );
     }
     let text = |uri: String| {
         let path = uri.strip_prefix("file:").unwrap();
@@ -141,7 +156,7 @@ fn a_process_has_one_secured_participant_of_a_domain() {
     let keys = Keys::new(&["us"]);
     let first = start(57, keys.of("us")).map_err(|error| error.to_string()).unwrap();
     let error = start(57, keys.of("us")).map(drop).unwrap_err().to_string();
-    says(&error, &["domain 57", "already", "another process"]);
+    assert_contains(&error, &["domain 57", "already", "another process"]);
     drop(first);
     start(57, keys.of("us")).map(drop).expect("the first one has gone");
 }

@@ -199,7 +199,7 @@ fn incompatible_policies_are_reported_with_both_sides() {
 
 /// The shortest lease the bus lets writers on RustDDS offer.
 #[test]
-fn a_writer_on_rustdds_says_in_time_that_it_is_alive() {
+fn a_writer_on_rustdds_asserts_its_liveliness_in_time() {
     let Pair { cyclone, rust } = pair(28);
     let (sender, receiver) = std::sync::mpsc::channel();
     let sender = parking_lot::Mutex::new(sender);

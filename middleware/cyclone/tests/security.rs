@@ -96,7 +96,7 @@ fn two_with_certificates_exchange_samples() {
 }
 
 #[test]
-fn they_do_under_every_kind_of_protection() {
+fn samples_are_exchanged_under_every_protection_kind() {
     exchange_under(71, &[("rtps_protection_kind", "ENCRYPT")]);
     exchange_under(72, &[("metadata_protection_kind", "NONE")]);
     exchange_under(73, &[("metadata_protection_kind", "SIGN"), ("data_protection_kind", "NONE")]);
@@ -118,7 +118,7 @@ fn without_a_certificate_nothing_is_exchanged() {
     let writers = ["to_us", "to_them"].map(|topic| stranger.writer(&spec(topic)).unwrap());
     let us = Us::join(domain, Some(keys.of("us")));
     let mut other = Other::start(domain, &keys.folder("them"));
-    // A second stranger shows that the first one can be heard.
+    // A second unauthenticated participant shows that the first one's samples can be received.
     let witness = start(domain, None).unwrap();
     let heard = Arc::new(Collect::default());
     let _readers =
@@ -135,14 +135,14 @@ fn without_a_certificate_nothing_is_exchanged() {
     other.command("count");
     let count = other.event("count");
     assert_eq!((&count["readers"], &count["writers"]), (&1.into(), &1.into()), "{count}");
-    // That strangers are there can be seen, but not what they have.
+    // Unauthenticated participants are discovered, but their endpoints are not.
     let known = us.bus.discovered();
     assert!(known.participants.contains_key(&stranger.prefix()));
     let endpoints = known.writers.keys().chain(known.readers.keys());
     assert_eq!(endpoints.filter(|guid| guid.prefix() == stranger.prefix()).count(), 0, "{known:?}");
     assert_eq!(us.got.len(), exchanged);
     other.silent("got");
-    // Strangers have heard the stranger alone.
+    // Unauthenticated participants have received only from each other.
     assert_eq!(heard.len(), 4);
     assert!(heard.samples().iter().all(|sample| sample.writer.prefix() == stranger.prefix()));
 }
@@ -236,7 +236,7 @@ fn the_wire_reveals_nothing() {
 }
 
 #[test]
-fn permissions_that_expire_end_the_participant_and_say_so() {
+fn expired_permissions_end_the_participant_with_an_error() {
     let keys = Keys::new(&["us", "them"]);
     let document = std::fs::read_to_string(keys.folder("us/permissions.xml")).unwrap();
     let last = document.split("<not_after>").nth(1).unwrap().split('<').next().unwrap();

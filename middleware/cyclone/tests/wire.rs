@@ -152,7 +152,7 @@ fn a_sample_of_4_mb_arrives_in_fragments_and_whole() {
 }
 
 #[test]
-fn a_payload_of_odd_length_is_padded_and_its_header_says_so() {
+fn a_payload_of_odd_length_is_padded_as_its_header_declares() {
     let (a, b) = pair(5);
     let spec = reliable("odd", false);
     let (sink, _reader, writer) = connect(&a, &b, &spec);
@@ -197,5 +197,7 @@ fn a_full_reader_makes_the_writer_wait_and_then_time_out() {
     let refused = (0..1000).find_map(|_| writer.write(bytes.clone(), KeyHash::default(), 1).err());
     assert!(matches!(refused, Some(DdsWriteError::Timeout)), "{refused:?}");
     drop(release);
-    until("room again", || writer.write(bytes.clone(), KeyHash::default(), 1).is_ok());
+    until("a write to succeed again", || {
+        writer.write(bytes.clone(), KeyHash::default(), 1).is_ok()
+    });
 }

@@ -14,7 +14,7 @@ use tidewire_transport::{EndpointSpec, Prefix};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Keeps what the last sample says of itself.
+/// Keeps the payload of the last sample.
 #[derive(Default)]
 struct Last(parking_lot::Mutex<Option<Bytes>>);
 
@@ -67,7 +67,7 @@ fn fragment(sender: Prefix, sample_size: u32) -> Vec<u8> {
     message
 }
 
-/// Most memory this process ever had, in MiB.
+/// Peak memory of this process, in MiB.
 fn peak_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -75,7 +75,7 @@ fn peak_memory() -> u64 {
 }
 
 #[test]
-fn fragments_of_strangers_and_of_huge_samples_cost_nothing() {
+fn fragments_of_unknown_senders_and_of_huge_samples_take_no_memory() {
     let domain = domain(0);
     let (a, b) = pair(domain);
     let before = peak_memory();

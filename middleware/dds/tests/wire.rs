@@ -130,7 +130,9 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
             writer.write(bytes, key, i64::from(i)).unwrap();
             // RustDDS acknowledges more than it caches if our thread gets no CPU meanwhile.
             if i % 500 == 0 {
-                until("room", || i as usize - sink.0.lock().len().min(i as usize) < 4_000);
+                until("the reader to catch up", || {
+                    i as usize - sink.0.lock().len().min(i as usize) < 4_000
+                });
             }
         }
         let written = start.elapsed();

@@ -75,7 +75,7 @@ fn accepted() {
 }
 
 #[test]
-fn refused_with_the_place() {
+fn syntax_errors_have_a_position() {
     let ty = ty();
     for (expression, column, length, message, help) in [
         ("", 1, 1, "empty", "leave it out"),

@@ -1,6 +1,6 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod evaluation;
 mod grammar;
-mod meaning;
 mod mutate;
 mod mutations;

@@ -164,9 +164,9 @@ fn a_line_becomes_a_type_of_the_users_by_names() {
             break;
         }
     }
-    let said = String::from_utf8(client.finish()).unwrap();
-    let lines: Vec<_> = said.lines().collect();
-    assert_eq!(lines.len(), 5, "{said}");
+    let replies = String::from_utf8(client.finish()).unwrap();
+    let lines: Vec<_> = replies.lines().collect();
+    assert_eq!(lines.len(), 5, "{replies}");
     for (line, word) in
         lines.iter().zip(["unit", "did you mean `pressure`", "both a tag and", "total", "pressure"])
     {
@@ -201,8 +201,8 @@ fn fields_too_long_for_the_bus_are_refused_whole() {
         "p".repeat(64)
     );
     client.send(line.as_bytes());
-    let said = String::from_utf8(client.finish()).unwrap();
-    assert_eq!(said.lines().count(), 3, "{said}");
+    let replies = String::from_utf8(client.finish()).unwrap();
+    assert_eq!(replies.lines().count(), 3, "{replies}");
     assert!(site.ingress.stats().topics().iter().all(|(_, written, _)| *written == 0));
 }
 
@@ -264,18 +264,18 @@ fn whole_lines_behind_an_open_string_are_written_at_the_stop() {
 }
 
 #[test]
-fn what_is_said_of_a_line_steers_no_terminal() {
+fn error_messages_escape_control_characters() {
     let site =
         Site::new(&["line+unix://DIR/in", "line+udp://127.0.0.1:0"], IngressOptions::default());
     let line = b"m,\x1b[2J=1,\x1b[2J=1 f=1\n";
-    let check = |said: &str| {
-        assert!(said.contains(r"`\u{1b}[2J` is given twice"), "{said:?}");
-        assert!(!said.contains(char::is_control), "{said:?}");
+    let check = |replies: &str| {
+        assert!(replies.contains(r"`\u{1b}[2J` is given twice"), "{replies:?}");
+        assert!(!replies.contains(char::is_control), "{replies:?}");
     };
     let mut client = site.client("in");
     client.send(line);
-    let said = String::from_utf8(client.finish()).unwrap();
-    check(said.strip_suffix('\n').unwrap());
+    let replies = String::from_utf8(client.finish()).unwrap();
+    check(replies.strip_suffix('\n').unwrap());
     check(&site.report().last_problem);
 
     let udp = || site.ingress.stats().endpoints().remove(1);
@@ -292,7 +292,7 @@ fn what_is_said_of_a_line_steers_no_terminal() {
 /// What InfluxData's own parser makes of a thousand lines, right ones and wrong ones
 /// (`tests/interop/lines` makes the file).
 #[test]
-fn lines_mean_what_the_reference_parser_says() {
+fn lines_parse_as_in_the_reference_parser() {
     let golden = include_str!("golden/lines.jsonl");
     let (mut both, mut neither) = (0, 0);
     for golden in golden.lines() {

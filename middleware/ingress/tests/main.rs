@@ -1,7 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod common;
-mod first;
+mod first_sample;
 mod lines;
 mod mutations;
 mod sink;

@@ -262,14 +262,14 @@ fn mutated_clients_disturb_no_other() {
     }
     // Once the places of those before are free.
     let start = Instant::now();
-    let said = loop {
+    let replies = loop {
         let mut lines = site.client("lines");
         let _ = lines.0.write_all(b"m f=1\n");
-        let said = String::from_utf8(lines.finish()).unwrap();
-        if !said.contains("max_connections") {
-            break said;
+        let replies = String::from_utf8(lines.finish()).unwrap();
+        if !replies.contains("max_connections") {
+            break replies;
         }
-        assert!(start.elapsed() < common::TIMEOUT, "{said}");
+        assert!(start.elapsed() < common::TIMEOUT, "{replies}");
     };
-    assert!(said.is_empty() || said.contains("too many"), "{said}");
+    assert!(replies.is_empty() || replies.contains("too many"), "{replies}");
 }

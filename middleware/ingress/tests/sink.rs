@@ -30,13 +30,13 @@ fn with(options: &IngressOptions, sink: LineSink<'_>, work: impl FnOnce(&Ingress
 fn finish(mut client: UnixStream) -> String {
     client.shutdown(Shutdown::Write).unwrap();
     client.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let mut said = String::new();
-    client.read_to_string(&mut said).unwrap();
-    said
+    let mut replies = String::new();
+    client.read_to_string(&mut replies).unwrap();
+    replies
 }
 
 #[test]
-fn lines_that_are_right_go_on_as_they_came() {
+fn valid_lines_are_forwarded_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let options = IngressOptions {
@@ -56,8 +56,8 @@ fn lines_that_are_right_go_on_as_they_came() {
         client
             .write_all(b"# none\ncpu,b=2,a=1  x=1 7\ncpu x=\n\nlog t=\"two\nlines\"\r\n")
             .unwrap();
-        let said = finish(client);
-        assert!(said.starts_with("error: line 3: column 7:"), "{said}");
+        let replies = finish(client);
+        assert!(replies.starts_with("error: line 3: column 7:"), "{replies}");
         assert_eq!(stats.topics(), []);
 
         let mut client = UnixStream::connect(at("frames")).unwrap();
@@ -79,7 +79,7 @@ fn lines_that_are_right_go_on_as_they_came() {
 }
 
 #[test]
-fn a_full_sink_holds_back_clients_and_costs_datagrams() {
+fn a_full_sink_applies_backpressure_and_drops_datagrams() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lines");
     let options = IngressOptions {

@@ -18,17 +18,17 @@ use tidewire_qos::Qos;
 const RUNGS: [Rung; 4] = [Rung::XdpNative, Rung::XdpGeneric, Rung::BusyPoll, Rung::Blocking];
 
 /// An ingress with one UDP endpoint, and a reader of what comes there.
-struct Station {
+struct Fixture {
     ingress: Running,
     reader: RawReader,
     port: u16,
 }
 
-fn station(
+fn fixture(
     bus: &Participant,
     options: IngressOptions,
     host: Option<&Host>,
-) -> Result<Station, String> {
+) -> Result<Fixture, String> {
     let start = {
         let bus = bus.clone();
         move || Running::start(&bus, options).map_err(|error| error.to_string())
@@ -41,10 +41,10 @@ fn station(
     let port = endpoint.rsplit_once(':').unwrap().1.parse().unwrap();
     let reader =
         bus.raw_reader(&RawTopic::new("numbers", "t::Number", false), &Qos::reliable()).unwrap();
-    Ok(Station { ingress, reader, port })
+    Ok(Fixture { ingress, reader, port })
 }
 
-impl Station {
+impl Fixture {
     fn report(&self) -> EndpointReport {
         self.ingress.stats().endpoints().remove(0)
     }
@@ -115,7 +115,7 @@ fn to(socket: &UdpSocket, bytes: &[u8], at: impl std::net::ToSocketAddrs) {
     socket.send_to(bytes, at).unwrap();
 }
 
-/// A pair of hosts; says so where there can be none.
+/// A pair of hosts; skips the test where there can be none.
 fn pair() -> Option<Pair> {
     Pair::new().map_err(|error| tidewire_skip::skip!("{error}")).ok()
 }
@@ -134,11 +134,11 @@ fn loopback_takes_limits_and_counts() {
         let mut options = options("udp://127.0.0.1:0", rung);
         options.sources = vec!["127.0.0.0/8".into()];
         options.max_frame = 2000;
-        let station = station(&bus, options, None).unwrap();
-        assert_ne!(station.port, 0, "the port that was given is told");
+        let fixture = fixture(&bus, options, None).unwrap();
+        assert_ne!(fixture.port, 0, "the port that was assigned is reported");
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let send = |bytes: &[u8]| to(&socket, bytes, format!("127.0.0.1:{}", station.port));
-        station.meet(send);
+        let send = |bytes: &[u8]| to(&socket, bytes, format!("127.0.0.1:{}", fixture.port));
+        fixture.meet(send);
         for i in 0..200 {
             send(&[number(2 * i, 10), number(2 * i + 1, 1000)].concat());
             pace(i);
@@ -147,9 +147,9 @@ fn loopback_takes_limits_and_counts() {
             send(bad);
         }
         send(&[&number(400, 10)[..], b"and then noise"].concat());
-        assert_eq!(station.numbers(401), (0..=400).collect());
+        assert_eq!(fixture.numbers(401), (0..=400).collect());
         // The noise behind the last number is counted after it.
-        let report = station.when(|report| report.rejected["malformed"] >= 4);
+        let report = fixture.when(|report| report.rejected["malformed"] >= 4);
         assert!(report.datagrams >= 205, "{report:?}");
         assert_eq!(
             (report.rejected["malformed"], report.rejected["too_large"]),
@@ -161,31 +161,31 @@ fn loopback_takes_limits_and_counts() {
 }
 
 #[test]
-fn strangers_and_floods_are_dropped_and_counted() {
+fn unknown_sources_and_floods_are_dropped_and_counted() {
     let bus = common::bus();
     let mut strange = options("udp://127.0.0.1:0", Rung::Auto);
     strange.sources = vec!["10.0.0.0/8".into()];
     let mut flood = options("udp://127.0.0.1:0", Rung::Auto);
     flood.max_rate = 10.0;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let wait = |station: &Station, done: &dyn Fn(&EndpointReport) -> bool| {
+    let wait = |fixture: &Fixture, done: &dyn Fn(&EndpointReport) -> bool| {
         let start = Instant::now();
-        while !done(&station.report()) {
-            assert!(start.elapsed() < TIMEOUT, "{:?}", station.report());
+        while !done(&fixture.report()) {
+            assert!(start.elapsed() < TIMEOUT, "{:?}", fixture.report());
             std::thread::sleep(Duration::from_millis(5));
         }
     };
-    let station = station(&bus, strange, None).unwrap();
-    assert!(station.report().rung.contains("loopback"), "{}", station.report().rung);
-    socket.send_to(&number(1, 1), ("127.0.0.1", station.port)).unwrap();
-    wait(&station, &|report| report.foreign == 1);
-    assert_eq!(station.report().received, 0);
-    let station = self::station(&bus, flood, None).unwrap();
+    let fixture = fixture(&bus, strange, None).unwrap();
+    assert!(fixture.report().rung.contains("loopback"), "{}", fixture.report().rung);
+    socket.send_to(&number(1, 1), ("127.0.0.1", fixture.port)).unwrap();
+    wait(&fixture, &|report| report.foreign == 1);
+    assert_eq!(fixture.report().received, 0);
+    let fixture = self::fixture(&bus, flood, None).unwrap();
     for i in 0..100 {
-        socket.send_to(&number(i, 1), ("127.0.0.1", station.port)).unwrap();
+        socket.send_to(&number(i, 1), ("127.0.0.1", fixture.port)).unwrap();
     }
-    wait(&station, &|report| report.datagrams == 100);
-    assert!(station.report().over_rate > 50, "{:?}", station.report());
+    wait(&fixture, &|report| report.datagrams == 100);
+    assert!(fixture.report().over_rate > 50, "{:?}", fixture.report());
 }
 
 /// What overflows while the receiver is idle is lost, but counted.
@@ -222,17 +222,17 @@ fn overflow(mut receiver: Receiver, socket: &UdpSocket) {
     assert!(receiver.dropped() > 0, "{:?} lost nothing of {count}", receiver.rung());
 }
 
-/// Runs `test` for every way that works here; says which do not.
-fn by_every_way(pair: &Pair, endpoint: &str, interface: &str, test: impl Fn(Station, Rung)) {
+/// Runs `test` for every receive path that works here, and reports those that do not.
+fn by_every_way(pair: &Pair, endpoint: &str, interface: &str, test: impl Fn(Fixture, Rung)) {
     let bus = common::bus();
     let mut worked = 0;
     for rung in RUNGS {
         let mut options = options(endpoint, rung);
         options.udp_interface = interface.into();
-        match station(&bus, options, Some(&pair.here)) {
-            Ok(station) => {
-                eprintln!("{rung:?}: {}", station.report().rung);
-                test(station, rung);
+        match fixture(&bus, options, Some(&pair.here)) {
+            Ok(fixture) => {
+                eprintln!("{rung:?}: {}", fixture.report().rung);
+                test(fixture, rung);
                 worked += 1;
             }
             Err(error) => tidewire_skip::skip!("{error}"),
@@ -242,12 +242,12 @@ fn by_every_way(pair: &Pair, endpoint: &str, interface: &str, test: impl Fn(Stat
 }
 
 #[test]
-fn samples_cross_namespaces_by_every_way() {
+fn samples_cross_namespaces_on_every_receive_path() {
     let Some(pair) = pair() else { return };
-    by_every_way(&pair, "udp://10.9.0.1:7500", "", |station, rung| {
+    by_every_way(&pair, "udp://10.9.0.1:7500", "", |fixture, rung| {
         let socket = sender(&pair.there);
         let send = |bytes: &[u8]| to(&socket, bytes, "10.9.0.1:7500");
-        station.meet(send);
+        fixture.meet(send);
         for i in 0..300 {
             // Up to what fits a packet; every tenth is longer and comes in fragments.
             let size = if i % 10 == 9 { 5000 } else { (i as usize * 97) % 1300 };
@@ -255,8 +255,8 @@ fn samples_cross_namespaces_by_every_way() {
             pace(i);
         }
         send(b"noise");
-        assert_eq!(station.numbers(300), (0..300).collect(), "{rung:?}");
-        let report = station.when(|report| report.rejected["malformed"] >= 1);
+        assert_eq!(fixture.numbers(300), (0..300).collect(), "{rung:?}");
+        let report = fixture.when(|report| report.rejected["malformed"] >= 1);
         assert_eq!(report.rejected["malformed"], 1, "{report:?}");
         assert_eq!(report.dropped_by_kernel, 0, "{report:?}");
         // Other ports of the interface work as ever.
@@ -269,11 +269,11 @@ fn samples_cross_namespaces_by_every_way() {
 }
 
 #[test]
-fn groups_are_joined_by_every_way() {
+fn multicast_groups_are_joined_on_every_receive_path() {
     let Some(pair) = pair() else { return };
-    by_every_way(&pair, "udp://239.255.7.9:7500", "va", |station, rung| {
+    by_every_way(&pair, "udp://239.255.7.9:7500", "va", |fixture, rung| {
         let socket = sender(&pair.there);
-        station.meet(|bytes| to(&socket, bytes, "239.255.7.9:7500"));
+        fixture.meet(|bytes| to(&socket, bytes, "239.255.7.9:7500"));
         for i in 0..100 {
             socket.send_to(&number(i, 100), "239.255.7.9:7500").unwrap();
             // Another group, another port, our address: not for us.
@@ -282,7 +282,7 @@ fn groups_are_joined_by_every_way() {
             socket.send_to(&number(3000 + i, 100), "10.9.0.1:7500").ok();
             pace(i);
         }
-        assert_eq!(station.numbers(100), (0..100).collect(), "{rung:?}");
+        assert_eq!(fixture.numbers(100), (0..100).collect(), "{rung:?}");
     });
 }
 
@@ -295,16 +295,16 @@ fn packet_loss_costs_the_lost_ones_only() {
         eprintln!("no netem here ({error}): every ninth datagram is left out instead");
     }
     let netem = netem.is_ok();
-    by_every_way(&pair, "udp://10.9.0.1:7500", "", |station, rung| {
+    by_every_way(&pair, "udp://10.9.0.1:7500", "", |fixture, rung| {
         let socket = sender(&pair.there);
-        station.meet(|bytes| to(&socket, bytes, "10.9.0.1:7500"));
+        fixture.meet(|bytes| to(&socket, bytes, "10.9.0.1:7500"));
         let sent: BTreeSet<u32> = (0..500).filter(|i| netem || i % 9 != 0).collect();
         for &i in &sent {
             socket.send_to(&number(i, 200), "10.9.0.1:7500").unwrap();
             pace(i);
         }
         // With netem the count is random. Fewer than 350 would be far from a loss of 10 %.
-        let came = station.numbers(if netem { 350 } else { sent.len() });
+        let came = fixture.numbers(if netem { 350 } else { sent.len() });
         if netem {
             assert!(came.is_subset(&sent) && came.len() > 350 && came.len() < 500, "{rung:?}");
         } else {
@@ -317,9 +317,9 @@ fn packet_loss_costs_the_lost_ones_only() {
 #[test]
 fn malformed_packets_do_no_harm() {
     let Some(pair) = pair() else { return };
-    by_every_way(&pair, "udp://10.9.0.1:7500", "", |station, rung| {
+    by_every_way(&pair, "udp://10.9.0.1:7500", "", |fixture, rung| {
         let socket = sender(&pair.there);
-        station.meet(|bytes| to(&socket, bytes, "10.9.0.1:7500"));
+        fixture.meet(|bytes| to(&socket, bytes, "10.9.0.1:7500"));
         let packets = malformed();
         pair.there.run(move || inject("vb", &packets));
         for i in 0..50 {
@@ -327,7 +327,7 @@ fn malformed_packets_do_no_harm() {
             pace(i);
         }
         // A mutation may hit nothing that matters: its number is none of these.
-        assert_eq!(station.numbers(50), (0..50).collect(), "{rung:?} {:#?}", station.report());
+        assert_eq!(fixture.numbers(50), (0..50).collect(), "{rung:?} {:#?}", fixture.report());
     });
 }
 
@@ -421,7 +421,7 @@ fn the_receive_path_is_reported_with_reasons() {
     };
     let first = open(7500);
     assert!(matches!(first.rung(), Rung::XdpNative | Rung::XdpGeneric), "{}", first.description());
-    // An interface has one program: the next port goes another way and says so.
+    // An interface has one program: the next port uses another receive path and reports it.
     let second = open(7501);
     assert_ne!(first.rung(), second.rung());
     assert!(second.description().contains("not AF_XDP"), "{}", second.description());

@@ -242,12 +242,12 @@ fn the_socket_file_has_its_mode_and_goes_with_the_ingress() {
 }
 
 #[test]
-fn strangers_and_too_many_are_turned_away_with_a_reason() {
+fn unknown_users_and_excess_clients_are_refused_with_a_reason() {
     let nobody = IngressOptions { uids: vec![54_321], ..options() };
     let site = Site::new(&["unix://DIR/in"], nobody);
-    let said = replies(&site.client("in").finish());
-    assert_eq!((said.len(), said[0].1), (1, Reason::Peer as u16), "{said:?}");
-    assert!(said[0].2.contains("may not connect"), "{said:?}");
+    let reply = replies(&site.client("in").finish());
+    assert_eq!((reply.len(), reply[0].1), (1, Reason::Peer as u16), "{reply:?}");
+    assert!(reply[0].2.contains("may not connect"), "{reply:?}");
     for _ in 0..50 {
         let mut eager = site.client("in");
         // It may be hung up on before it is done, and reads all the same why.
@@ -259,8 +259,8 @@ fn strangers_and_too_many_are_turned_away_with_a_reason() {
         Site::new(&["line+unix://DIR/in"], IngressOptions { max_connections: 1, ..options() });
     let first = site.client("in");
     site.report_where(|report| report.connections == 1);
-    let said = String::from_utf8(site.client("in").finish()).unwrap();
-    assert!(said.starts_with("error: 1 clients are connected"), "{said}");
+    let reply = String::from_utf8(site.client("in").finish()).unwrap();
+    assert!(reply.starts_with("error: 1 clients are connected"), "{reply}");
     drop(first);
     let start = std::time::Instant::now();
     while !site.client("in").finish().is_empty() {
@@ -268,8 +268,8 @@ fn strangers_and_too_many_are_turned_away_with_a_reason() {
     }
 }
 
-/// What an ingress says to a client of user 65534, group 65533; `None` where we cannot be that user.
-fn said_to_another_user(site: &Site) -> Option<Vec<u8>> {
+/// The reply of an ingress to a client of user 65534, group 65533; `None` where we cannot be that user.
+fn reply_to_another_user(site: &Site) -> Option<Vec<u8>> {
     std::fs::set_permissions(site.dir.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
     let path = site.path("in");
     let thread = std::thread::spawn(move || {
@@ -281,11 +281,11 @@ fn said_to_another_user(site: &Site) -> Option<Vec<u8>> {
         };
         changed.then(|| Client(UnixStream::connect(path).unwrap()).finish())
     });
-    let said = thread.join().unwrap();
-    if said.is_none() {
+    let replies = thread.join().unwrap();
+    if replies.is_none() {
         tidewire_skip::skip!("being another user takes root");
     }
-    said
+    replies
 }
 
 #[test]
@@ -298,10 +298,10 @@ fn another_user_gets_in_by_uid_or_by_group_only() {
         (IngressOptions { uids: vec![65533], gids: vec![65534], ..base() }, false),
     ] {
         let site = Site::new(&["unix://DIR/in"], options);
-        let Some(said) = said_to_another_user(&site) else { return };
-        let said = replies(&said);
-        assert_eq!(said.is_empty(), welcome, "{said:?}");
-        assert!(welcome || said[0].2.contains("user 65534, group 65533"), "{said:?}");
+        let Some(reply) = reply_to_another_user(&site) else { return };
+        let reply = replies(&reply);
+        assert_eq!(reply.is_empty(), welcome, "{reply:?}");
+        assert!(welcome || reply[0].2.contains("user 65534, group 65533"), "{reply:?}");
     }
 }
 
@@ -311,8 +311,8 @@ fn a_client_out_of_sync_gets_an_error_before_the_close() {
     for _ in 0..50 {
         let mut client = site.client("in");
         let _ = std::io::Write::write_all(&mut client.0, &[b'?'; 150_000]);
-        let said = replies(&client.finish());
-        assert_eq!((said.len(), said[0].1), (1, Reason::Malformed as u16), "{said:?}");
+        let reply = replies(&client.finish());
+        assert_eq!((reply.len(), reply[0].1), (1, Reason::Malformed as u16), "{reply:?}");
     }
 }
 
@@ -327,23 +327,26 @@ fn topics_are_limited_by_name_and_number() {
     let site = Site::new(&["line+unix://DIR/in"], limits);
     let mut client = site.client("in");
     client.send(b"a f=1\nb f=1\nc f=1\n");
-    let said = String::from_utf8(client.finish()).unwrap();
-    assert!(said.starts_with("error: line 3: `plant/c` is one topic too many"), "{said}");
+    let replies = String::from_utf8(client.finish()).unwrap();
+    assert!(replies.starts_with("error: line 3: `plant/c` is one topic too many"), "{replies}");
     let names = || site.ingress.stats().topics().into_iter().map(|t| t.0).collect::<Vec<_>>();
     assert_eq!(names(), ["plant/a", "plant/b"]);
-    // What is refused leaves nothing behind, and is not said back at length.
+    // What is refused leaves nothing behind, and is not echoed in full.
     let mut client = site.client("in");
     client.send(
         &[vec![b'd'; 250], b" f=1\n".to_vec(), vec![b'e'; 9000], b" f=1\n".to_vec()].concat(),
     );
-    let said = String::from_utf8(client.finish()).unwrap();
-    let (long, longer) = said.split_once('\n').unwrap();
+    let replies = String::from_utf8(client.finish()).unwrap();
+    let (long, longer) = replies.split_once('\n').unwrap();
     assert!(long.ends_with("a topic name of 256 bytes; it has at most 255 (topic)"), "{long}");
     assert!(longer.len() < 1100 && longer.ends_with("(topic)\n"), "{longer}");
     let mut client = site.client("in");
     client.send(&[b"m f=", &[b'9'; 9000][..], b"x\nm f=1,m", &[b'\\'; 9000], b"=\"\"=\n"].concat());
-    let said = String::from_utf8(client.finish()).unwrap();
-    assert!(said.lines().count() == 2 && said.lines().all(|line| line.len() < 1100), "{said}");
+    let replies = String::from_utf8(client.finish()).unwrap();
+    assert!(
+        replies.lines().count() == 2 && replies.lines().all(|line| line.len() < 1100),
+        "{replies}"
+    );
     assert_eq!(names(), ["plant/a", "plant/b"]);
     let site = Site::new(
         &["line+unix://DIR/in"],
@@ -351,8 +354,8 @@ fn topics_are_limited_by_name_and_number() {
     );
     let mut client = site.client("in");
     client.send(b"a f=1");
-    let said = String::from_utf8(client.finish()).unwrap();
-    assert!(said.contains("`a` may not be written here (allow: plant/*)"), "{said}");
+    let replies = String::from_utf8(client.finish()).unwrap();
+    assert!(replies.contains("`a` may not be written here (allow: plant/*)"), "{replies}");
 }
 
 #[test]
@@ -362,8 +365,8 @@ fn topics_of_ros_services_are_written_only_where_allow_names_them() {
         let site = Site::new(&["line+unix://DIR/in"], IngressOptions { allow, ..options() });
         let mut client = site.client("in");
         client.send(b"a f=1\nrq/brake f=1\nrr/brake f=1\n");
-        let said = String::from_utf8(client.finish()).unwrap();
-        assert!(said.contains("`rr/brake` may not be written here"), "{said}");
+        let replies = String::from_utf8(client.finish()).unwrap();
+        assert!(replies.contains("`rr/brake` may not be written here"), "{replies}");
         let topics: Vec<_> = site.ingress.stats().topics().into_iter().map(|t| t.0).collect();
         assert_eq!(topics, written);
     }
@@ -372,7 +375,7 @@ fn topics_of_ros_services_are_written_only_where_allow_names_them() {
 /// A reader that takes nothing holds its writer up; the ingress then reads nothing either, so that in
 /// the end the client waits, and loses nothing.
 #[test]
-fn a_full_reader_holds_the_client_up_and_nothing_is_lost() {
+fn a_full_reader_blocks_the_client_and_nothing_is_lost() {
     use tidewire_qos::{Duration as Time, Library, Reliability};
     let profile = Library::parse(
         "patient.xml",

@@ -19,8 +19,8 @@ fn program(dir: &Path) -> Option<Command> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let run = |command: &mut Command| {
         let output = command.current_dir(dir).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{command:?}: {said}");
+        let replies = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{command:?}: {replies}");
     };
     run(Command::new("idlc").arg(root.join("idl/types/line.idl")));
     let source = root.join("tests/interop/native/rows.c");
@@ -56,7 +56,7 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
             .as_bytes(),
     );
     assert_eq!(client.finish(), b"");
-    let said = BufReader::new(program.stdout.take().unwrap()).lines();
-    assert_eq!(said.map(Result::unwrap).collect::<Vec<_>>(), lines);
+    let replies = BufReader::new(program.stdout.take().unwrap()).lines();
+    assert_eq!(replies.map(Result::unwrap).collect::<Vec<_>>(), lines);
     assert!(program.wait().unwrap().success());
 }

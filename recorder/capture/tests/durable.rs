@@ -5,25 +5,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use tidewire_bus::{Change, InstanceState, Participant, Reader, Transports, testing};
-use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder};
+use tidewire_capture::{CaptureOptions, DurableOptions, Recorder};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
 use tidewire_skip::{KillOnDrop, test_command, until};
-use tidewire_store::Store;
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+use crate::common::*;
+
 const NOTHING: [u8; 0] = [];
 const DDS: Transports = Transports { dds: true, shm: false };
-const BOTH: Transports = Transports { dds: true, shm: true };
-
-fn participant(domain: u16, name: &str, transports: Transports) -> Participant {
-    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
 
 /// Offered and requested alike.
 fn qos(durability: Durability, depth: u32) -> Qos {
@@ -33,14 +27,8 @@ fn qos(durability: Durability, depth: u32) -> Qos {
 }
 
 fn service(bus: &Participant, dir: &Path, depth: Option<u32>) -> Recorder {
-    let store = Store::open(dir, Default::default()).unwrap();
     let durable = Some(DurableOptions { depth });
-    let options = CaptureOptions { durable, ..CaptureOptions::default() };
-    Recorder::start(bus, store, options, tidewire_types::registry()).unwrap()
-}
-
-fn until_stats(recorder: &Recorder, what: &str, done: impl Fn(&CaptureStats) -> bool) {
-    until(what, || done(&recorder.stats()));
+    recorder(bus, dir, CaptureOptions { durable, ..CaptureOptions::default() })
 }
 
 fn temperature(pump: usize, celsius: f64) -> Temperature {
@@ -125,8 +113,8 @@ fn writer_is_killed(transports: Transports) {
     let mut writer = Other::start("transient", domain, transports, dir.path());
     until_stats(&recorder, "ten samples", |stats| stats.recorded() == 10);
     writer.kill();
-    let desk = participant(domain, "desk", transports);
-    let late = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
+    let office = participant(domain, "desk", transports);
+    let late = office.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
     assert!(late.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(values(&late), left());
     // A second life of the writer, and a reader that comes while it lives.
@@ -135,7 +123,7 @@ fn writer_is_killed(transports: Transports) {
     again.wait_for_readers(2, TIMEOUT).unwrap();
     again.write(&temperature(1, 10.0)).unwrap();
     until_stats(&recorder, "the eleventh", |stats| stats.recorded() == 11);
-    let later = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
+    let later = office.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
     assert!(later.wait_for_historical_data(TIMEOUT).unwrap());
     assert_eq!(values(&later), expected([(0, &[6.0, 8.0]), (1, &[9.0, 10.0])]));
     again.write(&temperature(0, 11.0)).unwrap();
@@ -180,12 +168,13 @@ fn service_is_killed(transports: Transports) {
     writers.iter_mut().for_each(Other::kill);
     killed.kill();
     // A reader that joins while no writer is present.
-    let desk = participant(domain, "desk", transports);
-    let early = desk.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
+    let office = participant(domain, "desk", transports);
+    let early =
+        office.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
     let host = participant(domain, "plant/keeper", transports);
     let recorder = service(&host, dir.path(), Some(2));
-    let late = desk.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
-    let gone = desk.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
+    let late = office.reader::<Temperature>("persistent", &qos(Durability::Persistent, 1)).unwrap();
+    let gone = office.reader::<Temperature>("transient", &qos(Durability::Transient, 1)).unwrap();
     for reader in [&early, &late, &gone] {
         assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
     }
@@ -219,10 +208,10 @@ fn a_dispose_is_served_until_its_instance_is_cleaned_up() {
     writer.write(&temperature(1, 2.0)).unwrap();
     writer.dispose(&temperature(0, 0.0)).unwrap();
     until_stats(&recorder, "both and the end of one", |stats| stats.recorded() == 3);
-    let desk = participant(domain, "desk", BOTH);
+    let office = participant(domain, "desk", BOTH);
     transient.history = History::KeepAll;
     let late = |number: usize| {
-        let reader = desk.reader::<Temperature>("pumps", &transient).unwrap();
+        let reader = office.reader::<Temperature>("pumps", &transient).unwrap();
         assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let changes: Vec<_> = std::iter::from_fn(|| reader.take_change().unwrap()).collect();
         assert_eq!(changes.len(), number, "{changes:?}");
@@ -257,9 +246,9 @@ fn a_topic_without_key_has_one_instance_and_readers_get_what_they_match() {
     }
     until_stats(&recorder, "all samples", |stats| stats.recorded() == 18);
     drop((writer, local));
-    let desk = participant(domain, "desk", BOTH);
+    let office = participant(domain, "desk", BOTH);
     let get = |topic: &str, durability| {
-        let reader = desk.reader::<Block64>(topic, &qos(durability, 1)).unwrap();
+        let reader = office.reader::<Block64>(topic, &qos(durability, 1)).unwrap();
         assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let mut got = Vec::new();
         while let Some(sample) = reader.take().unwrap() {
@@ -290,9 +279,9 @@ fn the_instance_with_key_zero_is_kept_and_restored_like_others() {
     }
     until_stats(&recorder, "all samples", |stats| stats.recorded() == 8);
     drop(writer);
-    let desk = participant(domain, "desk", BOTH);
+    let office = participant(domain, "desk", BOTH);
     let late = || {
-        let reader = desk.reader::<KeyedSeq>("numbers", &persistent).unwrap();
+        let reader = office.reader::<KeyedSeq>("numbers", &persistent).unwrap();
         assert!(reader.wait_for_historical_data(TIMEOUT).unwrap());
         let mut got = [vec![], vec![]];
         while let Some(sample) = reader.take().unwrap() {

@@ -3,41 +3,23 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_bus::{Participant, RawTopic, Transports, now_ns, testing};
-use tidewire_capture::{CaptureOptions, CaptureStats, Recorder, SnapshotOptions};
+use tidewire_capture::{CaptureOptions, Recorder, SnapshotOptions};
 use tidewire_idl::{
     Encoding, InstanceState, KeyHash, KeyReader, Sample, TypeRegistry, TypeSupport,
 };
-use tidewire_qos::{Qos, Reliability};
+use tidewire_qos::Qos;
 use tidewire_store::{Scan, Store, StoreReader};
 use tidewire_types::sensor::{Temperature, Vibration};
 
-const BOTH: Transports = Transports { dds: true, shm: true };
-const TIMEOUT: Duration = Duration::from_secs(20);
+use crate::common::*;
 
-fn participant(domain: u16, name: &str, transports: Transports) -> Participant {
-    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
-
-fn recorder(
-    bus: &Participant,
-    dir: &Path,
-    options: CaptureOptions,
-    types: TypeRegistry,
-) -> Recorder {
+/// A recorder that knows no type.
+fn untyped_recorder(bus: &Participant, dir: &Path, options: CaptureOptions) -> Recorder {
     let store = Store::open(dir, Default::default()).unwrap();
-    Recorder::start(bus, store, options, types).unwrap()
-}
-
-/// Waits until the recorder's counters satisfy a condition; fails the test if they never do.
-fn until(recorder: &Recorder, what: &str, done: impl Fn(&CaptureStats) -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done(&recorder.stats()) {
-        assert!(Instant::now() < deadline, "{what}: {:#?}", recorder.stats());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    Recorder::start(bus, store, options, TypeRegistry::new()).unwrap()
 }
 
 fn stored(dir: &Path, topic: &str) -> Vec<Sample> {
@@ -56,19 +38,12 @@ fn encoded<T: TypeSupport>(data: &T) -> Vec<u8> {
     payload
 }
 
-/// RELIABLE, on a machine that may be slow.
-fn blocking_qos() -> Qos {
-    let max_blocking_time = tidewire_qos::Duration::from_secs(20);
-    Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
-}
-
 fn both_ways(transports: Transports) {
     let domain = testing::free_domain();
     let site = participant(domain, "plant", transports);
     let office = participant(domain, "desk", transports);
     let dir = tempfile::tempdir().unwrap();
-    let recorder =
-        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
 
     let vibration = site.writer::<Vibration>("plant/vibration", &blocking_qos()).unwrap();
     let raw = RawTopic::new("plant/blob", "vendor::Blob", false);
@@ -88,7 +63,7 @@ fn both_ways(transports: Transports) {
             [0, 1, 0, 0].into_iter().chain((0..i % 16 * 4).map(|b| b as u8)).collect();
         blob.write(&bytes, start + i, None).unwrap();
     }
-    until(&recorder, "1000 samples", |stats| stats.recorded() == 1000);
+    until_stats(&recorder, "1000 samples", |stats| stats.recorded() == 1000);
     let stats = recorder.stop(TIMEOUT).unwrap();
 
     let found = stored(dir.path(), "plant/vibration");
@@ -133,7 +108,7 @@ fn samples_of_any_source_time_are_recorded() {
     let transports = Transports { dds: false, shm: true };
     let bus = participant(testing::free_domain(), "plant", transports);
     let dir = tempfile::tempdir().unwrap();
-    let recorder = recorder(&bus, dir.path(), CaptureOptions::default(), TypeRegistry::new());
+    let recorder = untyped_recorder(&bus, dir.path(), CaptureOptions::default());
     let writer =
         bus.raw_writer(&RawTopic::new("t", "vendor::Blob", false), &blocking_qos()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
@@ -141,7 +116,7 @@ fn samples_of_any_source_time_are_recorded() {
     for time in times {
         writer.write(&[0, 1, 0, 0, 7, 7, 7, 7], time, None).unwrap();
     }
-    until(&recorder, "three samples", |stats| stats.recorded() == 3);
+    until_stats(&recorder, "three samples", |stats| stats.recorded() == 3);
     assert!(!recorder.has_ended());
     let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics[0].latency.max_ns, Some(i64::MAX), "{stats:#?}");
@@ -170,9 +145,8 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
         early.write(&Temperature { point: "early".into(), celsius: f64::from(i) }).unwrap();
     }
     let dir = tempfile::tempdir().unwrap();
-    let recorder =
-        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
-    until(&recorder, "history", |stats| stats.recorded() == 10);
+    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
+    until_stats(&recorder, "history", |stats| stats.recorded() == 10);
 
     let strict = site.writer::<Temperature>("t", &Qos::reliable()).unwrap();
     let mut loose_qos = Qos::sensor_data();
@@ -182,7 +156,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
         writer.wait_for_readers(1, TIMEOUT).unwrap();
     }
     // The new writers' own readers are created once their QoS is discovered.
-    until(&recorder, "three writers", |stats| stats.topics[0].writers == 3);
+    until_stats(&recorder, "three writers", |stats| stats.topics[0].writers == 3);
     std::thread::sleep(Duration::from_millis(300));
     for i in 0..50 {
         for (writer, point) in [(&early, "early"), (&strict, "strict"), (&loose, "loose")] {
@@ -190,7 +164,7 @@ fn writers_of_different_qos_on_one_topic_are_each_recorded_once() {
         }
         std::thread::sleep(Duration::from_millis(1));
     }
-    until(&recorder, "160 samples", |stats| stats.recorded() >= 160);
+    until_stats(&recorder, "160 samples", |stats| stats.recorded() >= 160);
     let stats = recorder.stop(TIMEOUT).unwrap();
     let mut counts = BTreeMap::new();
     for sample in stored(dir.path(), "t") {
@@ -205,14 +179,13 @@ fn disposes_are_recorded_at_their_point() {
     let domain = testing::free_domain();
     let bus = participant(domain, "plant", BOTH);
     let dir = tempfile::tempdir().unwrap();
-    let recorder =
-        recorder(&bus, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+    let recorder = recorder(&bus, dir.path(), CaptureOptions::default());
     let writer = bus.writer::<Temperature>("t", &Qos::reliable()).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     let data = Temperature { point: "pump1".into(), celsius: 20.0 };
     writer.write(&data).unwrap();
     writer.dispose(&data).unwrap();
-    until(&recorder, "two samples", |stats| stats.recorded() == 2);
+    until_stats(&recorder, "two samples", |stats| stats.recorded() == 2);
     let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics[0].disposes, 1);
     let found = stored(dir.path(), "t");
@@ -234,7 +207,7 @@ fn options_choose_topics_and_a_second_type_is_reported() {
         exclude: vec!["*/camera".into()],
         ..Default::default()
     };
-    let recorder = recorder(&bus, dir.path(), options, TypeRegistry::new());
+    let recorder = untyped_recorder(&bus, dir.path(), options);
     let write = |topic: &str, ty: &str| {
         let writer = bus.raw_writer(&RawTopic::new(topic, ty, false), &Qos::event()).unwrap();
         writer.write(&[0, 1, 0, 0, 7], now_ns(), None).unwrap();
@@ -246,9 +219,9 @@ fn options_choose_topics_and_a_second_type_is_reported() {
         write("_tidewire/plant", "A"),
         write("exchange/quote", "Quote"),
     ];
-    until(&recorder, "one sample", |stats| stats.recorded() == 1);
+    until_stats(&recorder, "one sample", |stats| stats.recorded() == 1);
     let _other = write("plant/a", "B");
-    until(&recorder, "a problem", |stats| !stats.problems.is_empty());
+    until_stats(&recorder, "a problem", |stats| !stats.problems.is_empty());
     let stats = recorder.stop(TIMEOUT).unwrap();
     assert_eq!(stats.topics.len(), 1);
     assert_eq!(stats.topics[0].topic, "plant/a");
@@ -256,7 +229,7 @@ fn options_choose_topics_and_a_second_type_is_reported() {
 }
 
 #[test]
-fn a_recorder_that_comes_back_records_no_history_twice() {
+fn a_restarted_recorder_records_no_history_twice() {
     let bus = testing::free_domain();
     let site = participant(bus, "plant", BOTH);
     let scratch = tempfile::tempdir().unwrap();
@@ -270,15 +243,15 @@ fn a_recorder_that_comes_back_records_no_history_twice() {
     let options = CaptureOptions::default();
     (0..10).for_each(write);
     let first = participant(bus, "recorder", BOTH);
-    let recorder_1 = recorder(&first, &dir, options.clone(), tidewire_types::registry());
-    until(&recorder_1, "history", |s| s.topics.iter().any(|t| t.recorded == 10));
+    let recorder_1 = recorder(&first, &dir, options.clone());
+    until_stats(&recorder_1, "history", |s| s.topics.iter().any(|t| t.recorded == 10));
     recorder_1.stop(Duration::from_millis(200)).unwrap();
     drop(first);
 
     (10..13).for_each(write);
     let second = participant(bus, "recorder", BOTH);
-    let recorder_2 = recorder(&second, &dir, options, tidewire_types::registry());
-    until(&recorder_2, "what came meanwhile", |s| s.topics.iter().any(|t| t.recorded == 3));
+    let recorder_2 = recorder(&second, &dir, options);
+    until_stats(&recorder_2, "what came meanwhile", |s| s.topics.iter().any(|t| t.recorded == 3));
     let stats = recorder_2.stop(Duration::from_millis(200)).unwrap();
     assert_eq!(stats.topics[0].repeated, 10);
     let celsius: Vec<f64> = stored(&dir, "state")
@@ -293,8 +266,7 @@ fn a_recording_stops_on_time_while_sources_keep_writing() {
     let domain = testing::free_domain();
     let dir = tempfile::tempdir().unwrap();
     let office = participant(domain, "desk", BOTH);
-    let recorder =
-        recorder(&office, dir.path(), CaptureOptions::default(), tidewire_types::registry());
+    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -305,7 +277,7 @@ fn a_recording_stops_on_time_while_sources_keep_writing() {
                 std::thread::sleep(Duration::from_micros(200));
             }
         });
-        until(&recorder, "samples", |stats| stats.recorded() > 100);
+        until_stats(&recorder, "samples", |stats| stats.recorded() > 100);
         let cutoff = now_ns() + 200_000_000;
         let stats = recorder.stop_by(cutoff);
         done.store(true, Ordering::Relaxed);
@@ -316,7 +288,7 @@ fn a_recording_stops_on_time_while_sources_keep_writing() {
 }
 
 #[test]
-fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
+fn a_filter_records_part_of_a_topic_and_reports_when_it_cannot() {
     let domain = testing::free_domain();
     let bus = participant(domain, "plant", BOTH);
     let dir = tempfile::tempdir().unwrap();
@@ -328,7 +300,7 @@ fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
         ],
         ..CaptureOptions::default()
     };
-    let recorder = recorder(&bus, dir.path(), options, tidewire_types::registry());
+    let recorder = recorder(&bus, dir.path(), options);
     let writer = bus.writer::<Vibration>("plant/vibration", &Qos::event()).unwrap();
     let all = bus.writer::<Vibration>("plant/all", &Qos::event()).unwrap();
     let _wrong = bus.writer::<Vibration>("plant/wrong", &Qos::event()).unwrap();
@@ -341,7 +313,7 @@ fn a_filter_records_part_of_a_topic_and_says_when_it_cannot() {
         writer.write(&sample).unwrap();
         all.write(&sample).unwrap();
     }
-    until(&recorder, "all samples and problems", |stats| {
+    until_stats(&recorder, "all samples and problems", |stats| {
         let seen = stats.topic("plant/vibration").is_some_and(|t| t.recorded + t.filtered == 10);
         seen && stats.topic("plant/all").is_some_and(|t| t.recorded == 10)
             && stats.problems.len() == 2
@@ -372,7 +344,7 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
         snapshot: Some(snapshot),
         ..CaptureOptions::default()
     };
-    let recorder = recorder(&bus, dir.path(), options, tidewire_types::registry());
+    let recorder = recorder(&bus, dir.path(), options);
     let writer = |topic: &str, qos: &Qos| bus.writer::<Temperature>(topic, qos).unwrap();
     let (state, speed) = (writer("state", &Qos::event()), writer("speed", &blocking_qos()));
     let alarm = writer("alarm", &blocking_qos());
@@ -383,12 +355,16 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
         writer.write(&Temperature { point: "p".into(), celsius: celsius.into() }).unwrap();
     };
     write(&state, -1);
-    until(&recorder, "the state", |stats| stats.topic("state").is_some_and(|t| t.received == 1));
+    until_stats(&recorder, "the state", |stats| {
+        stats.topic("state").is_some_and(|t| t.received == 1)
+    });
     (0..1000).for_each(|i| write(&speed, i));
-    until(&recorder, "all", |stats| stats.topic("speed").is_some_and(|t| t.received == 1000));
+    until_stats(&recorder, "all", |stats| stats.topic("speed").is_some_and(|t| t.received == 1000));
     assert_eq!(recorder.stats().recorded(), 0);
     write(&alarm, 1);
-    until(&recorder, "a snapshot", |stats| stats.topic("alarm").is_some_and(|t| t.recorded == 1));
+    until_stats(&recorder, "a snapshot", |stats| {
+        stats.topic("alarm").is_some_and(|t| t.recorded == 1)
+    });
     let celsius = |topic: &str| -> Vec<i32> {
         let decode = |sample: &Sample| Temperature::decode(&sample.payload).unwrap().celsius as i32;
         stored(dir.path(), topic).iter().map(decode).collect()
@@ -397,9 +373,11 @@ fn a_snapshot_has_the_last_samples_and_the_state_from_before() {
     assert!((50..250).contains(&first), "{first} samples do not take 60 kB");
     // Recording continues, and the next snapshot has what arrived since.
     write(&speed, 1000);
-    until(&recorder, "one more", |stats| stats.topic("speed").is_some_and(|t| t.received == 1001));
+    until_stats(&recorder, "one more", |stats| {
+        stats.topic("speed").is_some_and(|t| t.received == 1001)
+    });
     recorder.snapshot();
-    until(&recorder, "all of it", |stats| stats.recorded() == first as u64 + 3);
+    until_stats(&recorder, "all of it", |stats| stats.recorded() == first as u64 + 3);
     write(&speed, 1001);
     recorder.stop(TIMEOUT).unwrap();
     assert_eq!(celsius("state"), [-1]);

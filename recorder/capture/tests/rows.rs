@@ -2,16 +2,15 @@
 
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, RawTopic, Transports, testing};
-use tidewire_capture::{CaptureOptions, CaptureStats, Recorder};
+use tidewire_bus::{RawTopic, Transports, testing};
+use tidewire_capture::CaptureOptions;
 use tidewire_idl::TypeSupport;
-use tidewire_qos::{Qos, Reliability};
-use tidewire_store::{Piece, Store, StoreReader, TableName, Value, Want};
+use tidewire_store::{Piece, StoreReader, TableName, Value, Want};
 use tidewire_types::line::{Cell, Field, Row, Scalar};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+use crate::common::*;
+
 const START: i64 = 1_700_000_000_000_000_000;
 
 fn row(host: usize, fields: &[(&str, f64)]) -> Row {
@@ -53,31 +52,16 @@ fn table(dir: &Path, name: &str) -> Vec<(String, i64, Option<f64>, Option<f64>)>
     rows
 }
 
-fn until(recorder: &Recorder, done: impl Fn(&CaptureStats) -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done(&recorder.stats()) {
-        assert!(Instant::now() < deadline, "{:#?}", recorder.stats());
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 fn recorded(transports: Transports) {
     let domain = testing::free_domain();
-    let join = |name: &str| {
-        Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-    };
-    let (site, desk) = (join("plant"), join("desk"));
+    let [site, office] = ["plant", "desk"].map(|name| participant(domain, name, transports));
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), Default::default()).unwrap();
-    let types = tidewire_types::registry();
-    let recorder = Recorder::start(&desk, store, CaptureOptions::default(), types).unwrap();
+    let recorder = recorder(&office, dir.path(), CaptureOptions::default());
 
-    let max_blocking_time = tidewire_qos::Duration::from_secs(20);
-    let patient =
-        Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() };
-    let writer = site.writer::<Row>("plant/cpu", &patient).unwrap();
+    let qos = blocking_qos();
+    let writer = site.writer::<Row>("plant/cpu", &qos).unwrap();
     // As an ingress has one for those who read single fields.
-    let copies = site.writer::<Field>("plant/cpu", &patient).unwrap();
+    let copies = site.writer::<Field>("plant/cpu", &qos).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..600 {
         writer.write_at(&row(i % 3, &[("a", i as f64)]), START + i as i64 / 3).unwrap();
@@ -85,10 +69,10 @@ fn recorded(transports: Transports) {
         writer.write_at(&row(i % 3, &[("b", -(i as f64))]), START + i as i64 / 3).unwrap();
     }
     let broken = RawTopic::new("plant/cpu", Row::TYPE_NAME, true);
-    let broken = site.raw_writer(&broken, &patient).unwrap();
+    let broken = site.raw_writer(&broken, &qos).unwrap();
     broken.wait_for_readers(1, TIMEOUT).unwrap();
     broken.write(&[0, 1, 0, 0, 9, 9, 9, 9], 0, None).unwrap();
-    until(&recorder, |stats| {
+    until_stats(&recorder, "the rows", |stats| {
         stats.topics.first().is_some_and(|t| (t.received, t.rejected) == (1201, 1))
     });
     let stats = recorder.stop(TIMEOUT).unwrap();

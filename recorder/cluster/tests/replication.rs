@@ -75,7 +75,7 @@ fn a_write_to_one_recorder_is_replicated_to_all() {
 }
 
 #[test]
-fn one_that_has_lost_its_disk_is_replaced() {
+fn a_member_that_has_lost_its_disk_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let first = node(&dir.path().join("0"), &[]);
     let others = ["1", "2"].map(|name| node(&dir.path().join(name), &[&first]));

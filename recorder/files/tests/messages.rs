@@ -1,4 +1,4 @@
-//! What MCAP files say beside their messages.
+//! The metadata of MCAP files.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -178,7 +178,7 @@ fn another_file_does_not_take_the_place_of_rows() {
         }
         assert_eq!(rows(&store, "data"), before);
     }
-    // The same again changes nothing, and nothing is to be said of it.
+    // The same again changes nothing, and causes no warning.
     let again = take(&one, &store, &none).unwrap();
     assert_eq!((again.rows, again.known), (0, 2));
     assert!(again.notes.is_empty(), "{:?}", again.notes);
@@ -199,7 +199,7 @@ fn another_file_does_not_take_the_place_of_rows() {
         "{:?}",
         taken.notes
     );
-    // Who wants the other values says so.
+    // Replacing the values takes an option.
     let taken = take(&other, &store, &Options { replace: true, ..none }).unwrap();
     assert_eq!((taken.rows, taken.known), (0, 2));
     assert_eq!(rows(&store, "data")[0].1, ["level=Float(10.0)"]);

@@ -107,7 +107,7 @@ fn requests_are_json_with_a_text() {
     }
     let given = r#"{"query": "x", "extern": {"body": [{"type": "VariableAssignment", "id": {"name": "a"}, "init": {"type": "PipeExpression"}}]}}"#;
     let request = Request::read(given.as_bytes()).unwrap();
-    let error = Plant::new().answer(&request, &options()).unwrap_err();
+    let error = Plant::new().execute(&request, &options()).unwrap_err();
     assert!(
         error.to_string().starts_with("in `extern`: a PipeExpression cannot be given"),
         "{error}"
@@ -119,9 +119,9 @@ fn a_result_that_has_begun_ends_with_its_error() {
     let text =
         "from(bucket: \"plant\") |> range(start: -1h) |> filter(fn: (r) => r._field == \"level\")
         from(bucket: \"none\") |> range(start: -1h) |> yield(name: \"none\")";
-    let answer = Plant::new().answer(&Request::new(text), &options()).unwrap();
+    let result = Plant::new().execute(&Request::new(text), &options()).unwrap();
     let end = "\r\n\r\n,error,reference\r\n,\"could not find bucket \"\"none\"\"; ";
-    assert!(answer.contains(end), "{answer}");
+    assert!(result.contains(end), "{result}");
 }
 
 #[test]
@@ -151,11 +151,11 @@ fn nothing_outgrows_its_limits() {
         "a = 1\n".repeat(5000),
         " ".repeat(1 << 20),
     ] {
-        let error = plant.answer(&Request::new(&text), &small);
+        let error = plant.execute(&Request::new(&text), &small);
         assert!(error.is_err(), "{}", text.chars().take(200).collect::<String>());
     }
     // Many conditions are fine.
     let sites = "r.site == \"a\" or ".repeat(3000);
     let text = format!("{turns} |> filter(fn: (r) => {sites} r.site == \"oslo\") |> count()");
-    assert!(plant.answer(&Request::new(text), &small).unwrap().contains(",4,turns,pump"));
+    assert!(plant.execute(&Request::new(text), &small).unwrap().contains(",4,turns,pump"));
 }

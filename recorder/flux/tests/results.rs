@@ -5,14 +5,14 @@ use tidewire_flux::Request;
 
 /// Compares line by line, with blanks at the beginning left out.
 #[track_caller]
-fn same(answer: &str, expected: &str) {
+fn same(result: &str, expected: &str) {
     let expected: Vec<&str> = expected.trim().lines().map(str::trim).collect();
-    assert_eq!(answer.lines().collect::<Vec<&str>>(), expected);
+    assert_eq!(result.lines().collect::<Vec<&str>>(), expected);
 }
 
 #[test]
 fn annotated_csv_is_as_clients_read_it() {
-    let answer = Plant::new().annotated(
+    let result = Plant::new().annotated(
         "from(bucket: \"plant\")
             |> range(start: 2024-01-01T00:00:00Z, stop: 2024-01-01T00:04:00Z)
             |> filter(fn: (r) => r[\"_measurement\"] == \"pump\" and r.site == \"oslo\")
@@ -42,14 +42,14 @@ fn annotated_csv_is_as_clients_read_it() {
 ,,2,2024-01-01T00:00:00Z,2024-01-01T00:04:00Z,2024-01-01T00:00:30Z,warm,state,pump,oslo
 
 ";
-    assert_eq!(answer, expected.replace('\n', "\r\n"));
+    assert_eq!(result, expected.replace('\n', "\r\n"));
 }
 
 #[test]
 fn series_come_in_order_and_each_field_has_its_table() {
     let plant = Plant::new();
     same(
-        &plant.ask("|> filter(fn: (r) => r._field != \"turns\") |> last()"),
+        &plant.query("|> filter(fn: (r) => r._field != \"turns\") |> last()"),
         "table,_start,_stop,_time,_value,_field,_measurement,line,site
          0,00:00:00Z,00:04:00Z,00:01:10Z,30,flow,pump,b,bergen
 
@@ -71,9 +71,9 @@ fn series_come_in_order_and_each_field_has_its_table() {
 fn filters_see_tags_fields_and_values() {
     let plant = Plant::new();
     let count = |filter: &str| {
-        let answer =
-            plant.ask(&format!("|> filter(fn: (r) => {filter}) |> keep(columns: [\"_time\"])"));
-        answer.lines().filter(|line| line.starts_with(char::is_numeric)).count()
+        let result =
+            plant.query(&format!("|> filter(fn: (r) => {filter}) |> keep(columns: [\"_time\"])"));
+        result.lines().filter(|line| line.starts_with(char::is_numeric)).count()
     };
     for (filter, rows) in [
         ("r._measurement == \"pump\"", 17),
@@ -108,7 +108,7 @@ fn windows_of_storage() {
     let plant = Plant::new();
     let flow = "|> filter(fn: (r) => r._field == \"flow\" and r.site == \"oslo\")";
     same(
-        &plant.ask(&format!("{flow} |> aggregateWindow(every: 1m, fn: mean)")),
+        &plant.query(&format!("{flow} |> aggregateWindow(every: 1m, fn: mean)")),
         "table,_start,_stop,_time,_value,_field,_measurement,site
          0,00:00:00Z,00:04:00Z,00:01:00Z,2,flow,pump,oslo
          0,00:00:00Z,00:04:00Z,00:02:00Z,4.5,flow,pump,oslo
@@ -139,7 +139,7 @@ fn windows_of_storage() {
     );
     // What storage does not do itself has its columns in another order.
     same(
-        &plant.ask(&format!("{flow} |> aggregateWindow(every: 2m, fn: median)")),
+        &plant.query(&format!("{flow} |> aggregateWindow(every: 2m, fn: median)")),
         "table,_start,_stop,_field,_measurement,site,_value,_time
          0,00:00:00Z,00:04:00Z,flow,pump,oslo,2.5,00:02:00Z
          0,00:00:00Z,00:04:00Z,flow,pump,oslo,3.5,00:04:00Z",
@@ -161,8 +161,10 @@ fn the_same_windows_come_from_rows_in_memory() {
         ] {
             let windows = format!("|> aggregateWindow(fn: {function}, {rest}) |> drop(columns: [\"line\"])
                 |> sort(columns: [\"_time\"]) |> map(fn: (r) => ({{t: r._time, v: r._value, s: r.site}}))");
-            let (a, b) =
-                (plant.ask(&format!("{quick} {windows}")), plant.ask(&format!("{slow} {windows}")));
+            let (a, b) = (
+                plant.query(&format!("{quick} {windows}")),
+                plant.query(&format!("{slow} {windows}")),
+            );
             assert_eq!(a, b, "{function}, {rest}");
             assert!(a.lines().count() > 4, "{a}");
         }
@@ -171,8 +173,8 @@ fn the_same_windows_come_from_rows_in_memory() {
         let rest =
             format!("|> {function}() |> map(fn: (r) => ({{t: r._time, v: r._value, s: r.site}}))");
         assert_eq!(
-            plant.ask(&format!("{quick} {rest}")),
-            plant.ask(&format!("{slow} {rest}")),
+            plant.query(&format!("{quick} {rest}")),
+            plant.query(&format!("{slow} {rest}")),
             "{function}"
         );
     }
@@ -183,7 +185,7 @@ fn windows_are_tables() {
     let plant = Plant::new();
     let flow = "|> filter(fn: (r) => r._field == \"flow\" and r.site == \"oslo\")";
     same(
-        &plant.ask(&format!("{flow} |> window(every: 1m) |> first()")),
+        &plant.query(&format!("{flow} |> window(every: 1m) |> first()")),
         "table,_start,_stop,_time,_value,_field,_measurement,site
          0,00:00:00Z,00:01:00Z,00:00:00Z,1.5,flow,pump,oslo
          1,00:01:00Z,00:02:00Z,00:01:00Z,4.5,flow,pump,oslo
@@ -191,7 +193,7 @@ fn windows_are_tables() {
     );
     // As it was done before there was aggregateWindow().
     same(
-        &plant.ask(&format!(
+        &plant.query(&format!(
             "{flow} |> window(every: 2m) |> mean() |> duplicate(column: \"_stop\", as: \"_time\")
              |> window(every: inf)"
         )),
@@ -201,7 +203,7 @@ fn windows_are_tables() {
     );
     // Overlapping windows: each row is in two of them.
     same(
-        &plant.ask(&format!("{flow} |> window(every: 2m, period: 4m) |> count()")),
+        &plant.query(&format!("{flow} |> window(every: 2m, period: 4m) |> count()")),
         "table,_start,_stop,_field,_measurement,site,_value
          0,00:00:00Z,00:02:00Z,flow,pump,oslo,3
          1,00:00:00Z,00:04:00Z,flow,pump,oslo,4
@@ -223,24 +225,24 @@ fn groups() {
     let plant = Plant::new();
     let flow = "|> filter(fn: (r) => r._field == \"flow\")";
     same(
-        &plant.ask(&format!("{flow} |> group(columns: [\"site\"]) |> mean()")),
+        &plant.query(&format!("{flow} |> group(columns: [\"site\"]) |> mean()")),
         "table,_start,_stop,site,_value
          0,00:00:00Z,00:04:00Z,bergen,20
          1,00:00:00Z,00:04:00Z,oslo,3",
     );
     same(
-        &plant.ask(&format!("{flow} |> group(columns: [\"site\", \"_field\"]) |> sum()")),
+        &plant.query(&format!("{flow} |> group(columns: [\"site\", \"_field\"]) |> sum()")),
         "table,_start,_stop,_value,_field,site
          0,00:00:00Z,00:04:00Z,40,flow,bergen
          1,00:00:00Z,00:04:00Z,12,flow,oslo",
     );
     same(
-        &plant.ask(&format!("{flow} |> group() |> max()")),
+        &plant.query(&format!("{flow} |> group() |> max()")),
         "table,_start,_stop,_time,_value,_field,_measurement,line,site
          0,00:00:00Z,00:04:00Z,00:01:10Z,30,flow,pump,b,bergen",
     );
     same(
-        &plant.ask(&format!(
+        &plant.query(&format!(
             "{flow} |> group(columns: [\"_time\", \"_value\", \"site\"], mode: \"except\") |> count()"
         )),
         "table,_start,_stop,_field,_measurement,line,_value
@@ -249,10 +251,10 @@ fn groups() {
          table,_start,_stop,_field,_measurement,_value
          1,00:00:00Z,00:04:00Z,flow,pump,4",
     );
-    let answer = plant.error(
+    let result = plant.error(
         "from(bucket: \"plant\") |> range(start: 2024-01-01) |> filter(fn: (r) => r.site == \"oslo\") |> group()",
     );
-    assert!(answer.contains("the column `_value` would hold both float and bool"), "{answer}");
+    assert!(result.contains("the column `_value` would hold both float and bool"), "{result}");
 }
 
 #[test]
@@ -274,9 +276,9 @@ fn groups_are_joined_while_reading_or_afterwards() {
             "max()",
         ] {
             let rest = format!("|> group({group}) |> {then}");
-            let answer = plant.ask(&format!("{one} {rest}"));
-            assert_eq!(answer, plant.ask(&format!("{two} {rest}")), "{rest}");
-            assert!(answer.lines().count() > 1, "{answer}");
+            let result = plant.query(&format!("{one} {rest}"));
+            assert_eq!(result, plant.query(&format!("{two} {rest}")), "{rest}");
+            assert!(result.lines().count() > 1, "{result}");
         }
     }
 }
@@ -286,7 +288,7 @@ fn fields_become_columns() {
     let plant = Plant::new();
     let pivot = "|> pivot(rowKey: [\"_time\"], columnKey: [\"_field\"], valueColumn: \"_value\")";
     same(
-        &plant.ask(&format!("|> filter(fn: (r) => r.site == \"oslo\") {pivot}")),
+        &plant.query(&format!("|> filter(fn: (r) => r.site == \"oslo\") {pivot}")),
         "table,_start,_stop,_time,_measurement,site,flow,on,state,turns
          0,00:00:00Z,00:04:00Z,00:00:00Z,pump,oslo,1.5,true,warm,10
          0,00:00:00Z,00:04:00Z,00:00:30Z,pump,oslo,2.5,true,warm,20
@@ -296,8 +298,9 @@ fn fields_become_columns() {
     // Rows that only a later field has come at the end.
     let plant = Plant::of("a x=1 1\na y=2 0\na x=3,y=4 2\na y=5 1\n");
     same(
-        &plant
-            .ask("|> pivot(rowKey: [\"_time\"], columnKey: [\"_field\"], valueColumn: \"_value\")"),
+        &plant.query(
+            "|> pivot(rowKey: [\"_time\"], columnKey: [\"_field\"], valueColumn: \"_value\")",
+        ),
         "table,_start,_stop,_time,_measurement,x,y
          0,00:00:00Z,00:04:00Z,00:00:01Z,a,1,5
          0,00:00:00Z,00:04:00Z,00:00:02Z,a,3,4
@@ -310,51 +313,54 @@ fn rows_are_calculated_sorted_and_cut() {
     let plant = Plant::new();
     let turns = "|> filter(fn: (r) => r._field == \"turns\")";
     let short = "|> keep(columns: [\"_time\", \"_value\"])";
-    let ask = |rest: &str| plant.ask(&format!("{turns} {short} {rest}"));
+    let run_query = |rest: &str| plant.query(&format!("{turns} {short} {rest}"));
     same(
-        &ask("|> sort(columns: [\"_value\"], desc: true) |> limit(n: 2)"),
+        &run_query("|> sort(columns: [\"_value\"], desc: true) |> limit(n: 2)"),
         "table,_time,_value\n0,00:01:00Z,40\n0,00:03:20Z,30",
     );
-    same(&ask("|> top(n: 1)"), "table,_time,_value\n0,00:01:00Z,40");
-    same(&ask("|> tail(n: 2, offset: 1)"), "table,_time,_value\n0,00:00:30Z,20\n0,00:01:00Z,40");
+    same(&run_query("|> top(n: 1)"), "table,_time,_value\n0,00:01:00Z,40");
     same(
-        &ask("|> difference()"),
+        &run_query("|> tail(n: 2, offset: 1)"),
+        "table,_time,_value\n0,00:00:30Z,20\n0,00:01:00Z,40",
+    );
+    same(
+        &run_query("|> difference()"),
         "table,_time,_value\n0,00:00:30Z,10\n0,00:01:00Z,20\n0,00:03:20Z,-10",
     );
     same(
-        &ask("|> derivative(unit: 1m, nonNegative: true)"),
+        &run_query("|> derivative(unit: 1m, nonNegative: true)"),
         "table,_time,_value\n0,00:00:30Z,20\n0,00:01:00Z,40\n0,00:03:20Z,",
     );
     same(
-        &ask("|> cumulativeSum() |> rename(columns: {_value: \"sum\"}) |> limit(n: 2)"),
+        &run_query("|> cumulativeSum() |> rename(columns: {_value: \"sum\"}) |> limit(n: 2)"),
         "table,_time,sum\n0,00:00:00Z,10\n0,00:00:30Z,30",
     );
     same(
-        &ask(
+        &run_query(
             "|> map(fn: (r) => ({r with half: float(v: r._value) / 2.0, text: \"${r._value} turns\"})) |> tail(n: 1)",
         ),
         "table,_time,_value,half,text\n0,00:03:20Z,30,15,30 turns",
     );
     same(
-        &ask(
+        &run_query(
             "|> map(fn: (r) => ({_value: if r._value > 25 then \"fast\" else \"slow\"})) |> distinct()",
         ),
         "table,_value\n0,slow\n0,fast",
     );
     same(
-        &ask("|> toString() |> set(key: \"unit\", value: \"1\") |> first()"),
+        &run_query("|> toString() |> set(key: \"unit\", value: \"1\") |> first()"),
         "table,_time,_value,unit\n0,00:00:00Z,10,1",
     );
-    same(&ask("|> quantile(q: 0.75)"), "table,_value\n0,35");
-    same(&ask("|> quantile(q: 0.75, method: \"exact_mean\")"), "table,_value\n0,32.5");
+    same(&run_query("|> quantile(q: 0.75)"), "table,_value\n0,35");
+    same(&run_query("|> quantile(q: 0.75, method: \"exact_mean\")"), "table,_value\n0,32.5");
     same(
-        &ask("|> quantile(q: 0.5, method: \"exact_selector\")"),
+        &run_query("|> quantile(q: 0.5, method: \"exact_selector\")"),
         "table,_time,_value\n0,00:00:30Z,20",
     );
-    same(&ask("|> stddev(mode: \"population\")"), "table,_value\n0,11.180339887498947");
-    same(&ask("|> limit(n: 1) |> stddev()"), "table,_value\n0,NaN");
+    same(&run_query("|> stddev(mode: \"population\")"), "table,_value\n0,11.180339887498947");
+    same(&run_query("|> limit(n: 1) |> stddev()"), "table,_value\n0,NaN");
     let empty = "|> aggregateWindow(every: 1m, fn: last) |> fill(usePrevious: true) |> keep(columns: [\"_value\"])";
-    same(&plant.ask(&format!("{turns} {empty}")), "table,_value\n0,20\n0,40\n0,40\n0,30");
+    same(&plant.query(&format!("{turns} {empty}")), "table,_value\n0,20\n0,40\n0,40\n0,30");
 }
 
 #[test]
@@ -382,7 +388,7 @@ fn queries_have_variables_functions_and_several_results() {
 }
 
 #[test]
-fn a_text_can_say_what_now_is() {
+fn a_query_can_set_now() {
     let count = "from(bucket: \"plant/autogen\") |> range(start: -1m) |> filter(fn: (r) => r._field == \"turns\")
         |> count() |> keep(columns: [\"_start\", \"_value\"])";
     let text = format!("option now = () => 2024-01-01T00:01:30Z\n{count}");
@@ -413,17 +419,17 @@ fn clients_give_variables_as_a_syntax_tree() {
         ]},
     });
     let request = Request::read(json.to_string().as_bytes()).unwrap();
-    let answer = Plant::new().answer(&request, &options()).unwrap();
-    assert_eq!(answer, ",result,table,_value\r\n,_result,0,4.5\r\n,_result,0,3.5\r\n\r\n");
+    let result = Plant::new().execute(&request, &options()).unwrap();
+    assert_eq!(result, ",result,table,_value\r\n,_result,0,4.5\r\n,_result,0,3.5\r\n\r\n");
 }
 
 #[test]
-fn what_there_is() {
+fn schema_functions_list_what_exists() {
     let plant = Plant::new();
-    let ask = |call: &str| {
+    let run_query = |call: &str| {
         let text = format!("import \"influxdata/influxdb/schema\"\nschema.{call}");
-        let answer = plant.short(&text);
-        let values = answer.lines().skip(1).map(|line| line.split_once(',').unwrap().1);
+        let result = plant.short(&text);
+        let values = result.lines().skip(1).map(|line| line.split_once(',').unwrap().1);
         values.collect::<Vec<&str>>().join(" ")
     };
     for (call, values) in [
@@ -449,7 +455,7 @@ fn what_there_is() {
         ("tagValues(bucket: \"plant\", tag: \"site\", start: -1m)", ""),
         ("measurements(bucket: \"plant\", start: 2024-01-01T00:03:00Z)", "pump"),
     ] {
-        assert_eq!(ask(call), values, "{call}");
+        assert_eq!(run_query(call), values, "{call}");
     }
     same(
         &plant.short("buckets()"),

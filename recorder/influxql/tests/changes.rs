@@ -92,7 +92,7 @@ fn unsigned_numbers_are_numbers() {
         ("SELECT median(a), spread(a) FROM m WHERE time > 1", "[[2,4.5,5]]"),
         ("SELECT difference(a), cumulative_sum(a) FROM m WHERE time > 1", "[[2,null,2],[3,5,9]]"),
     ] {
-        let (_, answer) = server.ask(text, "", "ns");
-        assert_eq!(answer["results"][0]["series"][0]["values"].to_string(), values, "{text}");
+        let (_, response) = server.request(text, "", "ns");
+        assert_eq!(response["results"][0]["series"][0]["values"].to_string(), values, "{text}");
     }
 }

@@ -10,7 +10,7 @@ fn results_match_influxdb() {
 }
 
 #[test]
-fn they_are_the_same_with_summaries_and_large_chunks() {
+fn results_are_the_same_with_summaries_and_large_chunks() {
     check("cases.jsonl", &[], || Server::new(10_000, true));
     check("more.jsonl", &[], || Server::new(10_000, true));
 }

@@ -30,8 +30,8 @@ fn results_are_what_one_expects() {
         ("SELECT v FROM m WHERE abs(v) < 3", "[[50,1]]"),
         ("SHOW MEASUREMENTS WHERE time > 40s", "[[\"m\"]]"),
     ] {
-        let (status, answer) = server.ask(text, "", "s");
-        let got = answer["results"][0]["series"][0]["values"].to_string();
-        assert_eq!((status, got.as_str()), (200, values), "{text}\n{answer}");
+        let (status, response) = server.request(text, "", "s");
+        let got = response["results"][0]["series"][0]["values"].to_string();
+        assert_eq!((status, got.as_str()), (200, values), "{text}\n{response}");
     }
 }

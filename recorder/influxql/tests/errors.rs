@@ -128,16 +128,16 @@ fn what_does_not_fit_together_has_a_remedy() {
 
 #[test]
 fn a_statement_that_fails_leaves_the_others_alone() {
-    let (status, answer) = server().ask(
+    let (status, response) = server().request(
         "SELECT max(flow) FROM pump; SELECT maximum(flow) FROM pump; SHOW MEASUREMENTS",
         "",
         "s",
     );
     assert_eq!(status, 200);
-    assert_eq!(answer["results"][0]["series"][0]["values"], serde_json::json!([[59, 59]]));
-    assert!(answer["results"][1]["error"].as_str().unwrap().contains("maximum()"));
-    assert_eq!(answer["results"][2]["statement_id"], 2);
-    assert_eq!(answer["results"][2]["series"][0]["name"], "measurements");
+    assert_eq!(response["results"][0]["series"][0]["values"], serde_json::json!([[59, 59]]));
+    assert!(response["results"][1]["error"].as_str().unwrap().contains("maximum()"));
+    assert_eq!(response["results"][2]["statement_id"], 2);
+    assert_eq!(response["results"][2]["series"][0]["name"], "measurements");
 }
 
 #[test]
@@ -164,8 +164,8 @@ fn results_beyond_the_limit_are_refused() {
         ("SELECT mean(x) FROM (SELECT flow AS x FROM pump)", false),
         ("SELECT mean(flow) FROM pump", true),
     ] {
-        let answer = run(&parse(text).unwrap()[0], &view, &options);
-        assert_eq!(answer.is_ok(), fits, "{text}");
-        assert!(fits || answer.unwrap_err().to_string().contains("more than 1000 bytes"));
+        let response = run(&parse(text).unwrap()[0], &view, &options);
+        assert_eq!(response.is_ok(), fits, "{text}");
+        assert!(fits || response.unwrap_err().to_string().contains("more than 1000 bytes"));
     }
 }

@@ -116,7 +116,7 @@ fn an_ambiguous_table_needs_a_parameter() {
 }
 
 #[test]
-fn a_bad_row_costs_itself() {
+fn a_bad_row_does_not_affect_the_others() {
     let text = "time,level,state\n\
                 2026-05-01T12:00:00Z,1,a\n\
                 2026-05-01T12:00:10Z,OVL,b\n\

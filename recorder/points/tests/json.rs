@@ -85,7 +85,7 @@ fn integers_are_coerced_to_their_field() {
     let point = |value: &str| format!(r#"{{"measurement": "m", "value": {value}}}"#);
     let rows = |value: &str| read(&registry, &point(value)).unwrap().remove(0);
     assert_eq!(rows("9007199254740993"), "m 7 value=Integer(9007199254740993)");
-    assert_eq!(rows("5"), "m 7 value=Integer(5)", "the field has whole numbers already");
+    assert_eq!(rows("5"), "m 7 value=Integer(5)", "the field has integers already");
     assert_eq!(rows("5.5"), "m 7 value=Float(5.5)");
     assert_eq!(one(&point("18446744073709551615")), "m 7 value=Unsigned(18446744073709551615)");
 }

@@ -74,7 +74,7 @@ fn damage(text: &mut Vec<u8>, rng: &mut StdRng) {
 }
 
 #[test]
-fn both_ways_find_the_same() {
+fn the_fast_and_the_slow_path_agree() {
     let mut rng = StdRng::seed_from_u64(1);
     let (mut taken, mut refused) = (0, 0);
     for round in 0..3000 {
@@ -94,8 +94,8 @@ fn both_ways_find_the_same() {
             }
             let shown = String::from_utf8_lossy(&text).into_owned();
             let (rows, good, bad) = expected(&text, &mut kinds);
-            let most = if rng.random_ratio(1, 2) { text.len() + 1 } else { 40 };
-            let (found, report) = read(&heads, &registry, &text, || rng.random_range(1..=most));
+            let max = if rng.random_ratio(1, 2) { text.len() + 1 } else { 40 };
+            let (found, report) = read(&heads, &registry, &text, || rng.random_range(1..=max));
             assert_eq!(found, rows, "round {round}: {shown}");
             assert_eq!(
                 (report.taken, report.refused),
@@ -113,7 +113,7 @@ fn refusals(text: &str) -> String {
 }
 
 #[test]
-fn refusals_say_where_and_why() {
+fn errors_have_a_position_and_a_reason() {
     assert_eq!(
         refusals("t v=1 1\n\n# x\nt,x v=2 2"),
         "unable to parse 't,x v=2 2': line 4, column 4: expected `=` and the tag's value"

@@ -157,7 +157,7 @@ fn the_last_value_of_a_field_counts() {
 }
 
 #[test]
-fn a_wrong_point_costs_itself() {
+fn an_invalid_point_does_not_affect_the_others() {
     let name = field(1, b"m");
     let value = entry(3, "v", &double(1.0));
     let good = point(&[name.clone(), value.clone()]);

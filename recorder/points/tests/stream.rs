@@ -79,8 +79,8 @@ const NAMES: [&str; 9] =
 /// A point whose members most often stand in the same order, and are most often right.
 fn point(rng: &mut StdRng, order: &[usize]) -> String {
     let pick = |rng: &mut StdRng, from: &[&'static str], usual: usize| {
-        let most = if rng.random_ratio(1, 30) { from.len() } else { usual };
-        from[rng.random_range(0..most)]
+        let max = if rng.random_ratio(1, 30) { from.len() } else { usual };
+        from[rng.random_range(0..max)]
     };
     let blank = if rng.random_ratio(1, 3) { " " } else { "" };
     let mut members = Vec::new();
@@ -113,7 +113,7 @@ fn point(rng: &mut StdRng, order: &[usize]) -> String {
 }
 
 #[test]
-fn the_quick_way_finds_what_a_whole_document_gives() {
+fn the_fast_path_agrees_with_parsing_the_whole_document() {
     let mut rng = StdRng::seed_from_u64(5);
     let (mut all, mut wrong) = (0, 0);
     for round in 0..600 {
@@ -137,8 +137,8 @@ fn the_quick_way_finds_what_a_whole_document_gives() {
                 2 => points.join("\n"),
                 _ => points.join(" "),
             };
-            let most = if rng.random_ratio(1, 2) { text.len() } else { 50 };
-            let cut = || rng.random_range(1..=most);
+            let max = if rng.random_ratio(1, 2) { text.len() } else { 50 };
+            let cut = || rng.random_range(1..=max);
             let (rows, report) = read_all(&Format::Json, &registry, &heads, text.as_bytes(), cut);
             assert_eq!(rows, expected, "round {round}: {text}\n{report}");
             assert_eq!(report.taken as i64, taken, "round {round}: {text}\n{report}");

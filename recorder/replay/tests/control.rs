@@ -17,7 +17,7 @@ fn recording() -> tempfile::TempDir {
 }
 
 /// Waits until the clock says so many ms since the beginning.
-fn clock_says(clock: &RawReader, ms: i64) {
+fn await_clock(clock: &RawReader, ms: i64) {
     let deadline = std::time::Instant::now() + TIMEOUT;
     let mut last = None;
     while std::time::Instant::now() < deadline {
@@ -33,14 +33,14 @@ fn clock_says(clock: &RawReader, ms: i64) {
 }
 
 #[test]
-fn a_topic_steers_a_replay() {
+fn a_topic_controls_a_replay() {
     let dir = recording();
-    let (player, desk) = pair();
-    let (ticks, mounts) = (listen(&desk, "ticks"), listen(&desk, "mounts"));
+    let (player, office) = pair();
+    let (ticks, mounts) = (listen(&office, "ticks"), listen(&office, "mounts"));
     let clock = RawTopic::new("rt/clock", "rosgraph_msgs::msg::dds_::Clock_", false);
-    let clock = desk.raw_reader(&clock, &Qos::sensor_data()).unwrap();
-    let status = desk.reader::<Status>("wish/status", &Qos::event()).unwrap();
-    let commands = desk.writer::<Control>("wish", &Qos::reliable()).unwrap();
+    let clock = office.raw_reader(&clock, &Qos::sensor_data()).unwrap();
+    let status = office.reader::<Status>("wish/status", &Qos::event()).unwrap();
+    let commands = office.writer::<Control>("wish", &Qos::reliable()).unwrap();
     let options = ReplayOptions {
         start_paused: true,
         control: Some("wish".into()),
@@ -52,19 +52,19 @@ fn a_topic_steers_a_replay() {
     std::thread::scope(|scope| {
         let replay = || tidewire_replay::run(&player, &options, &stop, &mut |_| ()).unwrap();
         let replay = scope.spawn(replay);
-        let _end = End(&stop);
+        let _end = StopOnDrop(&stop);
         commands.wait_for_readers(1, TIMEOUT).unwrap();
         let ask = |wanted| commands.write(&wanted).unwrap();
         let nothing = Control::default();
-        clock_says(&clock, 0);
+        await_clock(&clock, 0);
         // The first tick, the mounts and the second tick.
         ask(Control { action: Action::Step, samples: 3, ..nothing });
         assert_eq!((numbers(&ticks, 2), numbers(&mounts, 1)), (vec![0, 1], vec![7]));
-        clock_says(&clock, 10);
+        await_clock(&clock, 10);
         // What late readers would have had there comes at once, also in the pause.
         ask(Control { action: Action::Seek, seconds: 0.5, ..nothing });
         assert_eq!(numbers(&mounts, 1), [7]);
-        clock_says(&clock, 500);
+        await_clock(&clock, 500);
         ask(Control { action: Action::Step, ..nothing });
         assert_eq!(numbers(&ticks, 1), [50]);
         ask(Control { action: Action::Rate, rate: f64::INFINITY, ..nothing });
@@ -86,10 +86,10 @@ fn a_topic_steers_a_replay() {
 }
 
 #[test]
-fn a_program_steers_its_replay() {
+fn a_program_controls_its_replay() {
     let dir = recording();
-    let (player, desk) = pair();
-    let ticks = listen(&desk, "ticks");
+    let (player, office) = pair();
+    let ticks = listen(&office, "ticks");
     let controls = Controls::default();
     let options = ReplayOptions {
         rate: 1e-12,
@@ -103,7 +103,7 @@ fn a_program_steers_its_replay() {
         let replay = scope.spawn(|| {
             tidewire_replay::run(&player, &options, &stop, &mut |now| seen.push(now)).unwrap()
         });
-        let _end = End(&stop);
+        let _end = StopOnDrop(&stop);
         assert_eq!(numbers(&ticks, 1), [0]);
         for command in [Command::SeekBy(0.4), Command::SeekBy(-0.1), Command::Step(2)] {
             controls.send(command);

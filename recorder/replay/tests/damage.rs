@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
+use crate::common::sample;
 use tidewire_bus::{Participant, Transports, testing};
-use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_replay::{Damage, ReplayOptions, Selection, Source, Summary, Timeline};
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value};
 use tidewire_types::line::RowRef;
@@ -38,17 +38,9 @@ fn recording(dir: &Path) {
     }
     store.write(batch).unwrap();
     for i in 0..400_i64 {
-        let info = SampleInfo {
-            source_time: START + i * MS,
-            reception_time: 0,
-            writer: Default::default(),
-            sequence: i as u64 + 1,
-            key: Default::default(),
-            state: InstanceState::Alive,
-            point: ["p", "q"][i as usize % 2].into(),
-        };
+        let point = ["p", "q"][i as usize % 2];
         let payload: Vec<u8> = [0, 1, 0, 0].into_iter().chain(noise(i).to_le_bytes()).collect();
-        store.append(topic, &Sample { info, payload: payload.into() }).unwrap();
+        store.append(topic, &sample(point, i as u64, START + i * MS, payload)).unwrap();
     }
     store.seal().unwrap();
     store.close().unwrap();

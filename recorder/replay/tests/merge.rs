@@ -22,13 +22,13 @@ fn recordings_are_merged_by_time() {
     record(&dir("one"), "shared", &Qos::sensor_data(), even);
     record(&dir("other"), "shared", &Qos::event(), odd);
     record(&dir("other"), "alone", &Qos::reliable(), [(200, 3, 9)].into_iter());
-    let (player, desk) = pair();
+    let (player, office) = pair();
     // Only the second recording's writers would have served it.
-    let shared = desk.raw_reader(
+    let shared = office.raw_reader(
         &tidewire_bus::RawTopic::new("shared", "Number", false),
         &Qos { history: History::KeepAll, ..Qos::event() },
     );
-    let (shared, alone) = (shared.unwrap(), listen(&desk, "alone"));
+    let (shared, alone) = (shared.unwrap(), listen(&office, "alone"));
     let options = ReplayOptions {
         with: vec![dir("other")],
         rate: f64::INFINITY,
@@ -64,8 +64,8 @@ fn a_bag_keeps_what_several_latched_writers_had() {
     record(&dir, "rt/map", &Qos::reliable(), samples);
     let overrides = scratch.path().join("qos.yaml");
     std::fs::write(&overrides, "/map: {durability: transient_local, depth: 1}\n").unwrap();
-    let (player, desk) = pair();
-    let (transforms, map) = (listen(&desk, "rt/tf_static"), listen(&desk, "rt/map"));
+    let (player, office) = pair();
+    let (transforms, map) = (listen(&office, "rt/tf_static"), listen(&office, "rt/map"));
     let options = ReplayOptions {
         rate: f64::INFINITY,
         wait: 5.0,
@@ -83,18 +83,18 @@ fn a_bag_keeps_what_several_latched_writers_had() {
 }
 
 /// Takes what comes on any of the topics, until it is to stop.
-fn hear(readers: &[RawReader], done: &AtomicBool) -> Vec<(usize, Vec<u8>)> {
-    let mut heard = Vec::new();
+fn receive(readers: &[RawReader], done: &AtomicBool) -> Vec<(usize, Vec<u8>)> {
+    let mut received = Vec::new();
     loop {
         let ends = done.load(Ordering::Acquire);
-        let before = heard.len();
+        let before = received.len();
         for (topic, reader) in readers.iter().enumerate() {
             while let Some(sample) = reader.take().unwrap() {
-                heard.push((topic, sample.payload.to_vec()));
+                received.push((topic, sample.payload.to_vec()));
             }
         }
-        if ends && heard.len() == before {
-            return heard;
+        if ends && received.len() == before {
+            return received;
         }
         std::thread::yield_now();
     }
@@ -111,8 +111,8 @@ fn in_lockstep_a_reader_gets_the_same_each_time() {
     }
     let expected = order(dir.path(), &TOPICS);
     for _ in 0..2 {
-        let (player, desk) = pair();
-        let readers = TOPICS.map(|topic| listen(&desk, topic));
+        let (player, office) = pair();
+        let readers = TOPICS.map(|topic| listen(&office, topic));
         let options = ReplayOptions {
             rate: f64::INFINITY,
             lockstep: true,
@@ -120,14 +120,14 @@ fn in_lockstep_a_reader_gets_the_same_each_time() {
             ..ReplayOptions::new(dir.path())
         };
         let done = AtomicBool::new(false);
-        let heard = std::thread::scope(|scope| {
-            let heard = scope.spawn(|| hear(&readers, &done));
+        let received = std::thread::scope(|scope| {
+            let received = scope.spawn(|| receive(&readers, &done));
             let summary = play(&player, &options);
             done.store(true, Ordering::Release);
             assert_eq!(summary.unwrap().samples, 600);
-            heard.join().unwrap()
+            received.join().unwrap()
         });
-        assert!(heard == expected, "{} samples, in another order", heard.len());
+        assert!(received == expected, "{} samples, in another order", received.len());
     }
 }
 

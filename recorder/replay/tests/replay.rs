@@ -1,13 +1,12 @@
 //! What was recorded comes back: the same bytes, keys and order, under the names asked for.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawReader, RawTopic, Transports, now_ns, testing};
 use tidewire_capture::{CaptureOptions, Recorder};
-use tidewire_idl::{InstanceState, KeyHash, Sample, SampleInfo, TypeSupport};
+use tidewire_idl::{InstanceState, KeyHash, Sample, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability};
 use tidewire_replay::{Progress, ReplayError, ReplayOptions, Summary};
 use tidewire_store::{Store, TopicMeta};
@@ -54,16 +53,7 @@ fn recording(dir: &Path) {
 }
 
 fn sample(i: u8, source_time: i64) -> Sample {
-    let info = SampleInfo {
-        source_time,
-        reception_time: 0,
-        writer: Default::default(),
-        sequence: u64::from(i) + 1,
-        key: KeyHash::default(),
-        state: InstanceState::Alive,
-        point: Arc::from("test"),
-    };
-    Sample { info, payload: vec![0, 1, 0, 0, i].into() }
+    crate::common::sample("test", i.into(), source_time, vec![0, 1, 0, 0, i])
 }
 
 fn number(name: &str) -> RawTopic {
@@ -82,16 +72,16 @@ fn played(summary: &Summary) -> Vec<(&str, u64)> {
 fn round_trip(transports: Transports, name: &str) {
     let domain = testing::free_domain();
     let exchange = participant(domain, "exchange", transports);
-    let desk = participant(domain, "desk", transports);
+    let office = participant(domain, "desk", transports);
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join(name);
     let store = Store::open(&dir, Default::default()).unwrap();
     let types = tidewire_types::registry();
-    let recorder = Recorder::start(&desk, store, CaptureOptions::default(), types).unwrap();
+    let recorder = Recorder::start(&office, store, CaptureOptions::default(), types).unwrap();
     let max_blocking_time = tidewire_qos::Duration::from_secs(20);
     let reliability = Reliability::Reliable { max_blocking_time };
-    let patient = Qos { reliability, ..Qos::reliable() };
-    let writer = exchange.writer::<Quote>(name, &patient).unwrap();
+    let blocking_qos = Qos { reliability, ..Qos::reliable() };
+    let writer = exchange.writer::<Quote>(name, &blocking_qos).unwrap();
     writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..300u32 {
         let data = Quote {
@@ -132,14 +122,14 @@ fn round_trip(transports: Transports, name: &str) {
     let summary = run(&player, &options).unwrap();
     assert_eq!(played(&summary), [(name, 306)]);
     assert!(summary.acknowledged);
-    let heard = take(&listener, 306);
-    assert_eq!(heard.len(), 306);
-    for (heard, recorded) in heard.iter().zip(&recorded) {
-        assert_eq!(heard.payload, recorded.payload);
-        assert_eq!(heard.info.key, recorded.info.key);
-        assert_eq!(heard.info.state, recorded.info.state);
+    let received = take(&listener, 306);
+    assert_eq!(received.len(), 306);
+    for (received, recorded) in received.iter().zip(&recorded) {
+        assert_eq!(received.payload, recorded.payload);
+        assert_eq!(received.info.key, recorded.info.key);
+        assert_eq!(received.info.state, recorded.info.state);
         if recorded.info.state == InstanceState::Alive {
-            assert_eq!(heard.info.source_time, recorded.info.source_time);
+            assert_eq!(received.info.source_time, recorded.info.source_time);
         }
     }
     // The player is gone: its instances may be unregistered, but there is no further sample.
@@ -205,17 +195,17 @@ fn samples_of_both_representations_reach_readers_elsewhere() {
         assert_eq!(played(&summary), [("mixed", 40)], "{profile:?}");
         assert_eq!(summary.topics[0].readers, 2, "{profile:?}");
         // Two writers: each has its own order.
-        let heard = |reader: &RawReader, count: usize| {
-            let mut heard: Vec<_> =
+        let received = |reader: &RawReader, count: usize| {
+            let mut received: Vec<_> =
                 take(reader, count).into_iter().map(|s| (s.info.state, s.payload)).collect();
-            heard.sort_by_key(|(_, payload)| payload[4]);
-            heard
+            received.sort_by_key(|(_, payload)| payload[4]);
+            received
         };
         let expected = |step: usize| -> Vec<_> {
             recorded.iter().step_by(step).map(|s| (s.info.state, s.payload.clone())).collect()
         };
-        assert_eq!(heard(&both, 40), expected(1), "{profile:?}");
-        assert_eq!(heard(&second, 20), expected(2), "{profile:?}");
+        assert_eq!(received(&both, 40), expected(1), "{profile:?}");
+        assert_eq!(received(&second, 20), expected(2), "{profile:?}");
     }
 }
 
@@ -240,8 +230,8 @@ fn topics_are_chosen_and_renamed() {
     let wait = f64::MAX;
     let summary = run(&bus, &ReplayOptions { remap, wait, topics: list(&["a"]), ..base() });
     assert_eq!(played(&summary.unwrap()), [("test/a", 100)]);
-    let heard: Vec<u8> = take(&reader, 100).iter().map(|s| s.payload[4]).collect();
-    assert_eq!(heard, (0..100).collect::<Vec<u8>>());
+    let received: Vec<u8> = take(&reader, 100).iter().map(|s| s.payload[4]).collect();
+    assert_eq!(received, (0..100).collect::<Vec<u8>>());
 }
 
 #[test]
@@ -260,12 +250,12 @@ fn offsets_cut_the_recording() {
     let reader = bus.raw_reader(&number("a"), &all()).unwrap();
     let before = now_ns();
     assert_eq!(run(&bus, &options).unwrap().samples, 10);
-    let heard = take(&reader, 10);
+    let received = take(&reader, 10);
     assert_eq!(
-        heard.iter().map(|s| s.payload[4]).collect::<Vec<_>>(),
+        received.iter().map(|s| s.payload[4]).collect::<Vec<_>>(),
         (20..30).collect::<Vec<_>>()
     );
-    assert!(heard.iter().all(|s| s.info.source_time >= before), "stamped as they are written");
+    assert!(received.iter().all(|s| s.info.source_time >= before), "stamped as they are written");
 }
 
 /// Two programs announce their state once, a third again and again, a fourth takes its one back.
@@ -324,7 +314,7 @@ fn what_durable_topics_held_at_the_offset_comes_first() {
     let bus = participant(testing::free_domain(), "player", BOTH);
     let listeners = ["mounts", "gauge"]
         .map(|name| bus.raw_reader(&RawTopic::new(name, "Number", true), &all()).unwrap());
-    let heard = |reader: &RawReader, count: usize| -> Vec<u8> {
+    let received = |reader: &RawReader, count: usize| -> Vec<u8> {
         take(reader, count).iter().map(|sample| sample.payload[4]).collect()
     };
     let options = |start_offset| ReplayOptions {
@@ -335,8 +325,8 @@ fn what_durable_topics_held_at_the_offset_comes_first() {
     };
     assert_eq!(played(&run(&bus, &options(4.0)).unwrap()), [("mounts", 9), ("gauge", 3)]);
     // All that their writers kept, in the order of their times.
-    assert_eq!(heard(&listeners[0], 9), [10, 31, 20, 32, 33, 34, 35, 36, 37]);
-    assert_eq!(heard(&listeners[1], 3), [95, 96, 97]);
+    assert_eq!(received(&listeners[0], 9), [10, 31, 20, 32, 33, 34, 35, 36, 37]);
+    assert_eq!(received(&listeners[1], 3), [95, 96, 97]);
     // From the beginning nothing is played twice.
     assert_eq!(played(&run(&bus, &options(0.0)).unwrap()), [("mounts", 12), ("gauge", 7)]);
 }

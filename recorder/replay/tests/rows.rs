@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::common::sample;
 use tidewire_bus::{Participant, Transports, TypedSample, testing};
 use tidewire_capture::{CaptureOptions, Recorder};
-use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::{History, Qos};
 use tidewire_replay::ReplayOptions;
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
@@ -44,16 +44,8 @@ fn recording(dir: &Path) {
             rows.set(column, value);
         }
         rows.end(series, START + i * MS);
-        let info = SampleInfo {
-            source_time: START + i * MS + MS / 2,
-            reception_time: 0,
-            writer: Default::default(),
-            sequence: i as u64 + 1,
-            key: Default::default(),
-            state: InstanceState::Alive,
-            point: "p".into(),
-        };
-        store.append(topic, &Sample { info, payload: vec![0, 1, 0, 0, i as u8].into() }).unwrap();
+        let time = START + i * MS + MS / 2;
+        store.append(topic, &sample("p", i as u64, time, vec![0, 1, 0, 0, i as u8])).unwrap();
     }
     store.write(batch).unwrap();
     store.close().unwrap();
@@ -207,10 +199,10 @@ fn a_replay_that_is_recorded_is_the_same_table() {
     let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     recording(dir.path());
     let domain = testing::free_domain();
-    let (player, desk) = (participant(domain, "player"), participant(domain, "desk"));
+    let (player, office) = (participant(domain, "player"), participant(domain, "desk"));
     let store = Store::open(copy.path(), Default::default()).unwrap();
     let types = tidewire_types::registry();
-    let recorder = Recorder::start(&desk, store, CaptureOptions::default(), types).unwrap();
+    let recorder = Recorder::start(&office, store, CaptureOptions::default(), types).unwrap();
     run(&player, &options(dir.path()));
     let deadline = Instant::now() + TIMEOUT;
     while recorder.stats().recorded() < 180 {

@@ -14,7 +14,7 @@ fn run(more: &str, script: &str, cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn they_calculate_as_other_rules_do() {
+fn scripts_calculate_as_other_rules_do() {
     run(
         "table: m",
         "power = voltage * current / 1000;\nlet half = 7 / 2;\nratio = half * sqrt(level);",
@@ -27,7 +27,7 @@ fn they_calculate_as_other_rules_do() {
 }
 
 #[test]
-fn they_change_fields_tags_and_times() {
+fn scripts_change_fields_tags_and_times() {
     run(
         "table: m",
         "\
@@ -49,7 +49,7 @@ time += 1_000;",
 }
 
 #[test]
-fn they_stop_rows_with_a_reason_or_without() {
+fn scripts_reject_rows_with_a_reason_or_without() {
     let script = "if level > 100 { level = 100; fail(`level of ${table} was too high`); }\nif level < 0 { drop(); }";
     let why = "level of m was too high";
     run(
@@ -67,7 +67,7 @@ fn they_stop_rows_with_a_reason_or_without() {
 }
 
 #[test]
-fn they_remember_something_of_each_series() {
+fn scripts_keep_state_for_each_series() {
     run(
         "table: m",
         "if abs(level - memo.level) < 0.5 { drop(); }\nmemo.level = level;",
@@ -123,7 +123,7 @@ fn too_much_work_stops_the_row() {
 
 /// Ten rows are tried, then the 1000th, and then the one 1000 later, which is fine again.
 #[test]
-fn a_script_that_is_always_too_slow_rests() {
+fn a_script_that_is_always_too_slow_is_suspended() {
     let script = "memo.tries = (memo.tries ?? 0) + 1;\nif memo.tries < 12 { loop { x += 1; } }";
     let (stored, reasons) = stored(script, 2500);
     assert_eq!((stored, reasons.len()), (502, 1998));

@@ -76,7 +76,7 @@ fn pump(name: &str, level: f64, x: f64) -> String {
 }
 
 #[test]
-fn a_sample_is_recorded_as_it_is_or_kept_apart() {
+fn a_sample_is_recorded_unchanged_or_quarantined() {
     let mut site = Site::new(
         "
 rules:

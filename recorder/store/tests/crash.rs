@@ -76,7 +76,7 @@ fn numbers(dir: &Path) -> Vec<u64> {
 }
 
 #[test]
-fn killed_at_random_moments_nothing_acknowledged_is_lost_or_doubled() {
+fn killed_at_random_moments_nothing_acknowledged_is_lost_or_duplicated() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(0x7469_6465);
     let mut next = 0;
@@ -118,7 +118,7 @@ fn killed_at_random_moments_nothing_acknowledged_is_lost_or_doubled() {
 }
 
 #[test]
-fn abandoned_in_process_at_every_stage_nothing_is_lost_or_doubled() {
+fn abandoned_in_process_at_every_stage_nothing_is_lost_or_duplicated() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(42);
     let mut written = 0u64;

@@ -135,7 +135,7 @@ fn a_flipped_byte_in_a_block_is_named_by_the_reader_too() {
 }
 
 #[test]
-fn a_torn_journal_is_cut_and_said_to_be_torn() {
+fn a_torn_journal_is_truncated_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = unsealed(dir.path(), 50);
     let whole = fs::read(&path).unwrap();

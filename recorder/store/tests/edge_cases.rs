@@ -214,7 +214,7 @@ fn a_cut_catalog_gives_no_samples_to_other_topics() {
 }
 
 #[test]
-fn each_table_and_topic_is_kept_as_long_as_its_own_rule_says() {
+fn each_table_and_topic_follows_its_own_retention_rule() {
     use tidewire_store::tables::{Retention, Rule};
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), lazy()).unwrap();
@@ -271,7 +271,7 @@ fn a_lost_file_costs_only_itself_also_after_it_was_written_again() {
 }
 
 #[test]
-fn a_batch_that_packs_very_well_survives_a_crash() {
+fn a_batch_that_compresses_very_well_survives_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
     let mut batch = store.batch();

@@ -177,7 +177,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_full_disk_refuses_with_place_and_remedy_and_recovers_when_space_is_free() {
+fn a_full_disk_refuses_with_path_and_remedy_and_recovers_when_space_is_free() {
     let mut fixture = Fixture::new(lazy());
     for _ in 0..100 {
         fixture.append().unwrap();
@@ -208,7 +208,7 @@ fn a_full_disk_refuses_with_place_and_remedy_and_recovers_when_space_is_free() {
 }
 
 #[test]
-fn failed_syncs_and_cuts_never_lose_or_double_an_acknowledged_sample() {
+fn failed_syncs_and_truncations_never_lose_or_duplicate_an_acknowledged_sample() {
     let mut random = StdRng::seed_from_u64(11);
     let mut fixture = Fixture::new(StoreOptions { segment_bytes: 4 << 10, ..fast() });
     for round in 0..25 {
@@ -298,7 +298,7 @@ fn a_disk_down_to_its_reserve_refuses_before_it_is_full() {
 }
 
 #[test]
-fn closing_on_a_dead_disk_says_so_and_the_next_opening_goes_on() {
+fn closing_on_a_dead_disk_fails_and_the_next_opening_recovers() {
     let mut fixture = Fixture::new(lazy());
     for _ in 0..20 {
         fixture.append().unwrap();
@@ -411,7 +411,7 @@ fn rows_wait_for_a_full_disk_and_none_is_lost() {
 }
 
 #[test]
-fn samples_that_come_while_the_disk_hesitates_are_there_once() {
+fn samples_appended_while_the_disk_stalls_are_stored_once() {
     let mut fixture = Fixture::new(StoreOptions { max_unsealed_bytes: 64 << 10, ..fast() });
     // The file that is due waits for the journal, while more full blocks arrive.
     fixture.files.0.slow.store(230, Ordering::SeqCst);

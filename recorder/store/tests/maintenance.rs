@@ -96,7 +96,7 @@ fn a_killed_compaction_changes_nothing() {
 }
 
 #[test]
-fn samples_go_to_the_nanosecond() {
+fn samples_are_deleted_to_the_nanosecond() {
     let dir = tempfile::tempdir().unwrap();
     scattered(dir.path());
     let times = |dir: &Path| -> Vec<i64> {

@@ -1,4 +1,4 @@
-//! What a store does not open, and what it says then.
+//! What a store does not open, and its errors.
 
 use std::fs;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn a_malformed_manifest_is_refused_with_its_path() {
 }
 
 #[test]
-fn what_is_no_recording_is_said_to_be_none() {
+fn a_folder_that_is_no_recording_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let error = StoreReader::open(dir.path()).unwrap_err();
     assert!(matches!(error, StoreError::NotARecording { .. }));

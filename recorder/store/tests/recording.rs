@@ -304,7 +304,7 @@ fn a_snapshot_stays_what_it_was() {
     let chunks = reader.scan(&Scan::topic("vibration")).unwrap();
     write(&store, &vibration_topic(), &samples[300..]);
     store.seal().unwrap();
-    // Its tail is sealed by now, with later samples in the same blocks: neither lost nor doubled.
+    // Its tail is sealed by now, with later samples in the same blocks: neither lost nor duplicated.
     assert_eq!(scan_all(&reader, "vibration").len(), 300);
     reader.refresh().unwrap();
     assert_eq!(scan_all(&reader, "vibration").len(), 600);

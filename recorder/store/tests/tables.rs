@@ -21,7 +21,7 @@ fn files(dir: &Path) -> usize {
 }
 
 #[test]
-fn what_was_written_is_read_whatever_happens_in_between() {
+fn rows_survive_random_flushes_compactions_and_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(3);
     let (mut model, mut store) = (Model::new(), Some(Store::open(dir.path(), fast()).unwrap()));
@@ -160,7 +160,7 @@ fn no_flipped_byte_of_the_index_costs_a_file() {
 }
 
 #[test]
-fn old_rows_go_by_age_and_by_size() {
+fn old_rows_expire_by_age_and_by_size() {
     use tidewire_store::tables::{Retention, Rule};
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions { min_free_bytes: 0, ..fast() }).unwrap();

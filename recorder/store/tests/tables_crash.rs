@@ -19,7 +19,7 @@ const START: &str = "TIDEWIRE_TABLES_START";
 const ALL: std::ops::RangeInclusive<i64> = i64::MIN..=i64::MAX;
 const MINUTE: i64 = 60_000_000_000;
 
-/// Writes numbered rows for ever, and says which are acknowledged and which are deleted. Row i is of
+/// Writes numbered rows for ever, and prints which are acknowledged and which are deleted. Row i is of
 /// host i % 7, at minute i, with the value i. A scratch table is dropped again and again beside it.
 #[test]
 fn victim() {
@@ -33,7 +33,7 @@ fn victim() {
     };
     let store = Store::open(&dir, options).unwrap();
     assert_eq!(store.recovery().problems, []);
-    let say = |text: String| {
+    let report = |text: String| {
         // Past the test harness's capture: a line must be whole or absent.
         let mut out = std::io::stdout();
         out.write_all(text.as_bytes()).unwrap();
@@ -54,14 +54,14 @@ fn victim() {
         }
         let seq = store.write(batch).unwrap();
         store.wait(seq).unwrap();
-        say(format!("acknowledged {}\n", first + 49));
+        report(format!("acknowledged {}\n", first + 49));
         if first % 700 == 0 && first > 0 {
             // Host 3 of the oldest rows goes.
             let view = store.tables().view(&name, &ALL).unwrap().unwrap();
             let three = view.all_series().with(0, "3");
-            say(format!("deleting {}\n", first / 2));
+            report(format!("deleting {}\n", first / 2));
             store.delete(&name, &three, &(0..=first / 2 * MINUTE)).unwrap();
-            say(format!("deleted {}\n", first / 2));
+            report(format!("deleted {}\n", first / 2));
             store.drop_table(&TableName::new("scratch")).unwrap();
         }
     }
@@ -86,7 +86,7 @@ fn numbers(tables: &Tables) -> Vec<i64> {
     numbers
 }
 
-/// Runs the victim for a while; what it said last of each kind.
+/// Runs the victim for a while; returns the last number that it printed of each kind.
 fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
     let mut victim = test_command("tables_crash::victim");
     victim.arg("--test-threads=1").env(DIR, dir).env(START, from.to_string());
@@ -102,7 +102,7 @@ fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
 }
 
 #[test]
-fn killed_at_200_random_moments_no_acknowledged_row_is_lost_or_doubled() {
+fn killed_at_200_random_moments_no_acknowledged_row_is_lost_or_duplicated() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(14);
     let (mut next, mut acknowledged, mut begun, mut gone) = (0, -1, -1, -1);

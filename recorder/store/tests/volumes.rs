@@ -135,7 +135,7 @@ impl Group {
         self.stores().for_each(|store| assert!(store.apply_rows(&bytes).unwrap() > 0));
     }
 
-    fn hear(&mut self, rng: &mut StdRng, samples: usize, times: RangeInclusive<i64>) {
+    fn append_samples(&mut self, rng: &mut StdRng, samples: usize, times: RangeInclusive<i64>) {
         let store = self.store(0);
         let topic = store.register_topic(&vibration_topic()).unwrap();
         let mut packed = Samples::default();
@@ -188,7 +188,7 @@ impl Group {
     }
 }
 
-/// Says only what differs.
+/// Reports only what differs.
 fn same<K: Ord + Debug, V: PartialEq + Debug>(
     is: &BTreeMap<K, V>,
     be: &BTreeMap<K, V>,
@@ -290,7 +290,7 @@ fn everything_is_read_once_wherever_it_is() {
                 let times = if late { 0..=now } else { now..=now + 60 };
                 let (rows, samples) = (rng.random_range(1..80), rng.random_range(1..60));
                 group.write(&mut rng, rows, times.clone());
-                group.hear(&mut rng, samples, times);
+                group.append_samples(&mut rng, samples, times);
                 "rows and samples come"
             }
         };
@@ -305,14 +305,14 @@ fn at_of(group: &Group, store: usize, id: u64) -> usize {
 }
 
 #[test]
-fn without_a_holder_the_rest_is_read_and_the_error_says_what_lacks() {
+fn without_a_replica_the_rest_is_read_and_the_error_names_what_is_missing() {
     let mut rng = StdRng::seed_from_u64(12);
     let mut group = Group::new(2);
     group.write(&mut rng, 50, 0..=9);
-    group.hear(&mut rng, 50, 0..=9);
+    group.append_samples(&mut rng, 50, 0..=9);
     group.begin(10);
     group.write(&mut rng, 50, 10..=19);
-    group.hear(&mut rng, 50, 10..=19);
+    group.append_samples(&mut rng, 50, 10..=19);
     for at in 0..2 {
         group.store(at).seal().unwrap();
         until("a volume's files", || group.has(at, 3));

@@ -24,7 +24,7 @@ fn value(rng: &mut StdRng, field: usize, late: bool) -> Value<'static> {
 }
 
 /// As a reader sees it: numbers of one field are of one kind.
-fn said(value: Value<'_>) -> String {
+fn shown(value: Value<'_>) -> String {
     match value {
         Value::Integer(value) => format!("{:?}", value as f64),
         Value::Float(value) => format!("{value:?}"),
@@ -52,7 +52,7 @@ fn read(view: &TableView, newest_first: bool) -> Model {
         for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
             let cells = view.fields().iter().zip(piece.cells);
             let values = cells.filter_map(|(field, cells)| {
-                Some((field.name.to_string(), said((*cells)?.get(row)?)))
+                Some((field.name.to_string(), shown((*cells)?.get(row)?)))
             });
             let old = model.insert((tag.to_owned(), *time), values.collect());
             assert_eq!(old, None, "a row comes once");
@@ -86,7 +86,7 @@ fn a_view_shows_the_last_value_of_every_field() {
                         let column = rows.column(name, value.kind());
                         rows.set(column, value);
                         let row = model.entry((host.clone(), time)).or_default();
-                        row.insert(name.to_owned(), said(value));
+                        row.insert(name.to_owned(), shown(value));
                     }
                 }
                 rows.end(series, time);

@@ -18,13 +18,13 @@ use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
 use tidewire_tiers::{Manifest, ObjectStorage, expire, install, offload, recall};
 
 /// Samples by topic, point, time and number.
-type Heard = BTreeMap<(String, String, i64, u64), Sample>;
+type Samples = BTreeMap<(String, String, i64, u64), Sample>;
 
-fn heard(reader: &StoreReader) -> Heard {
-    let mut all = Heard::new();
+fn read_samples(reader: &StoreReader) -> Samples {
+    let mut all = Samples::new();
     for topic in reader.topics() {
         let samples = scan_all(reader, &topic.meta.name);
-        assert_eq!(topic.samples, samples.len() as u64, "what is told is what comes");
+        assert_eq!(topic.samples, samples.len() as u64, "the reported count matches the samples");
         for sample in samples {
             let info = &sample.info;
             let key =
@@ -35,16 +35,21 @@ fn heard(reader: &StoreReader) -> Heard {
     all
 }
 
-fn check(store: &Store, rows: &Model, samples: &Heard, what: &str) {
+fn check(store: &Store, rows: &Model, samples: &Samples, what: &str) {
     assert!(read(&store.tables()) == *rows, "rows of the writer, {what}");
     store.sync().unwrap();
     let reader = StoreReader::open(store.dir()).unwrap();
     assert_eq!(reader.problems(), [], "{what}");
     assert!(read(&reader.tables()) == *rows, "rows, {what}");
-    assert!(heard(&reader) == *samples, "samples, {what}");
+    assert!(read_samples(&reader) == *samples, "samples, {what}");
 }
 
-fn hear(store: &Store, known: &mut Heard, rng: &mut StdRng, hours: std::ops::RangeInclusive<i64>) {
+fn append_samples(
+    store: &Store,
+    known: &mut Samples,
+    rng: &mut StdRng,
+    hours: std::ops::RangeInclusive<i64>,
+) {
     let topics = [vibration_topic(), TopicMeta::raw("plant/raw", "test::Raw")];
     for meta in topics {
         let topic = store.register_topic(&meta).unwrap();
@@ -75,14 +80,14 @@ fn files(dir: &Path) -> usize {
 }
 
 #[test]
-fn whatever_is_moved_is_read_as_before() {
+fn tiered_data_is_read_as_before() {
     install();
     let mut rng = StdRng::seed_from_u64(5);
     let dir = tempfile::tempdir().unwrap();
     let (run, archive) = (dir.path().join("run"), dir.path().join("archive"));
     let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
     let open = || Store::open(&run, fast()).unwrap();
-    let (mut store, mut rows, mut samples) = (open(), Model::new(), Heard::new());
+    let (mut store, mut rows, mut samples) = (open(), Model::new(), Samples::new());
     let (mut now, mut moved) = (0, 0);
     for round in 0..40 {
         let what = match rng.random_range(0..10) {
@@ -149,7 +154,7 @@ fn whatever_is_moved_is_read_as_before() {
                 let count = rng.random_range(1..80);
                 fill(&mut batch, &mut rows, &mut rng, count, hours.clone());
                 store.write(batch).unwrap();
-                hear(&store, &mut samples, &mut rng, hours);
+                append_samples(&store, &mut samples, &mut rng, hours);
                 "rows and samples come"
             }
         };
@@ -226,7 +231,7 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
     assert_eq!(moved.rows, 6);
     assert_eq!(summary(&reader(), &table), before);
 
-    // Without its objects the recording says what it lacks, and where that was.
+    // Without its objects the recording reports what is missing, and where that was.
     std::fs::rename(&archive, dir.path().join("elsewhere")).unwrap();
     std::fs::remove_dir_all(run.join("tiers/cache")).unwrap();
     let view = reader().tables().view(&table, &ALL).unwrap().unwrap();
@@ -259,7 +264,7 @@ fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
     let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(60) };
     store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
     expire(&store).unwrap();
-    let left = heard(&StoreReader::open(store.dir()).unwrap());
+    let left = read_samples(&StoreReader::open(store.dir()).unwrap());
     let left: Vec<_> = left.keys().map(|it| (&*it.0, &*it.1, it.3)).collect();
     assert_eq!(left, [("map", "arm", 1), ("map", "lidar", 2_000)]);
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use tidewire_idl::{
-    Codec, ColumnSink, Columns, Definition, Encoding, KeyReader, TypeDescriptor, TypeRef, Value,
+    Codec, Columns, Definition, Encoding, KeyReader, TypeDescriptor, TypeRef, Value,
 };
 
 use crate::input::Input;
 use crate::memory::bounded;
-use crate::random::{self, Dice, Rng};
+use crate::random::{Dice, Discard, Rng};
 
 pub const ENCODINGS: [Encoding; 4] =
     [Encoding::XCDR1, Encoding::XCDR1.big_endian(), Encoding::XCDR2, Encoding::XCDR2.big_endian()];
@@ -141,20 +141,6 @@ pub fn round_trip(data: &[u8]) {
     {
         rewrite(&codec, &value);
     }
-}
-
-/// Accepts and discards every value.
-struct Discard;
-
-impl ColumnSink for Discard {
-    fn null(&mut self, _: usize) {}
-    fn bool(&mut self, _: usize, _: bool) {}
-    fn i64(&mut self, _: usize, _: i64) {}
-    fn u64(&mut self, _: usize, _: u64) {}
-    fn f32(&mut self, _: usize, _: f32) {}
-    fn f64(&mut self, _: usize, _: f64) {}
-    fn text(&mut self, _: usize, _: &str) {}
-    fn bytes(&mut self, _: usize, _: &[u8]) {}
 }
 
 /// Random bytes of several lengths: any input yields a type and a value.

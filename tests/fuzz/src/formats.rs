@@ -21,8 +21,8 @@ fn both(format: &Format, bytes: &[u8]) -> (Vec<String>, Report) {
     let whole = bounded(len, || rows::read_all(format, &registry, &heads, bytes, || len));
     assert_eq!(whole.1.to_string().is_empty(), whole.1.refused == 0);
     let mut dice = Input::new(bytes);
-    let most = 1 + dice.below(200);
-    let cut = || 1 + dice.below(most);
+    let max = 1 + dice.below(200);
+    let cut = || 1 + dice.below(max);
     let (heads, registry) = (Heads::default(), Arc::default());
     let pieces = bounded(len, || rows::read_all(format, &registry, &heads, bytes, cut));
     assert_eq!(pieces, whole, "in pieces, and whole");

@@ -18,12 +18,12 @@ mod meaning;
 pub fn lines(data: &[u8]) {
     let (heads, registry, mut kinds) = (Heads::default(), Arc::default(), HashMap::new());
     let mut input = Input::new(data);
-    let most = 1 + input.below(200);
+    let max = 1 + input.below(200);
     let text = input.rest();
     for round in 0..2 {
         let (rows, taken, refused) = meaning::expected(text, &mut kinds);
         let mut dice = Input::new(text);
-        let cut = || if round == 0 { text.len().max(1) } else { 1 + dice.below(most) };
+        let cut = || if round == 0 { text.len().max(1) } else { 1 + dice.below(max) };
         let (found, report) = bounded(data.len(), || meaning::read(&heads, &registry, text, cut));
         assert_eq!(found, rows, "round {round}");
         assert_eq!((report.taken, report.refused), (taken, refused), "{report}");

@@ -58,12 +58,12 @@ fn messages_of_other_sites_are_read_or_refused() {
 }
 
 #[test]
-fn influxql_is_answered_or_refused() {
+fn influxql_is_executed_or_refused() {
     run("influxql", 3_000);
 }
 
 #[test]
-fn flux_is_answered_or_refused() {
+fn flux_is_executed_or_refused() {
     run("flux", 3_000);
 }
 

@@ -8,7 +8,7 @@ TypeMapping (all TypeObjects, minimal and complete), as the C compiler puts them
 the `idlc` of Cyclone DDS 11: 0.10 marks keys as to be understood and knows no uint8.
 
 Not covered, because idlc cannot compile it: mutable unions. Nor @hashid, of which the complete
-TypeObject tells and our descriptions of types do not.
+TypeObject holds and our descriptions of types do not.
 """
 
 import json
@@ -47,7 +47,7 @@ CASES = {
         @final union Letter switch (char) { case 'a': long a; case 'b': double b; };
         @final union Flag switch (boolean) { case TRUE: string yes; };
         @final struct Unions { Reading reading; Choice choice; Letter letter; Flag flag; }; };""",
-    # The same under the minimal relation: told once.
+    # The same under the minimal relation: listed once.
     "twins": """module m { @final struct A { long x; }; @final struct B { long x; };
         @final struct Twins { A a; B b; }; };""",
     "units": """module m { @final struct Units { @unit("K") double temperature; @unit("") long none;

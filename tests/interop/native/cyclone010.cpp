@@ -1,4 +1,4 @@
-// A program on Cyclone DDS 0.10 that knows nothing of Tidewire; script.hpp tells its language.
+// A program on Cyclone DDS 0.10 that knows nothing of Tidewire; script.hpp describes its commands.
 //
 // Its types are compiled by Cyclone's own idlc; samples are moved between those C structs and the model.
 
@@ -281,13 +281,13 @@ public:
   void poll() override {
     for (auto &[id, endpoint] : endpoints) {
       if (endpoint.writes) continue;
-      constexpr uint32_t MOST = 32;
-      struct ddsi_serdata *taken[MOST];
-      dds_sample_info_t infos[MOST];
+      constexpr uint32_t MAX_SAMPLES = 32;
+      struct ddsi_serdata *taken[MAX_SAMPLES];
+      dds_sample_info_t infos[MAX_SAMPLES];
       int count;
-      while ((count = dds_takecdr(endpoint.entity, taken, MOST, infos, DDS_ANY_STATE)) > 0) {
+      while ((count = dds_takecdr(endpoint.entity, taken, MAX_SAMPLES, infos, DDS_ANY_STATE)) > 0) {
         for (int n = 0; n < count; n++) {
-          tell(id, endpoint, taken[n], infos[n]);
+          print_sample(id, endpoint, taken[n], infos[n]);
           ddsi_serdata_unref(taken[n]);
         }
       }
@@ -299,7 +299,7 @@ private:
   dds_entity_t member = 0;
   std::map<std::string, Endpoint> endpoints;
 
-  void tell(const std::string &id, Endpoint &endpoint, struct ddsi_serdata *data, const dds_sample_info_t &info) {
+  void print_sample(const std::string &id, Endpoint &endpoint, struct ddsi_serdata *data, const dds_sample_info_t &info) {
     const Type &type = *endpoint.type;
     void *sample = type.empty();
     if (info.valid_data) {

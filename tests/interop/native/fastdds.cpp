@@ -1,4 +1,4 @@
-// A program on Fast DDS that knows nothing of Tidewire; script.hpp tells its language.
+// A program on Fast DDS that knows nothing of Tidewire; script.hpp describes its commands.
 //
 // Its types are marshalled by Fast CDR, as rmw_fastrtps does it: no code is shared with Tidewire.
 

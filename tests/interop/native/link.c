@@ -1,8 +1,8 @@
-// A bad network cable: two TAP interfaces, and frames between them lost, late or out of order.
+// An impaired network link: two TAP interfaces, and frames between them lost, late or out of order.
 //
 //   link TAP_A TAP_B LOSS_PERCENT DELAY_MS REORDER_PERCENT MULTICAST_LOSS_PERCENT SEED
 //
-// Says {"event":"ready"} once both interfaces exist (where it was started; they may then be moved to
+// Prints {"event":"ready"} once both interfaces exist (where it was started; they may then be moved to
 // other network namespaces), and when standard input ends what it did. It does in user space what the
 // kernel's netem does, for kernels that have no netem. A reordered frame is 10 ms late.
 #define _GNU_SOURCE

@@ -244,7 +244,7 @@ template <class T> void json(std::string &out, const T &value) {
     char text[40];
     snprintf(text, sizeof text, "%.17g", static_cast<double>(value));
     out += text;
-    // A whole number is still no integer.
+    // A float without a fraction must not print as an integer.
     if (std::string(text).find_first_not_of("-0123456789") == std::string::npos) out += ".0";
   } else if constexpr (std::is_integral_v<T>) {
     out += std::to_string(value);

@@ -13,8 +13,8 @@
 //   node NAMESPACE NAME [writers=ID,..] [readers=ID,..]   adds a ROS 2 node to what Graph samples say
 //   quit                                or the end of input
 //
-// Answers are lines of JSON with an `event`: joined, created, matched, written, received, gone, acked,
-// closed, noted, error. Samples that readers get are told as they come.
+// Responses are lines of JSON with an `event`: joined, created, matched, written, received, gone, acked,
+// closed, noted, error. Samples that readers get are printed as they come.
 #pragma once
 
 #include <algorithm>
@@ -61,7 +61,7 @@ public:
   virtual void close(const std::string &id) = 0;
   // Of an endpoint, or of the participant if `id` is empty.
   virtual Guid guid(const std::string &id) = 0;
-  // Tells what readers have got.
+  // Prints the samples that readers have received.
   virtual void poll() = 0;
 };
 

@@ -95,7 +95,7 @@ def result(future):
 
 def await_subscribers(publishers, count=1):
     until("subscribers", lambda: all(it.get_subscription_count() >= count for it in publishers))
-    # A match on this side does not tell that the subscriber has matched too, and ROS 2 cannot wait for that.
+    # A match on this side does not mean that the subscriber has matched too, and ROS 2 cannot wait for that.
     time.sleep(2)
 
 

@@ -32,6 +32,43 @@ pub use tools::{the_tools_list_and_echo_their_topics, unknown_types_are_recorded
 
 use crate::TIMEOUT;
 
+/// Defines the tests that are the same for every vendor. `interop` and `Load` must be in scope.
+#[macro_export]
+macro_rules! common_interop_tests {
+    ($vendor:expr) => {
+        #[test]
+        fn samples_around_the_size_of_a_datagram_go_both_ways() {
+            interop::both_ways($vendor, "View", Load::large(20, 65_000));
+        }
+
+        #[test]
+        fn late_joiners_get_history_of_a_topic_without_key() {
+            interop::late_joiners_get_history($vendor, "Tick");
+        }
+
+        #[test]
+        fn late_joiners_get_history_of_each_instance() {
+            interop::late_joiners_get_history($vendor, "Valve");
+        }
+
+        #[test]
+        fn unknown_types_are_recorded_and_replayed() {
+            interop::unknown_types_are_recorded_and_replayed($vendor, "Valve");
+            interop::unknown_types_are_recorded_and_replayed($vendor, "Tick");
+        }
+
+        #[test]
+        fn a_ros_talker_is_understood() {
+            interop::a_ros_talker_is_understood($vendor);
+        }
+
+        #[test]
+        fn a_ros_listener_receives_our_samples() {
+            interop::a_ros_listener_receives_our_samples($vendor);
+        }
+    };
+}
+
 /// A Tidewire participant and a vendor's program in a private domain.
 pub struct Session {
     /// The domain.

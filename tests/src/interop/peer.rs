@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::command::run;
 use crate::{Child, TIMEOUT, root};
 
 /// Another vendor's DDS in C or C++, with a program in `tests/interop/native`.
@@ -181,17 +182,6 @@ fn digest(sources: &Path, recipe: &Recipe) -> u64 {
         std::fs::read(&file).unwrap_or_default().hash(&mut hasher);
     }
     hasher.finish()
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(
-        output.status.success(),
-        "{command:?}: {}\n{}{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
 }
 
 /// A running program of `tests/interop/native`. `script.hpp` there describes its commands.

@@ -1,4 +1,4 @@
-//! What we announce is read by a peer that has never heard of it, or has the same type.
+//! What we announce is read by a peer that does not know it, or has the same type.
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;

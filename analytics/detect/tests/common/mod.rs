@@ -1,5 +1,4 @@
 //! A pump that shakes, as samples and as a recording.
-#![allow(dead_code)]
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,4 @@
 //! Series for tests: noise, a vibrating pump, windows of either.
-#![allow(dead_code)]
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

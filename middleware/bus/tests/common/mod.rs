@@ -4,7 +4,7 @@ pub mod writing;
 
 use std::time::Duration;
 
-use tidewire_bus::{Participant, RawTopic, Sample, Transports, testing};
+use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, Sample, Transports, testing};
 use tidewire_qos::Qos;
 pub use tidewire_skip::{KillOnDrop, test_command, until};
 
@@ -36,6 +36,14 @@ pub fn settle() {
 
 pub fn raw(name: &str, keyed: bool) -> RawTopic {
     RawTopic::new(name, "test::Raw", keyed)
+}
+
+/// A reader of `to`, and a writer of `from` that has matched it, both with the QoS of [`everything`].
+pub fn connect(from: &Participant, to: &Participant, topic: &RawTopic) -> (RawReader, RawWriter) {
+    let reader = to.raw_reader(topic, &everything()).unwrap();
+    let writer = from.raw_writer(topic, &everything()).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    (reader, writer)
 }
 
 /// An XCDR1 little-endian payload of four-byte words.

@@ -38,7 +38,7 @@ pub fn destination_order(c: &Combination<'_>) -> Found {
     ordered(c, &weak, &Qos { destination_order: order, ..weak.clone() })
 }
 
-/// Both sides must say the same.
+/// Both sides must have the same kind.
 pub fn ownership(c: &Combination<'_>) -> Found {
     let exclusive = Qos { ownership: Ownership::Exclusive, ..everything() };
     if !c.typed && c.keyed {

@@ -17,7 +17,7 @@ fn values(reader: &R) -> Vec<u32> {
     reader.drain().iter().map(|it| it.value).collect()
 }
 
-/// Readers that cannot tell instances apart are refused.
+/// Readers that cannot distinguish instances are refused.
 fn refused(c: &Combination<'_>) -> Option<Found> {
     (!c.typed && c.keyed).then(|| {
         let error = c.reader("refused", &exclusively(0)).err().unwrap().to_string();
@@ -37,7 +37,7 @@ pub fn exclusive(c: &Combination<'_>) -> Found {
     strong.meets(1);
     reader.meets(2);
     weak.put(1, 1);
-    assert_eq!(reader.up_to(1), [1], "nobody stronger has written");
+    assert_eq!(reader.up_to(1), [1], "no stronger writer has written");
     strong.put(1, 2);
     assert_eq!(reader.up_to(2), [2], "the stronger takes over");
     weak.put(1, 3);

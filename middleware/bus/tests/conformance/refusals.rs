@@ -44,7 +44,7 @@ pub fn max_instances(c: &Combination<'_>) -> Found {
             assert_eq!(reader.up_to(4), [1, 2, 4]);
             if writer.end(1, false).is_ok() {
                 writer.put(3, 5);
-                assert_eq!(reader.up_to(5), [5], "one has made room");
+                assert_eq!(reader.up_to(5), [5], "one has freed a slot");
             }
         }
         return refused(c, Policy::ResourceLimits, &qos, sides);

@@ -14,7 +14,7 @@ use crate::common::{BOTH, DDS, SHM, TIMEOUT, pair};
 pub use crate::entities::writing::{W, block, temperature};
 
 /// Two participants, and the kind of endpoints they get.
-pub struct Bench {
+pub struct Fixture {
     pub writing: Participant,
     pub reading: Participant,
     pub transports: Transports,
@@ -31,16 +31,16 @@ pub fn on_all(mut run: impl FnMut(&Participant, &Participant, Transports)) {
 }
 
 /// As [`on_all`], with each kind of endpoint.
-pub fn of_all_kinds(run: impl Fn(&Bench)) {
+pub fn of_all_kinds(run: impl Fn(&Fixture)) {
     on_all(|writing, reading, transports| {
         for (typed, keyed) in [(true, true), (true, false), (false, true), (false, false)] {
             let (writing, reading) = (writing.clone(), reading.clone());
-            run(&Bench { writing, reading, transports, typed, keyed });
+            run(&Fixture { writing, reading, transports, typed, keyed });
         }
     });
 }
 
-impl Bench {
+impl Fixture {
     fn topic(&self, name: &str) -> RawTopic {
         let name = format!("{name}/{}/{}", self.typed, self.keyed);
         let ty = if self.keyed { Temperature::TYPE_NAME } else { Block64::TYPE_NAME };

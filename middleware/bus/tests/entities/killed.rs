@@ -9,7 +9,7 @@ use tidewire_types::sensor::Temperature;
 use crate::common::*;
 use crate::entities::harness::temperature;
 
-/// Over DDS a participant that says nothing more is there until its lease is over: up to a minute.
+/// Over DDS a participant that falls silent stays matched until its lease expires: up to a minute.
 const LEASE: Duration = Duration::from_secs(120);
 
 fn transports() -> Transports {
@@ -40,8 +40,7 @@ fn as_the_writer_to_be_killed() {
 
 fn kill_its_writer(over: &str, transports: Transports) {
     let domain = tidewire_bus::testing::free_domain();
-    let bus = Participant::builder().domain(domain).name("reader").transports(transports);
-    let bus = bus.build().unwrap();
+    let bus = join(domain, "reader", transports);
     let reader = bus.cached_reader::<Temperature>("killed", &everything()).unwrap();
     let set = bus.wait_set();
     let ended = reader.read_condition(States::NOT_ALIVE);

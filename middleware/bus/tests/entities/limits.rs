@@ -21,10 +21,10 @@ fn all_of(reader: &R, last: u32) -> Vec<u32> {
 
 #[test]
 fn a_full_reliable_reader_rejects_and_loses_nothing() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let mut few = everything();
         few.resource_limits.max_samples = Some(20);
-        let (writer, reader) = bench.matched("full", &everything(), &few);
+        let (writer, reader) = fixture.matched("full", &everything(), &few);
         std::thread::scope(|scope| {
             scope.spawn(|| (1..=300).for_each(|value| writer.put(1, value)));
             until("a rejection", || {
@@ -35,7 +35,7 @@ fn a_full_reliable_reader_rejects_and_loses_nothing() {
         });
         let rejected = reader.rejected();
         assert_eq!(rejected.last_reason, RejectedReason::BySamplesLimit);
-        assert_eq!(rejected.last_instance, bench.handle(1));
+        assert_eq!(rejected.last_instance, fixture.handle(1));
         assert_eq!(reader.rejected().total_change, 0, "read before");
         assert_eq!(reader.lost(), 0);
     });
@@ -43,11 +43,11 @@ fn a_full_reliable_reader_rejects_and_loses_nothing() {
 
 #[test]
 fn a_full_best_effort_reader_drops_what_comes() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let mut few = Qos { history: History::KeepAll, ..Qos::sensor_data() };
         few.resource_limits.max_samples_per_instance = Some(3);
         few.resource_limits.max_samples = None;
-        let (writer, reader) = bench.matched("drops", &everything(), &few);
+        let (writer, reader) = fixture.matched("drops", &everything(), &few);
         let mut value = 0;
         until("rejections", || {
             value += 1;
@@ -69,13 +69,13 @@ fn a_full_best_effort_reader_drops_what_comes() {
 
 #[test]
 fn instances_beyond_the_limit_are_rejected_for_good() {
-    of_all_kinds(|bench| {
-        if !bench.keyed {
+    of_all_kinds(|fixture| {
+        if !fixture.keyed {
             return;
         }
         let mut few = everything();
         few.resource_limits.max_instances = Some(2);
-        let (writer, reader) = bench.matched("instances", &everything(), &few);
+        let (writer, reader) = fixture.matched("instances", &everything(), &few);
         for instance in 1..=3 {
             writer.put(instance, u32::from(instance));
         }
@@ -84,7 +84,7 @@ fn instances_beyond_the_limit_are_rejected_for_good() {
         got.sort_unstable();
         assert_eq!(got, [1, 2, 4]);
         let rejected = reader.rejected();
-        assert_eq!((rejected.total, rejected.last_instance), (1, bench.handle(3)));
+        assert_eq!((rejected.total, rejected.last_instance), (1, fixture.handle(3)));
         assert_eq!(rejected.last_reason, RejectedReason::ByInstancesLimit);
     });
 }
@@ -92,9 +92,9 @@ fn instances_beyond_the_limit_are_rejected_for_good() {
 /// The reader keeps the last sample of each instance even while idle, and blocks no writer.
 #[test]
 fn keep_last_applies_while_the_reader_is_idle() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let last = Qos { history: History::KeepLast(2), ..everything() };
-        let (writer, reader) = bench.matched("last", &everything(), &last);
+        let (writer, reader) = fixture.matched("last", &everything(), &last);
         let put = |values: std::ops::RangeInclusive<u32>| {
             values.for_each(|value| writer.put((value % 2) as u8, value));
         };
@@ -107,7 +107,7 @@ fn keep_last_applies_while_the_reader_is_idle() {
         let mut got = values(&reader.take(States::ANY));
         got.sort_unstable();
         let kept: &[u32] =
-            if bench.keyed { &[3_997, 3_998, 3_999, 4_000] } else { &[3_999, 4_000] };
+            if fixture.keyed { &[3_997, 3_998, 3_999, 4_000] } else { &[3_999, 4_000] };
         assert_eq!(got, kept);
         assert_eq!((reader.lost(), reader.rejected().total), (0, 0));
     });
@@ -115,9 +115,9 @@ fn keep_last_applies_while_the_reader_is_idle() {
 
 #[test]
 fn expired_samples_leave_the_cache() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let short = Qos { lifespan: Duration::from_millis(700), ..everything() };
-        let (writer, reader) = bench.matched("short", &short, &everything());
+        let (writer, reader) = fixture.matched("short", &short, &everything());
         writer.put(1, 1);
         // A slow machine may be late for the sample itself.
         std::thread::sleep(Span::from_millis(50));
@@ -133,27 +133,27 @@ fn expired_samples_leave_the_cache() {
 /// Cached readers keep READER_DATA_LIFECYCLE, others refuse it.
 #[test]
 fn ended_instances_are_purged() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let mut soon = everything();
         soon.reader_data_lifecycle.autopurge_disposed_samples_delay = Duration::from_millis(300);
         soon.reader_data_lifecycle.autopurge_nowriter_samples_delay = Duration::from_millis(300);
-        let refused = bench.reading.reader::<tidewire_types::bench::Block64>("refused", &soon);
+        let refused = fixture.reading.reader::<tidewire_types::bench::Block64>("refused", &soon);
         assert!(matches!(
             refused.err(),
             Some(BusError::Policy { policy: Policy::ReaderDataLifecycle, .. })
         ));
-        let (writer, reader) = bench.matched("soon", &everything(), &soon);
-        if bench.keyed {
+        let (writer, reader) = fixture.matched("soon", &everything(), &soon);
+        if fixture.keyed {
             writer.put(1, 1);
             writer.put(2, 2);
             writer.end(1, true).unwrap();
             until("the purge", || {
                 reader.lookup(2).is_some()
                     && reader.lookup(1).is_some()
-                    && reader.read_instance(bench.handle(1)).unwrap().is_empty()
+                    && reader.read_instance(fixture.handle(1)).unwrap().is_empty()
             });
             assert_eq!(values(&reader.read(States::ANY)), [2], "the other lives");
-            assert_eq!(reader.lookup(1), Some(bench.handle(1)), "its writer may come back to it");
+            assert_eq!(reader.lookup(1), Some(fixture.handle(1)), "its writer may come back to it");
         } else {
             writer.put(0, 1);
             until("the sample", || values(&reader.read(States::ANY)) == [1]);

@@ -18,8 +18,8 @@ fn until(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
 
 #[test]
 fn samples_are_read_stay_and_are_taken() {
-    of_all_kinds(|bench| {
-        let (writer, reader) = bench.matched("read", &everything(), &everything());
+    of_all_kinds(|fixture| {
+        let (writer, reader) = fixture.matched("read", &everything(), &everything());
         writer.put(1, 10);
         writer.put(1, 11);
         until(&reader, "two samples", |reader| {
@@ -42,8 +42,8 @@ fn samples_are_read_stay_and_are_taken() {
 }
 
 /// Whether the first instance has this state.
-fn is(bench: &Bench, state: Is) -> impl Fn(&R) -> bool {
-    let handle = bench.handle(1);
+fn is(fixture: &Fixture, state: Is) -> impl Fn(&R) -> bool {
+    let handle = fixture.handle(1);
     move |reader| {
         let of = reader.read_instance(handle);
         of.is_ok_and(|seen| seen.last().is_some_and(|s| s.states.instance_state == state))
@@ -53,28 +53,28 @@ fn is(bench: &Bench, state: Is) -> impl Fn(&R) -> bool {
 /// The whole life of an instance, over the wire: written, disposed, written again, left by its writer.
 #[test]
 fn instances_end_and_come_back() {
-    of_all_kinds(|bench| {
-        if !bench.keyed {
+    of_all_kinds(|fixture| {
+        if !fixture.keyed {
             return;
         }
-        let (writer, reader) = bench.matched("life", &everything(), &everything());
+        let (writer, reader) = fixture.matched("life", &everything(), &everything());
         writer.put(1, 1);
         writer.end(1, true).unwrap();
-        until(&reader, "the dispose", is(bench, Is::NotAliveDisposed));
+        until(&reader, "the dispose", is(fixture, Is::NotAliveDisposed));
         let seen = reader.take(States::NOT_ALIVE);
         assert_eq!((seen[0].value, seen[1].value, seen[1].key), (Some(1), None, Some(1)));
-        assert_eq!(seen[1].info.key, bench.handle(1));
+        assert_eq!(seen[1].info.key, fixture.handle(1));
 
         writer.put(1, 2);
         writer.put(2, 3);
         until(&reader, "both instances", |reader| {
-            reader.lookup(2).is_some() && is(bench, Is::Alive)(reader)
+            reader.lookup(2).is_some() && is(fixture, Is::Alive)(reader)
         });
-        let seen = reader.read_instance(bench.handle(1)).unwrap();
+        let seen = reader.read_instance(fixture.handle(1)).unwrap();
         assert_eq!(seen[0].states.disposed_generation_count, 1);
         assert_eq!(seen[0].states.no_writers_generation_count, 0);
         drop(writer);
-        until(&reader, "the writer's end", is(bench, Is::NotAliveNoWriters));
+        until(&reader, "the writer's end", is(fixture, Is::NotAliveNoWriters));
         let seen = reader.take(States::ANY);
         assert_eq!(values(&seen).len(), 2);
         assert_eq!(seen.iter().filter(|s| s.value.is_none()).count(), 2, "both instances ended");
@@ -84,7 +84,7 @@ fn instances_end_and_come_back() {
             (None, None),
             "all its samples were taken"
         );
-        let gone = reader.read_instance(bench.handle(1));
+        let gone = reader.read_instance(fixture.handle(1));
         assert!(matches!(gone, Err(ReadError::Instance { .. })), "{gone:?}");
     });
 }
@@ -92,9 +92,9 @@ fn instances_end_and_come_back() {
 /// Topics without a key have one instance, which ends with its last writer and comes back with the next.
 #[test]
 fn the_last_writer_takes_the_instance_along() {
-    of_all_kinds(|bench| {
-        let (first, reader) = bench.matched("last", &everything(), &everything());
-        let second = bench.writer("last", &everything());
+    of_all_kinds(|fixture| {
+        let (first, reader) = fixture.matched("last", &everything(), &everything());
+        let second = fixture.writer("last", &everything());
         second.meets(1);
         reader.meets(2);
         first.put(1, 1);
@@ -110,7 +110,7 @@ fn the_last_writer_takes_the_instance_along() {
         assert_eq!(seen.len(), 3, "two values and the end: {seen:?}");
         assert_eq!((seen[2].value, seen[2].info.sequence), (None, 0));
 
-        let third = bench.writer("last", &everything());
+        let third = fixture.writer("last", &everything());
         third.meets(1);
         reader.meets(1);
         third.put(1, 3);
@@ -132,26 +132,26 @@ fn reader_writers(reader: &R) -> u64 {
     }
 }
 
-/// The next in strength writes the instance too, though it is not heard.
+/// The next in strength writes the instance too, though its samples are dropped.
 #[test]
 fn an_instance_is_not_left_while_a_weaker_writer_writes_it() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         // Under KEEP_LAST, DDS samples are filtered on arrival. Other samples are filtered later.
         for history in [History::KeepAll, History::KeepLast(8)] {
-            a_weaker_writer_writes_on(bench, history);
+            a_weaker_writer_writes_on(fixture, history);
         }
     });
 }
 
-fn a_weaker_writer_writes_on(bench: &Bench, history: History) {
+fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     let owned = |strength| Qos {
         ownership: Ownership::Exclusive,
         ownership_strength: strength,
         ..everything()
     };
     let (topic, asked) = (format!("owned/{history}"), Qos { history, ..owned(0) });
-    let (strong, reader) = bench.matched(&topic, &owned(2), &asked);
-    let weak = bench.writer(&topic, &owned(1));
+    let (strong, reader) = fixture.matched(&topic, &owned(2), &asked);
+    let weak = fixture.writer(&topic, &owned(1));
     weak.meets(1);
     reader.meets(2);
     strong.put(1, 1);
@@ -175,10 +175,10 @@ fn a_weaker_writer_writes_on(bench: &Bench, history: History) {
 /// What a filter by time holds of a writer comes before that is gone, and not after it.
 #[test]
 fn the_last_value_comes_before_its_writer_is_gone() {
-    of_all_kinds(|bench| {
+    of_all_kinds(|fixture| {
         let an_hour = Duration::from_secs(3600);
         let requested = Qos { time_based_filter: an_hour, ..everything() };
-        let (writer, reader) = bench.matched("held", &everything(), &requested);
+        let (writer, reader) = fixture.matched("held", &everything(), &requested);
         (1..=3).for_each(|value| writer.put(1, value));
         writer.is_acknowledged();
         until(&reader, "the first", |reader| values(&reader.read(States::ANY)) == [1]);
@@ -195,18 +195,18 @@ fn the_last_value_comes_before_its_writer_is_gone() {
 /// A writer that writes and goes: its samples come before its end, however close that follows.
 #[test]
 fn what_was_written_before_the_end_comes_before_it() {
-    of_all_kinds(|bench| {
-        let reader = bench.reader("brief", &everything()).unwrap();
+    of_all_kinds(|fixture| {
+        let reader = fixture.reader("brief", &everything()).unwrap();
         for round in 0..10 {
-            let writer = bench.writer("brief", &everything());
+            let writer = fixture.writer("brief", &everything());
             writer.meets(1);
             reader.meets(1);
             (0..20).for_each(|value| writer.put(1, value));
             writer.is_acknowledged();
             drop(writer);
-            until(&reader, "the end", is(bench, Is::NotAliveNoWriters));
+            until(&reader, "the end", is(fixture, Is::NotAliveNoWriters));
             let seen = reader.take(States::ANY);
-            let kind = (bench.transports, bench.typed, bench.keyed);
+            let kind = (fixture.transports, fixture.typed, fixture.keyed);
             assert_eq!(values(&seen), (0..20).collect::<Vec<_>>(), "round {round}: {kind:?}");
             assert!(seen.len() == 21 && seen[20].value.is_none(), "round {round}: {seen:?}");
             assert!(seen.iter().all(|s| s.states.absolute_generation_rank == 0));
@@ -217,33 +217,33 @@ fn what_was_written_before_the_end_comes_before_it() {
 
 #[test]
 fn unregistering_the_last_writer_ends_an_instance() {
-    of_all_kinds(|bench| {
-        if !bench.keyed {
+    of_all_kinds(|fixture| {
+        if !fixture.keyed {
             return;
         }
         for autodispose in [true, false] {
             let mut qos = everything();
             qos.writer_data_lifecycle.autodispose_unregistered_instances = autodispose;
             let (writer, reader) =
-                bench.matched(&format!("unregister/{autodispose}"), &qos, &everything());
+                fixture.matched(&format!("unregister/{autodispose}"), &qos, &everything());
             writer.put(1, 1);
             if writer.end(1, false).is_err() {
-                assert!(!autodispose && bench.transports.dds, "RustDDS alone refuses");
+                assert!(!autodispose && fixture.transports.dds, "RustDDS alone refuses");
                 continue;
             }
             until(&reader, "the end", |reader| !reader.read(States::NOT_ALIVE).is_empty());
             let state = reader.read(States::ANY)[0].states.instance_state;
             let expected = if autodispose { Is::NotAliveDisposed } else { Is::NotAliveNoWriters };
-            assert_eq!(state, expected, "autodispose={autodispose} {:?}", bench.transports);
+            assert_eq!(state, expected, "autodispose={autodispose} {:?}", fixture.transports);
         }
     });
 }
 
 #[test]
 fn instances_are_looked_up_and_walked() {
-    of_all_kinds(|bench| {
-        let (writer, reader) = bench.matched("walk", &everything(), &everything());
-        let instances: &[u8] = if bench.keyed { &[1, 2, 3] } else { &[0] };
+    of_all_kinds(|fixture| {
+        let (writer, reader) = fixture.matched("walk", &everything(), &everything());
+        let instances: &[u8] = if fixture.keyed { &[1, 2, 3] } else { &[0] };
         for round in 0..2 {
             instances.iter().for_each(|i| writer.put(*i, 10 * round + u32::from(*i)));
         }
@@ -261,16 +261,16 @@ fn instances_are_looked_up_and_walked() {
         assert!(walked.len() == instances.len() && walked.is_sorted(), "{walked:?}");
         for instance in instances {
             let handle = reader.lookup(*instance).unwrap();
-            assert_eq!(handle, bench.handle(*instance));
-            assert_eq!(reader.key_value(handle), bench.keyed.then_some(*instance));
+            assert_eq!(handle, fixture.handle(*instance));
+            assert_eq!(reader.key_value(handle), fixture.keyed.then_some(*instance));
         }
-        if bench.keyed {
+        if fixture.keyed {
             assert_eq!(reader.lookup(9), None);
-            assert_eq!(values(&reader.take_instance(bench.handle(2)).unwrap()), [2, 12]);
+            assert_eq!(values(&reader.take_instance(fixture.handle(2)).unwrap()), [2, 12]);
         }
         let mut left = reader.take_next_instance(None).len();
         left += reader.take_next_instance(None).len();
-        assert_eq!(left, if bench.keyed { 4 } else { 2 });
+        assert_eq!(left, if fixture.keyed { 4 } else { 2 });
         assert!(reader.read(States::ANY).is_empty());
     });
 }

@@ -2,13 +2,25 @@
 
 use std::time::Duration as Span;
 
-use tidewire_bus::{BusError, Condition, ReadError, SampleStateKind as Ss, States, StatusMask};
+use tidewire_bus::{
+    BusError, Condition, ReadError, SampleStateKind as Ss, States, StatusMask, WaitSet,
+};
 use tidewire_qos::policy::History;
 use tidewire_qos::{Duration, Qos};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
 use crate::entities::harness::*;
+
+/// Runs `act` while another thread waits on `set`, and returns the conditions that woke that thread.
+fn woken_by(set: &WaitSet, act: impl FnOnce()) -> Vec<Condition> {
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| set.wait(TIMEOUT));
+        std::thread::sleep(Span::from_millis(20));
+        act();
+        waiting.join().unwrap()
+    })
+}
 
 #[test]
 fn data_and_matches_wake_waiters() {
@@ -30,13 +42,8 @@ fn data_and_matches_wake_waiters() {
         });
         assert_eq!(reader.subscription_matched().current, 1);
         writer.wait_for_readers(1, TIMEOUT).unwrap();
-        std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| set.wait(TIMEOUT));
-            std::thread::sleep(Span::from_millis(20));
-            writer.write(&temperature(1, 5)).unwrap();
-            let active = waiting.join().unwrap();
-            assert!(active.len() == 1 && active[0] == fresh, "{transports:?} {active:?}");
-        });
+        let active = woken_by(&set, || writer.write(&temperature(1, 5)).unwrap());
+        assert!(active.len() == 1 && active[0] == fresh, "{transports:?} {active:?}");
         assert_eq!(reader.read_with(&fresh, 9).unwrap().len(), 1);
         assert!(set.wait(Span::from_millis(5)).is_empty(), "read by now");
         // Both at once.
@@ -120,12 +127,8 @@ fn rejections_losses_and_ends_wake_waiters() {
         let asleep = |condition: Condition, act: &mut dyn FnMut()| {
             let set = b.wait_set();
             set.attach(condition.clone()).unwrap();
-            std::thread::scope(|scope| {
-                let waiting = scope.spawn(|| set.wait(TIMEOUT));
-                std::thread::sleep(Span::from_millis(20));
-                act();
-                assert!(waiting.join().unwrap() == [condition], "{transports:?}");
-            });
+            let active = woken_by(&set, act);
+            assert!(active == [condition], "{transports:?}");
         };
         asleep((&rejected).into(), &mut || {
             (0..17).for_each(|value| writer.write(&temperature(1, value)).unwrap());
@@ -148,12 +151,8 @@ fn rejections_losses_and_ends_wake_waiters() {
     (0..1_000).for_each(|value| writer.write(&temperature(1, value)).unwrap());
     let set = b.wait_set();
     set.attach(&reader.status_condition(StatusMask::SAMPLE_LOST)).unwrap();
-    std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| set.wait(TIMEOUT));
-        std::thread::sleep(Span::from_millis(20));
-        while reader.take().unwrap().is_some() {}
-        assert_eq!(waiting.join().unwrap().len(), 1);
-    });
+    let active = woken_by(&set, || while reader.take().unwrap().is_some() {});
+    assert_eq!(active.len(), 1);
 }
 
 #[test]
@@ -163,12 +162,8 @@ fn a_guard_is_the_applications() {
         set.attach(&guard).unwrap();
         set.attach(&guard).unwrap();
         assert_eq!(set.conditions().len(), 1, "once");
-        std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| set.wait(TIMEOUT));
-            std::thread::sleep(Span::from_millis(10));
-            guard.set_trigger_value(true);
-            assert!(waiting.join().unwrap()[0] == guard);
-        });
+        let active = woken_by(&set, || guard.set_trigger_value(true));
+        assert!(active[0] == guard);
         assert_eq!(set.wait(Span::ZERO).len(), 1, "until it is made false");
         guard.set_trigger_value(false);
         assert!(set.wait(Span::from_millis(5)).is_empty());
@@ -189,12 +184,8 @@ fn a_condition_attached_to_a_waiting_set_counts_at_once() {
     let (a, _) = pair(SHM);
     let (guard, set) = (a.guard_condition(), a.wait_set());
     guard.set_trigger_value(true);
-    std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| set.wait(TIMEOUT));
-        std::thread::sleep(Span::from_millis(20));
-        set.attach(&guard).unwrap();
-        assert!(waiting.join().unwrap()[0] == guard);
-    });
+    let active = woken_by(&set, || set.attach(&guard).unwrap());
+    assert!(active[0] == guard);
 }
 
 #[test]

@@ -68,7 +68,7 @@ pub fn reliable_qos() -> Qos {
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
 }
 
-/// A sample of `size` bytes with a pattern that a lost or doubled fragment would break.
+/// A sample of `size` bytes with a pattern that a lost or duplicate fragment would break.
 pub fn large(size: usize) -> Bytes {
     let mut bytes = vec![0, 1, 0, 0];
     bytes.extend((4..size as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8));

@@ -90,7 +90,7 @@ impl Drop for Other {
     }
 }
 
-fn say(line: Value) {
+fn emit(line: Value) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "\n{line}");
     let _ = out.flush();
@@ -111,7 +111,7 @@ impl Sink for Printer {
         key(key_payload)
     }
     fn deliver(&self, sample: DdsSample) {
-        say(json!({
+        emit(json!({
             "event": "got", "sequence": sample.sequence, "length": sample.payload.len(),
             "sum": sum(&sample.payload), "state": format!("{:?}", sample.state),
         }));
@@ -136,7 +136,7 @@ pub fn run() {
     let reader: Arc<Mutex<Option<DdsReader>>> = Arc::default();
     *writer.lock() = Some(bus.writer(&spec("to_us")).unwrap());
     *reader.lock() = Some(bus.reader(&spec("to_them"), Arc::new(Printer)).unwrap());
-    say(json!({ "event": "started" }));
+    emit(json!({ "event": "started" }));
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let words: Vec<&str> = line.split(' ').collect();
         let (writer, reader) = (writer.lock(), reader.lock());
@@ -144,16 +144,16 @@ pub fn run() {
         match words[..] {
             ["await"] => {
                 until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
-                say(json!({ "event": "matched" }));
+                emit(json!({ "event": "matched" }));
             }
             ["write", size] => {
                 let sample = large(size.parse().unwrap());
                 let sequence = writer.write(sample.clone(), key(&sample), 1).unwrap();
-                say(json!({ "event": "written", "sequence": sequence, "sum": sum(&sample) }));
+                emit(json!({ "event": "written", "sequence": sequence, "sum": sum(&sample) }));
             }
             ["count"] => {
                 let known = bus.discovered();
-                say(json!({
+                emit(json!({
                     "event": "count", "readers": writer.matched().len(),
                     "writers": reader.matched().len(), "participants": known.participants.len(),
                 }));

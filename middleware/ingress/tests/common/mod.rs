@@ -1,5 +1,3 @@
-#![allow(dead_code, reason = "each test file uses its part")]
-
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -81,7 +79,7 @@ impl Client {
         self.0.write_all(bytes).unwrap();
     }
 
-    /// Says that nothing more comes, and reads all replies.
+    /// Shuts down the write side, and reads all replies.
     pub fn finish(mut self) -> Vec<u8> {
         self.0.shutdown(std::net::Shutdown::Write).unwrap();
         self.0.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -125,7 +123,7 @@ pub fn frame(frame: Frame<'_>) -> Vec<u8> {
     bytes
 }
 
-/// A frame with a temperature, to be answered.
+/// A frame with a temperature, which requests a reply.
 pub fn temperature_frame(id: u32, payload: &[u8]) -> Vec<u8> {
     frame(Frame {
         id,

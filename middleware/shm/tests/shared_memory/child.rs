@@ -17,24 +17,24 @@ pub struct Process {
 
 impl Process {
     /// Starts `role` as participant `id` and waits until it says it is ready.
-    pub fn start(place: &Place, role: &str, id: u8) -> Self {
+    pub fn start(shm: &TestDomain, role: &str, id: u8) -> Self {
         let mut child = test_command("child::plays_its_role")
             .arg("--test-threads=1")
             .env("TIDEWIRE_TEST_ROLE", role)
             .env("TIDEWIRE_TEST_ID", id.to_string())
-            .env("TIDEWIRE_TEST_DOMAIN", place.domain.to_string())
-            .env("TIDEWIRE_SHM_DIR", &place.root)
+            .env("TIDEWIRE_TEST_DOMAIN", shm.domain.to_string())
+            .env("TIDEWIRE_SHM_DIR", &shm.root)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap());
         let mut process = Self { child, lines };
-        process.hear("ready");
+        process.await_line("ready");
         process
     }
 
     /// Reads its output up to a line that contains `word`.
-    pub fn hear(&mut self, word: &str) {
+    pub fn await_line(&mut self, word: &str) {
         let mut line = String::new();
         while !line.contains(word) {
             line.clear();

@@ -12,8 +12,8 @@ const WAIT: Duration = Duration::from_secs(5);
 
 #[test]
 fn a_sample_comes_back_with_its_meta_on_both_channels() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     for spec in [reliable("t/r", WAIT), best_effort("t/b")] {
         let mut reader = domain.reader(&spec, guid(2)).unwrap();
         let mut writer = domain.writer(&spec, guid(1)).unwrap();
@@ -38,8 +38,8 @@ fn a_sample_comes_back_with_its_meta_on_both_channels() {
 
 #[test]
 fn the_cdr_body_is_16_byte_aligned_everywhere() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", WAIT);
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     let aligned = |bytes: &[u8]| bytes[4..].as_ptr().addr().is_multiple_of(16);
@@ -60,8 +60,8 @@ fn the_cdr_body_is_16_byte_aligned_everywhere() {
 
 #[test]
 fn a_dropped_loan_sends_nothing_and_costs_no_chunk() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", WAIT);
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
@@ -74,13 +74,13 @@ fn a_dropped_loan_sends_nothing_and_costs_no_chunk() {
 
 #[test]
 fn a_late_reader_gets_what_is_sent_after_it_came() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", WAIT);
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     assert_eq!(send(&mut writer, 1).unwrap(), 0);
     assert_eq!(writer.matched(), 0);
-    let other = place.join(2, "q");
+    let other = shm.join(2, "q");
     let mut reader = other.reader(&spec, guid(2)).unwrap();
     assert_eq!(writer.matched(), 1);
     assert_eq!(send(&mut writer, 2).unwrap(), 1);
@@ -94,9 +94,9 @@ fn a_late_reader_gets_what_is_sent_after_it_came() {
 }
 
 #[test]
-fn readers_of_both_kinds_and_places_each_see_a_sample_once() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+fn readers_of_both_kinds_and_participants_each_see_a_sample_once() {
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let (strict, loose) = (reliable("t", WAIT), best_effort("t"));
     let mut readers = [
         here.reader(&strict, guid(2)).unwrap(),
@@ -122,8 +122,8 @@ fn readers_of_both_kinds_and_places_each_see_a_sample_once() {
 
 #[test]
 fn sizes_may_grow_from_one_sample_to_the_next_and_keep_their_order() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", WAIT);
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
@@ -149,8 +149,8 @@ fn sizes_may_grow_from_one_sample_to_the_next_and_keep_their_order() {
 
 #[test]
 fn sizes_that_grow_while_a_reader_is_stopped_keep_their_order() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", Duration::from_millis(20));
     let mut reader = there.reader(&spec, guid(9)).unwrap();
     // Their places among the reader's publishers come first, and those who come next get them.
@@ -175,8 +175,8 @@ fn sizes_that_grow_while_a_reader_is_stopped_keep_their_order() {
 
 #[test]
 fn samples_outlive_their_writer_even_before_the_first_poll() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(2)).unwrap();
     let mut writer = here.writer(&spec, guid(1)).unwrap();
@@ -192,8 +192,8 @@ fn samples_outlive_their_writer_even_before_the_first_poll() {
 
 #[test]
 fn history_in_between_is_no_loss() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(3)).unwrap();
     let mut writer = here.writer(&spec, guid(1)).unwrap();
@@ -208,8 +208,8 @@ fn history_in_between_is_no_loss() {
 
 #[test]
 fn history_that_overflows_a_stopped_late_joiner_is_lost() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let mut spec = reliable("t", Duration::from_millis(5));
     spec.qos.durability = Durability::TransientLocal;
     let mut writer = here.writer(&spec, guid(1)).unwrap();
@@ -235,8 +235,8 @@ fn history_that_overflows_a_stopped_late_joiner_is_lost() {
 
 #[test]
 fn the_same_topic_name_with_another_type_is_another_topic() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", WAIT);
     let others = [
         EndpointSpec { type_name: "test::Other".into(), ..spec.clone() },
@@ -252,8 +252,8 @@ fn the_same_topic_name_with_another_type_is_another_topic() {
 
 #[test]
 fn a_reader_may_collect_more_samples_than_can_be_on_loan() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let mut spec = reliable("t", WAIT);
     spec.max_payload = Some(8192);
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
@@ -270,8 +270,8 @@ fn a_reader_may_collect_more_samples_than_can_be_on_loan() {
 
 #[test]
 fn two_hundred_topics_between_two_participants() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let mut pairs: Vec<_> = (0..200)
         .map(|n| {
             let spec = reliable(&format!("topic/{n}"), WAIT);
@@ -285,13 +285,13 @@ fn two_hundred_topics_between_two_participants() {
         assert_eq!(drain(reader), [sequence]);
     }
     drop((pairs, here, there));
-    assert_eq!(place.residue(), Vec::<std::path::PathBuf>::new());
+    assert_eq!(shm.residue(), Vec::<std::path::PathBuf>::new());
 }
 
 #[test]
 fn waiting_readers_are_woken_by_each_writer() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(2)).unwrap();
     let writers: Vec<_> = (10..14).map(|id| here.writer(&spec, guid(id)).unwrap()).collect();
@@ -324,8 +324,8 @@ fn waiting_readers_are_woken_by_each_writer() {
 
 #[test]
 fn readers_beyond_the_narrow_channel_get_every_sample_too() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     for (spec, kept) in [(reliable("r", WAIT), 200), (best_effort("b"), 64)] {
         let mut writer = here.writer(&spec, guid(1)).unwrap();
         let mut readers: Vec<_> =
@@ -351,14 +351,14 @@ fn readers_beyond_the_narrow_channel_get_every_sample_too() {
 
 #[test]
 fn samples_of_many_writers_that_are_gone_stay_readable() {
-    let place = Place::new();
-    let there = place.join(2, "q");
+    let shm = TestDomain::new();
+    let there = shm.join(2, "q");
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(2)).unwrap();
     let mut held = Vec::new();
     // More than iceoryx2 can keep mapped after their ends, in rounds of what can be there at once.
     for ids in [10..60, 60..110, 110..160] {
-        let here = place.join(1, "p");
+        let here = shm.join(1, "p");
         for id in ids {
             let mut writer = here.writer(&spec, guid(id)).unwrap();
             for sequence in 1..=2 {
@@ -367,7 +367,7 @@ fn samples_of_many_writers_that_are_gone_stay_readable() {
             }
         }
         assert!(reader.take().unwrap().is_none());
-        // Their memory goes with their participant; the reader hears of it when it looks again.
+        // Their memory goes with their participant; the reader notices at its next poll.
         drop(here);
         assert!(reader.take().unwrap().is_none());
     }
@@ -376,16 +376,16 @@ fn samples_of_many_writers_that_are_gone_stay_readable() {
         assert_eq!((sample.meta().writer, checked(sample)), (guid(id), sequence));
     }
     drop(held);
-    let here = place.join(1, "p");
+    let here = shm.join(1, "p");
     let mut writer = here.writer(&spec, guid(1)).unwrap();
     assert_eq!(send(&mut writer, 1).unwrap(), 1);
     assert_eq!(drain(&mut reader), [1]);
 }
 
 #[test]
-fn samples_may_be_dropped_by_other_threads_while_the_reader_goes_on() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+fn samples_may_be_dropped_by_other_threads_while_the_reader_continues() {
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(2)).unwrap();
     let mut writer = here.writer(&spec, guid(1)).unwrap();
@@ -419,11 +419,11 @@ fn samples_may_be_dropped_by_other_threads_while_the_reader_goes_on() {
 
 #[test]
 fn a_longer_sample_waits_for_no_reader_that_has_taken_everything() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     // No limit, so that a missed wake-up would hang.
     let spec = reliable("t", Duration::MAX);
-    let (told, hear) = std::sync::mpsc::channel();
+    let (done, finished) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         // One reader sleeps until it is woken, the other is on the writer's own thread.
         let mut sleeper = there.reader(&spec, guid(2)).unwrap();
@@ -449,15 +449,17 @@ fn a_longer_sample_waits_for_no_reader_that_has_taken_everything() {
             std::thread::sleep(Duration::from_millis(20));
         }
         sleeping.join().unwrap();
-        told.send(()).unwrap();
+        done.send(()).unwrap();
     });
-    hear.recv_timeout(Duration::from_secs(60)).expect("the writer waits for its readers for ever");
+    finished
+        .recv_timeout(Duration::from_secs(60))
+        .expect("the writer waits for its readers for ever");
 }
 
 #[test]
 fn writers_that_are_gone_are_forgotten() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", WAIT);
     let mut reader = there.reader(&spec, guid(9)).unwrap();
     let of_here = |id: u16| {

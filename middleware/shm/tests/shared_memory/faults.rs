@@ -12,24 +12,24 @@ use crate::support::*;
 
 #[test]
 fn another_process_reads_and_is_woken() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
-    let mut child = Process::start(&place, "reader", 2);
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
+    let mut child = Process::start(&shm, "reader", 2);
     let mut writer = domain.writer(&reliable("t", Duration::from_secs(20)), guid(1)).unwrap();
     assert_eq!(writer.reader_participants(), [[2; 12]]);
     for sequence in 1..=1_000 {
         assert_eq!(send(&mut writer, sequence).unwrap(), 1);
         if sequence % 100 == 0 {
-            child.hear(&format!("got {sequence}"));
+            child.await_line(&format!("got {sequence}"));
         }
     }
 }
 
 #[test]
 fn all_samples_of_a_process_that_ends_arrive() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
-    let mut child = Process::start(&place, "writer", 2);
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
+    let mut child = Process::start(&shm, "writer", 2);
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     let mut seen = Vec::new();
     until("all samples", || {
@@ -40,15 +40,15 @@ fn all_samples_of_a_process_that_ends_arrive() {
     child.end();
     until("its leaving", || domain.locals().len() == 1);
     drop((reader, domain));
-    assert_eq!(place.residue(), Vec::<PathBuf>::new());
+    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
 }
 
 #[test]
-fn a_killed_reader_stops_counting_and_the_writer_goes_on() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+fn a_killed_reader_is_unmatched_and_the_writer_continues() {
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_secs(20));
-    let mut child = Process::start(&place, "idle reader", 2);
+    let mut child = Process::start(&shm, "idle reader", 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     assert_eq!(writer.matched(), 2);
@@ -66,17 +66,17 @@ fn a_killed_reader_stops_counting_and_the_writer_goes_on() {
     until("the victim's leaving", || domain.locals().len() == 1 && writer.matched() == 1);
     assert_eq!(send(&mut writer, 3_001).unwrap(), 1);
     // A successor is served from now on.
-    let mut next = Process::start(&place, "reader", 4);
+    let mut next = Process::start(&shm, "reader", 4);
     assert_eq!(send(&mut writer, 3_100).unwrap(), 2);
-    next.hear("got 3100");
+    next.await_line("got 3100");
 }
 
 #[test]
 fn a_stopped_reader_costs_one_timeout_and_catches_up() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_millis(50));
-    let mut child = Process::start(&place, "reader", 2);
+    let mut child = Process::start(&shm, "reader", 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
     child.stop();
@@ -92,18 +92,18 @@ fn a_stopped_reader_costs_one_timeout_and_catches_up() {
     assert_eq!(timeouts, 1_500 - 1_024);
     assert_eq!(domain.locals().len(), 2, "stopped is not dead");
     child.signal(libc::SIGCONT);
-    child.hear("got 1000");
+    child.await_line("got 1000");
     assert_eq!(send(&mut writer, 2_000).unwrap(), 2);
-    child.hear("got 2000");
+    child.await_line("got 2000");
 }
 
 #[test]
 fn a_killed_writer_leaves_its_reader_whole() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     for id in 2..5 {
-        let mut child = Process::start(&place, "endless writer", id);
+        let mut child = Process::start(&shm, "endless writer", id);
         let mut seen = 0;
         until("some samples", || {
             seen += drain(&mut reader).len();
@@ -120,34 +120,33 @@ fn a_killed_writer_leaves_its_reader_whole() {
 
 #[test]
 fn the_next_participant_cleans_up_after_all_were_killed() {
-    let place = Place::new();
-    let mut dead =
-        [Process::start(&place, "reader", 2), Process::start(&place, "endless writer", 3)];
+    let shm = TestDomain::new();
+    let mut dead = [Process::start(&shm, "reader", 2), Process::start(&shm, "endless writer", 3)];
     dead.iter_mut().for_each(Process::kill);
-    assert!(!place.residue().is_empty());
-    let domain = place.join(1, "p");
+    assert!(!shm.residue().is_empty());
+    let domain = shm.join(1, "p");
     assert_eq!(domain.locals().len(), 1);
     drop(domain);
-    assert_eq!(place.residue(), Vec::<PathBuf>::new());
+    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
 }
 
 #[test]
-fn a_domain_of_the_dead_is_cleared_by_a_neighbour() {
-    let place = Place::new();
-    let mut dead = Process::start(&place, "endless writer", 2);
+fn a_domain_of_dead_processes_is_cleaned_up_by_a_neighbour() {
+    let shm = TestDomain::new();
+    let mut dead = Process::start(&shm, "endless writer", 2);
     dead.kill();
-    assert!(!place.residue().is_empty());
-    drop(ShmDomain::join(place.domain + 1000, [1; 12], "neighbour", &place.options()).unwrap());
-    assert_eq!(place.residue(), Vec::<PathBuf>::new());
+    assert!(!shm.residue().is_empty());
+    drop(ShmDomain::join(shm.domain + 1000, [1; 12], "neighbour", &shm.options()).unwrap());
+    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
 }
 
 #[test]
-fn a_newcomer_among_the_living_sees_no_dead() {
-    let place = Place::new();
-    let _living = Process::start(&place, "reader", 2);
-    let mut dead = Process::start(&place, "idle reader", 3);
+fn a_late_joiner_sees_no_dead_participants() {
+    let shm = TestDomain::new();
+    let _living = Process::start(&shm, "reader", 2);
+    let mut dead = Process::start(&shm, "idle reader", 3);
     dead.kill();
-    let domain = place.join(1, "p");
+    let domain = shm.join(1, "p");
     let present: Vec<_> = domain.locals().iter().map(|p| p.prefix[0]).collect();
     assert_eq!(present, [1, 2]);
 }
@@ -156,17 +155,15 @@ fn a_newcomer_among_the_living_sees_no_dead() {
 /// must not take along those who clear up after it.
 #[test]
 fn an_empty_segment_of_a_killed_process_blocks_nothing() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
-    let mut child = Process::start(&place, "endless writer", 2);
+    let mut child = Process::start(&shm, "endless writer", 2);
     until("a sample", || !drain(&mut reader).is_empty());
     child.stop();
     // As if it had just begun to connect to another reader.
-    let ours = place
-        .residue()
-        .into_iter()
-        .find(|path| path.extension().is_some_and(|e| e == "connection"));
+    let ours =
+        shm.residue().into_iter().find(|path| path.extension().is_some_and(|e| e == "connection"));
     let ours = ours.unwrap().to_str().unwrap().strip_suffix(".connection").unwrap().to_owned();
     let (rest, last) = ours.split_at(ours.len() - 1);
     let unborn = PathBuf::from(format!("{rest}{}.connection", if last == "1" { "2" } else { "1" }));
@@ -175,5 +172,5 @@ fn an_empty_segment_of_a_killed_process_blocks_nothing() {
     child.kill();
     until("what it left to be cleared", || !unborn.exists());
     drop((reader, domain));
-    assert_eq!(place.residue(), Vec::<PathBuf>::new());
+    assert_eq!(shm.residue(), Vec::<PathBuf>::new());
 }

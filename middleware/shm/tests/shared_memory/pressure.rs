@@ -8,8 +8,8 @@ use crate::support::*;
 
 #[test]
 fn a_full_best_effort_reader_loses_its_oldest_samples() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = best_effort("t");
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
@@ -25,8 +25,8 @@ fn a_full_best_effort_reader_loses_its_oldest_samples() {
 
 #[test]
 fn a_full_reliable_reader_makes_the_write_time_out_and_others_get_the_sample() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let mut spec = reliable("t", Duration::from_millis(30));
     let mut quick = domain.reader(&spec, guid(3)).unwrap();
     spec.qos.resource_limits.max_samples = Some(16);
@@ -53,8 +53,8 @@ fn a_full_reliable_reader_makes_the_write_time_out_and_others_get_the_sample() {
 
 #[test]
 fn a_reliable_stream_faster_than_its_reader_loses_nothing() {
-    let place = Place::new();
-    let (here, there) = (place.join(1, "p"), place.join(2, "q"));
+    let shm = TestDomain::new();
+    let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let mut spec = reliable("t", Duration::from_secs(20));
     spec.qos.resource_limits.max_samples = Some(16);
     let mut reader = there.reader(&spec, guid(2)).unwrap();
@@ -82,8 +82,8 @@ fn a_reliable_stream_faster_than_its_reader_loses_nothing() {
 
 #[test]
 fn large_samples_are_bounded_in_memory_and_still_reliable() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let mut spec = reliable("t", Duration::from_millis(20));
     spec.max_payload = Some(4 << 20);
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
@@ -107,8 +107,8 @@ fn large_samples_are_bounded_in_memory_and_still_reliable() {
 
 #[test]
 fn holding_too_many_samples_is_a_clear_error_and_heals() {
-    let place = Place::new();
-    let domain = place.join(1, "p");
+    let shm = TestDomain::new();
+    let domain = shm.join(1, "p");
     let spec = reliable("t", Duration::from_secs(5));
     let mut reader = domain.reader(&spec, guid(2)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();

@@ -12,13 +12,13 @@ pub use tidewire_skip::until;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
 /// A root directory and a domain id of the test's own.
-pub struct Place {
+pub struct TestDomain {
     pub root: PathBuf,
     pub domain: u16,
     _dir: TempDir,
 }
 
-impl Place {
+impl TestDomain {
     pub fn new() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let dir = tempfile::Builder::new().prefix("shm-test").tempdir().unwrap();
@@ -58,7 +58,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for TestDomain {
     /// Cleans up after killed processes, as the next participant would.
     fn drop(&mut self) {
         let _ = ShmDomain::join(self.domain, [255; 12], "last", &self.options());

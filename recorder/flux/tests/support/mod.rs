@@ -45,20 +45,21 @@ impl Plant {
         Self(store)
     }
 
-    pub fn answer(&self, request: &Request, options: &Options) -> Result<String, FluxError> {
+    pub fn execute(&self, request: &Request, options: &Options) -> Result<String, FluxError> {
         let view = self.0.view(2, true);
-        let mut ask = |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
-            match statement {
-                Statement::Show(show) if show.what == Listing::Databases => {
-                    let names = ["plant".to_owned()];
-                    Ok(Series::list("databases", "name", names).into())
+        let mut run_query =
+            |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
+                match statement {
+                    Statement::Show(show) if show.what == Listing::Databases => {
+                        let names = ["plant".to_owned()];
+                        Ok(Series::list("databases", "name", names).into())
+                    }
+                    _ if database != "plant" => Err(QueryError::NoDatabase(database.to_owned())),
+                    _ => run(statement, &view, options),
                 }
-                _ if database != "plant" => Err(QueryError::NoDatabase(database.to_owned())),
-                _ => run(statement, &view, options),
-            }
-        };
+            };
         let mut out = Vec::new();
-        execute(request, options, &mut ask, &mut out)?;
+        execute(request, options, &mut run_query, &mut out)?;
         Ok(String::from_utf8(out).unwrap())
     }
 
@@ -69,30 +70,30 @@ impl Plant {
             "dialect": {"annotations": ["datatype", "group", "default"], "header": true},
         });
         let request = Request::read(json.to_string().as_bytes()).unwrap();
-        self.answer(&request, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
+        self.execute(&request, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
     /// The result of a query on the plant, without the first columns and with short times. The text continues after
     /// `from(bucket: "plant") |> range(…)`.
-    pub fn ask(&self, text: &str) -> String {
+    pub fn query(&self, text: &str) -> String {
         let from =
             "from(bucket: \"plant\") |> range(start: 2024-01-01, stop: 2024-01-01T00:04:00Z)";
         self.short(&format!("{from} {text}"))
     }
 
     pub fn short(&self, text: &str) -> String {
-        let answer = self.answer(&Request::new(text), &options());
-        let answer = answer.unwrap_or_else(|error| panic!("{text}: {error}"));
-        let answer =
-            answer.replace("2024-01-01T", "").replace(",_result", "").replace("\r\n", "\n");
-        let lines = answer.lines().map(|line| line.strip_prefix(",result,").unwrap_or(line));
+        let result = self.execute(&Request::new(text), &options());
+        let result = result.unwrap_or_else(|error| panic!("{text}: {error}"));
+        let result =
+            result.replace("2024-01-01T", "").replace(",_result", "").replace("\r\n", "\n");
+        let lines = result.lines().map(|line| line.strip_prefix(",result,").unwrap_or(line));
         let lines: Vec<&str> = lines.map(|line| line.strip_prefix(',').unwrap_or(line)).collect();
         lines.join("\n").trim_end().to_owned()
     }
 
     pub fn error(&self, text: &str) -> String {
-        match self.answer(&Request::new(text), &options()) {
-            Ok(answer) => panic!("{text}: {answer}"),
+        match self.execute(&Request::new(text), &options()) {
+            Ok(result) => panic!("{text}: {result}"),
             Err(error) => error.to_string(),
         }
     }

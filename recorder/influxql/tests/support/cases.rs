@@ -46,11 +46,11 @@ pub fn check<D: Database>(file: &str, others: &[&str], mut new: impl FnMut() -> 
             }
         };
         for step in before.into_iter().chain([&case]) {
-            let Some((status, answer)) = request(database, step) else { continue };
-            let mut wanted = step["answer"].clone();
-            tidy(&mut wanted, text(&step["params"]["q"]), step["untimed"] == true);
+            let Some((status, response)) = request(database, step) else { continue };
+            let mut expected = step["answer"].clone();
+            tidy(&mut expected, text(&step["params"]["q"]), step["untimed"] == true);
             let status = (status != step["status"]).then(|| format!("status {status}"));
-            match status.or_else(|| difference(&wanted, &answer, "")) {
+            match status.or_else(|| difference(&expected, &response, "")) {
                 Some(difference) => wrong.push(format!(
                     "{}/{name}: {difference}\n  {}\n  {}",
                     text(&case["group"]),
@@ -77,10 +77,10 @@ fn request(database: &mut impl Database, step: &Json) -> Option<(u64, Json)> {
         return None;
     }
     let query = written_out(text(&parameters["q"]).replace("{db}", database.name()).as_str());
-    let (status, mut answer) =
-        database.ask(&query, text(&parameters["params"]), text(&parameters["epoch"]));
-    tidy(&mut answer, &query, step["untimed"] == true);
-    Some((status, answer))
+    let (status, mut response) =
+        database.request(&query, text(&parameters["params"]), text(&parameters["epoch"]));
+    tidy(&mut response, &query, step["untimed"] == true);
+    Some((status, response))
 }
 
 /// A text with `{x*3}` written out.

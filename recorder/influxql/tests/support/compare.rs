@@ -4,10 +4,10 @@ use serde_json::Value as Json;
 
 /// Puts into an order what InfluxQL leaves open: rows of one instant, and series if time runs
 /// backwards.
-pub fn tidy(answer: &mut Json, query: &str, untimed: bool) {
+pub fn tidy(response: &mut Json, query: &str, untimed: bool) {
     let query = query.to_ascii_lowercase();
     let backwards = query.contains("order by time desc") || query.contains("order by desc");
-    for result in answer["results"].as_array_mut().into_iter().flatten() {
+    for result in response["results"].as_array_mut().into_iter().flatten() {
         let Some(all) = result.get_mut("series").and_then(Json::as_array_mut) else { continue };
         for series in all.iter_mut().filter(|series| series["columns"][0] == "time") {
             let Some(rows) = series["values"].as_array_mut() else { continue };
@@ -27,8 +27,8 @@ pub fn tidy(answer: &mut Json, query: &str, untimed: bool) {
 }
 
 /// The first difference, if there is one. Of errors only that there is one counts.
-pub fn difference(wanted: &Json, got: &Json, at: &str) -> Option<String> {
-    let same = match (wanted, got) {
+pub fn difference(expected: &Json, got: &Json, at: &str) -> Option<String> {
+    let same = match (expected, got) {
         (Json::Object(a), Json::Object(b)) => {
             let mut keys: Vec<&String> = a.keys().chain(b.keys()).collect();
             keys.sort();
@@ -51,7 +51,7 @@ pub fn difference(wanted: &Json, got: &Json, at: &str) -> Option<String> {
         }
         (a, b) => a == b,
     };
-    (!same).then(|| format!("{at}: expected {}, got {}", short(Some(wanted)), short(Some(got))))
+    (!same).then(|| format!("{at}: expected {}, got {}", short(Some(expected)), short(Some(got))))
 }
 
 fn short(json: Option<&Json>) -> String {

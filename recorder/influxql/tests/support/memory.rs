@@ -168,10 +168,10 @@ impl Table for &Memory {
             let has = |row: &usize| {
                 scan.fields.iter().any(|field| rows.columns[*field][*row] != Value::Null)
             };
-            let wanted: Vec<usize> = (0..rows.times.len())
+            let expected: Vec<usize> = (0..rows.times.len())
                 .filter(|row| scan.times.contains(&rows.times[*row]) && has(row))
                 .collect();
-            let mut chunks: Vec<&[usize]> = wanted.chunks(self.chunk).collect();
+            let mut chunks: Vec<&[usize]> = expected.chunks(self.chunk).collect();
             if scan.newest_first {
                 chunks.reverse();
             }

@@ -13,7 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde_json::{Value as Json, json};
 use tidewire_influxql::result::{QueryResult, json};
 use tidewire_influxql::{
-    Options, Parameters, QueryError, Statement, affected, parse_with, run as answer,
+    Options, Parameters, QueryError, Statement, affected, parse_with, run as response,
 };
 
 use lines::Line;
@@ -45,7 +45,7 @@ pub trait Database {
     }
 
     /// Status and JSON, as a server would respond.
-    fn ask(&mut self, text: &str, parameters: &str, epoch: &str) -> (u64, Json) {
+    fn request(&mut self, text: &str, parameters: &str, epoch: &str) -> (u64, Json) {
         let parsed = match parameters {
             "" => parse_with(text, &Parameters::default()),
             parameters => parse_with(text, &parameters.parse().unwrap()),
@@ -114,8 +114,8 @@ impl Database for Server {
         if statement.is_change() {
             return self.change(statement, &view, options);
         }
-        let answer = answer(statement, &*view, options);
+        let response = response(statement, &*view, options);
         self.view = Some(view);
-        answer
+        response
     }
 }

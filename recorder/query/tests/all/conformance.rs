@@ -91,7 +91,7 @@ fn results_equal_those_of_influxdb() {
 }
 
 #[test]
-fn they_are_the_same_from_files() {
+fn results_are_the_same_from_files() {
     check_all(true);
 }
 
@@ -118,8 +118,8 @@ fn what_is_not_a_number_is_no_value() {
             ("SELECT percentile(v, 50) FROM t", "[[1,3]]"),
             ("SELECT sum(v) FROM t GROUP BY time(3ns) fill(none)", "[[0,3],[3,9]]"),
         ] {
-            let (_, answer) = stored.ask(text, "", "ns");
-            assert_eq!(answer["results"][0]["series"][0]["values"].to_string(), values, "{text}");
+            let (_, response) = stored.request(text, "", "ns");
+            assert_eq!(response["results"][0]["series"][0]["values"].to_string(), values, "{text}");
         }
         stored.store.seal().unwrap();
     }
@@ -137,8 +137,8 @@ fn a_field_of_several_types_is_seen_whole() {
         ("SELECT v, v_string FROM t", r#"[[1,1,null],[2,3.5,null],[3,null,"x"],[4,4,null]]"#),
         ("SELECT sum(v), count(v_string) FROM t", "[[0,8.5,1]]"),
     ] {
-        let (_, answer) = stored.ask(text, "", "ns");
-        assert_eq!(answer["results"][0]["series"][0]["values"].to_string(), values, "{text}");
+        let (_, response) = stored.request(text, "", "ns");
+        assert_eq!(response["results"][0]["series"][0]["values"].to_string(), values, "{text}");
     }
 }
 
@@ -162,9 +162,9 @@ fn results_are_right_while_fields_are_added() {
             done.store(true, std::sync::atomic::Ordering::Release);
         });
         while !done.load(std::sync::atomic::Ordering::Acquire) {
-            let (_, answer) = stored.ask("SELECT max(v), min(v), count(w) FROM t", "", "ns");
-            let values = answer["results"][0]["series"][0]["values"].to_string();
-            assert_eq!(values, "[[0,7,7,1]]", "{answer}");
+            let (_, response) = stored.request("SELECT max(v), min(v), count(w) FROM t", "", "ns");
+            let values = response["results"][0]["series"][0]["values"].to_string();
+            assert_eq!(values, "[[0,7,7,1]]", "{response}");
         }
     });
 }
@@ -177,8 +177,8 @@ fn databases_come_and_go() {
     let query = |text: &str, database: Option<&str>| {
         let statements = influxql::parse(text).unwrap();
         match influx.run(&statements[0], database, &Options::default()) {
-            Ok(answer) => {
-                let json = influxql::answer::json(&[Ok(answer)], Default::default());
+            Ok(response) => {
+                let json = influxql::response::json(&[Ok(response)], Default::default());
                 let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
                 json["results"][0]["series"][0]["values"].to_string()
             }

@@ -58,7 +58,7 @@ fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 }
 
 #[test]
-fn parts_are_the_whole() {
+fn incremental_results_equal_a_single_query() {
     let (dir, _store) = pumps();
     let engine = Engine::open(dir.path()).unwrap();
     for sql in [

@@ -143,7 +143,7 @@ fn distributed_results_equal_local_ones() {
 }
 
 #[test]
-fn what_is_damaged_elsewhere_is_read_here() {
+fn data_that_is_damaged_on_a_peer_is_read_locally() {
     let (dir, store) = plant();
     store.close().unwrap();
     let copy = tempfile::tempdir().unwrap();

@@ -39,7 +39,7 @@ fn an_unknown_column_lists_the_columns() {
 }
 
 #[test]
-fn a_syntax_error_has_its_place() {
+fn a_syntax_error_has_its_position() {
     match refused("SELECT 1\nFROM , x") {
         QueryError::Syntax { line, column, .. } => assert_eq!((line, column), (2, 6)),
         other => panic!("{other:?}"),
@@ -50,7 +50,7 @@ fn a_syntax_error_has_its_place() {
 }
 
 #[test]
-fn texts_cannot_be_added() {
+fn strings_cannot_be_added() {
     for sql in [r#"SELECT sum(note) FROM "plant/pumps""#, r#"SELECT avg(note) FROM "plant/pumps""#]
     {
         let error = refused(sql).to_string();
@@ -60,7 +60,7 @@ fn texts_cannot_be_added() {
 }
 
 #[test]
-fn functions_say_themselves_how_they_are_written() {
+fn function_errors_show_the_usage() {
     let error = refused(r#"SELECT rate(total) FROM "plant/pumps""#).to_string();
     assert!(
         error.starts_with("rate needs the time of each value: write rate(value, time)"),
@@ -84,7 +84,7 @@ fn a_recording_is_only_read() {
 }
 
 #[test]
-fn a_time_compared_with_a_number_says_how_to_write_a_time() {
+fn comparing_a_time_with_a_number_suggests_a_time_literal() {
     let error = refused(r#"SELECT * FROM "plant/pumps" WHERE time > 5"#).to_string();
     assert!(error.contains("hint: write a time as"), "{error}");
 }

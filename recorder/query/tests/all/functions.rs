@@ -1,4 +1,4 @@
-//! What is unusual and what comes next, in SQL.
+//! Anomaly scores and forecasts, in SQL.
 
 use tidewire_query::{Engine, Table};
 use tidewire_store::{Store, StoreOptions, TableName, Value};
@@ -30,7 +30,7 @@ fn query(engine: &Engine, sql: &str) -> Table {
 }
 
 #[test]
-fn what_is_unusual_and_what_comes_next_are_columns() {
+fn anomaly_scores_and_forecasts_are_columns() {
     let (dir, _store) = tanks();
     let engine = Engine::open(dir.path()).unwrap();
     let found = query(

@@ -1,4 +1,4 @@
-//! InfluxQL says of a recording what SQL says of it.
+//! InfluxQL and SQL return the same results for a recording.
 
 use std::io::Write;
 use std::path::Path;
@@ -205,7 +205,7 @@ fn the_latest_of_many_rows_come_first() {
 
 /// Late samples come where they belong, and the last one at an instant is the one that counts.
 #[test]
-fn late_and_repeated_samples_are_put_right() {
+fn late_and_repeated_samples_are_ordered_and_merged() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let topic = motors(&store);
@@ -295,7 +295,7 @@ fn errors_have_a_remedy() {
 }
 
 #[test]
-fn an_empty_result_says_when_there_are_samples() {
+fn an_empty_result_reports_the_time_range_of_the_samples() {
     let dir = pumps();
     let table = query(dir.path(), r#"SELECT note FROM "plant/pumps" WHERE time > now() - 1m"#);
     assert!(table.is_empty());

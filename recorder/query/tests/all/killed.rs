@@ -1,5 +1,5 @@
-//! Kill -9 while files are joined and rollups are made: every acknowledged row and sample is there once, and rollups say what the
-//! rows say.
+//! Kill -9 while files are compacted and rollups are built: every acknowledged row and sample is there once, and rollups agree
+//! with the rows.
 //!
 //! The victim is this test binary itself, started again with a folder in its environment. `TIDEWIRE_KILLS=300` kills it more often.
 
@@ -26,7 +26,7 @@ fn builder(store: &Arc<Store>) -> Builder {
     Builder::new(store.clone(), vec![wanted])
 }
 
-/// Writes numbered rows and samples for ever, the rows of one site 20 s late, and says how many are on disk.
+/// Writes numbered rows and samples for ever, the rows of one site 20 s late, and prints how many are on disk.
 #[test]
 fn victim() {
     let Ok(dir) = std::env::var(DIR) else { return };
@@ -99,7 +99,7 @@ fn count(engine: &Engine, sql: &str) -> i64 {
 }
 
 #[test]
-fn rollups_and_joined_files_survive_kills_at_random_moments() {
+fn rollups_and_compaction_survive_kills_at_random_moments() {
     let kills = std::env::var("TIDEWIRE_KILLS").map_or(12, |kills| kills.parse().unwrap());
     let dir = tempfile::tempdir().unwrap();
     let (mut next, mut chance) = ([0, 0], 14_u64);

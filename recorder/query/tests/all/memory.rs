@@ -1,4 +1,4 @@
-//! Statements that need more memory than they may have go on in files, or say what helps.
+//! Queries over their memory limit spill to disk, or fail with a remedy.
 
 use tidewire_query::{Engine, Format};
 
@@ -11,7 +11,7 @@ fn engine(dir: &tempfile::TempDir) -> Engine {
 }
 
 #[test]
-fn a_large_sort_goes_on_in_files() {
+fn a_large_sort_spills_to_disk() {
     let dir = tempfile::tempdir().unwrap();
     let mut csv = Vec::new();
     let rows = engine(&dir).write_blocking(SORTED, Format::Csv, &mut csv).unwrap();
@@ -23,7 +23,7 @@ fn a_large_sort_goes_on_in_files() {
 }
 
 #[test]
-fn what_cannot_go_on_in_files_says_what_helps() {
+fn a_query_that_cannot_spill_names_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let engine = engine(&dir);
     let join = "SELECT count(*) FROM (SELECT value AS v, repeat('x', 200) AS t FROM generate_series(1, 500000)) a

@@ -175,8 +175,8 @@ fn a_topic_shows_every_column_there_ever_was() {
     );
     let sum = engine.sql_blocking("SELECT sum(level) AS s FROM flow WHERE level > -10").unwrap();
     assert_eq!(sum.value(0, "s"), Some(json!(4.25)));
-    let answer = engine.influxql("SELECT sum(level), max(flow) FROM flow");
-    assert!(format!("{answer:?}").contains("4.25"), "{answer:?}");
+    let result = engine.influxql("SELECT sum(level), max(flow) FROM flow");
+    assert!(format!("{result:?}").contains("4.25"), "{result:?}");
 }
 
 #[test]

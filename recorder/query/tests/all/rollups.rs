@@ -144,7 +144,7 @@ fn near(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
 }
 
 #[test]
-fn percentiles_stay_exact_until_the_rows_go() {
+fn percentiles_stay_exact_until_the_rows_expire() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();

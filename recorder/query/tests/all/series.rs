@@ -27,7 +27,7 @@ fn write(store: &Store, table: &str, all: &[Row]) {
     store.write(batch).unwrap();
 }
 
-/// A counter that began anew, with a row without a value; a single row; and two tables to join, as DuckDB got them.
+/// A counter that was reset, with a row without a value; a single row; and two tables to join, as DuckDB got them.
 fn recording() -> (tempfile::TempDir, Store, Engine) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
@@ -68,8 +68,8 @@ fn recording() -> (tempfile::TempDir, Store, Engine) {
 
 /// The rows of a result, without their names.
 fn query(engine: &Engine, sql: &str) -> Json {
-    let answer = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
-    answer.rows().map(Json::from).collect()
+    let result = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    result.rows().map(Json::from).collect()
 }
 
 fn fails(engine: &Engine, sql: &str) -> String {
@@ -82,7 +82,7 @@ fn fails(engine: &Engine, sql: &str) -> String {
 #[test]
 fn from_row_to_row() {
     let (_dir, _store, engine) = recording();
-    // pandas says the same of the means: `ewm(halflife=…, times=…)`, `ewm(alpha=…, adjust=False)` and `rolling`.
+    // pandas computes the same means: `ewm(halflife=…, times=…)`, `ewm(alpha=…, adjust=False)` and `rolling`.
     for (call, all) in [
         ("rate(v)", json!([null, 2.0, null, 1.0, 0.5, 1.0])),
         ("rate(v, INTERVAL '1 minute')", json!([null, 120.0, null, 60.0, 30.0, 60.0])),
@@ -155,7 +155,7 @@ fn many_rows_together() {
                FROM net GROUP BY k ORDER BY k";
     let all = json!([["a", 75.0, 15.0, 2175.0], ["b", null, null, 0.0]]);
     assert_eq!(query(&engine, sql), all);
-    // As `rate(v[30s])` of Prometheus counts what began anew.
+    // As `rate(v[30s])` of Prometheus handles a counter reset.
     let sql = "SELECT round(rate(v) OVER (ORDER BY time RANGE INTERVAL '30 seconds' PRECEDING), 4) FROM net WHERE k = 'a' ORDER BY time";
     assert_eq!(query(&engine, sql), json!([[null], [2.0], [2.0], [1.0], [0.5], [0.8333]]));
     let bucket = "SELECT to_unixtime(time_bucket('1 minute', time)) AS t, count(*) FROM net GROUP BY t ORDER BY t";
@@ -168,7 +168,7 @@ fn many_rows_together() {
 }
 
 #[test]
-fn buckets_without_rows_appear() {
+fn gap_filling_adds_empty_buckets() {
     let (_dir, _store, engine) = recording();
     let sql = "SELECT k, to_unixtime(time_bucket_gapfill(INTERVAL '20 seconds', time)) AS t, count(*) AS n, sum(v) AS v, locf(sum(v)) AS l, \
                interpolate(sum(v)) AS i FROM net GROUP BY k, time_bucket_gapfill(INTERVAL '20 seconds', time) ORDER BY k, t";
@@ -187,7 +187,7 @@ fn buckets_without_rows_appear() {
     assert_eq!(query(&engine, sql), json!([&a[..], &b[..]].concat()));
     let sql = "SELECT time_bucket_gapfill('1 minute', time) AS t, locf(max(v)) FROM net GROUP BY t";
     assert_eq!(engine.sql_blocking(sql).unwrap().columns(), ["t", "locf(max(v))"]);
-    // WHERE says from when to when, also by names and numbers of columns.
+    // WHERE gives the time range, also by names and numbers of columns.
     for (bounds, times) in [
         ("time >= '1970-01-01T00:00:25Z' AND time < '1970-01-01T00:02:00Z'", 20..=100),
         ("time BETWEEN '1969-12-31T23:59:50Z' AND '1970-01-01T00:02:00Z'", -20..=120),
@@ -207,9 +207,9 @@ fn buckets_without_rows_appear() {
 }
 
 #[test]
-fn the_last_row_before() {
+fn asof_joins_find_the_last_row_before() {
     let (_dir, _store, engine) = recording();
-    // What DuckDB says to `l ASOF LEFT JOIN r ON l.k = r.k AND l.time >= r.time`.
+    // DuckDB's result for `l ASOF LEFT JOIN r ON l.k = r.k AND l.time >= r.time`.
     let last = [
         json!([0, 0, 1.0]),
         json!([1, 10, 2.0]),
@@ -307,7 +307,7 @@ impl Dice {
 }
 
 #[test]
-fn many_rows_are_as_a_plain_loop_says() {
+fn many_rows_match_a_plain_loop() {
     let dir = tempfile::tempdir().unwrap();
     let store =
         Store::open(dir.path(), StoreOptions { block_bytes: 20_000, ..StoreOptions::default() })

@@ -1,4 +1,4 @@
-//! What SQL says of a recording is what was recorded.
+//! SQL queries return what was recorded.
 
 use crate::common::{self, MS, NOON, pumps};
 use serde_json::{Value, json};

@@ -1,5 +1,4 @@
-//! What the tests of steered and merged replays share.
-#![allow(dead_code)]
+//! What the tests of replays share.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,9 +16,9 @@ pub const START: i64 = 1_700_000_000_000_000_000;
 pub const MS: i64 = 1_000_000;
 
 /// Ends a replay when it is dropped: also when a test fails.
-pub struct End<'a>(pub &'a AtomicBool);
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
-impl Drop for End<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -40,6 +39,20 @@ pub fn listen(bus: &Participant, topic: &str) -> RawReader {
     bus.raw_reader(&RawTopic::new(topic, "Number", false), &qos).unwrap()
 }
 
+/// Sample `i` of a topic without a key, counted from 0.
+pub fn sample(point: &str, i: u64, source_time: i64, payload: Vec<u8>) -> Sample {
+    let info = SampleInfo {
+        source_time,
+        reception_time: 0,
+        writer: Guid::default(),
+        sequence: i + 1,
+        key: KeyHash::default(),
+        state: InstanceState::Alive,
+        point: point.into(),
+    };
+    Sample { info, payload: payload.into() }
+}
+
 /// A topic with its samples: ms from the beginning, writer, number.
 pub fn record(dir: &Path, topic: &str, qos: &Qos, samples: impl Iterator<Item = (i64, u8, u8)>) {
     let store = Store::open(dir, Default::default()).unwrap();
@@ -47,16 +60,9 @@ pub fn record(dir: &Path, topic: &str, qos: &Qos, samples: impl Iterator<Item = 
     let meta = TopicMeta { qos, ..TopicMeta::raw(topic, "Number") };
     let id = store.register_topic(&meta).unwrap();
     for (ms, writer, number) in samples {
-        let info = SampleInfo {
-            source_time: START + ms * MS,
-            reception_time: 0,
-            writer: Guid([writer; 16]),
-            sequence: u64::from(number) + 1,
-            key: KeyHash::default(),
-            state: InstanceState::Alive,
-            point: "test".into(),
-        };
-        store.append(id, &Sample { info, payload: vec![0, 1, 0, 0, number].into() }).unwrap();
+        let mut sample = sample("test", number.into(), START + ms * MS, vec![0, 1, 0, 0, number]);
+        sample.info.writer = Guid([writer; 16]);
+        store.append(id, &sample).unwrap();
     }
     store.close().unwrap();
 }

@@ -1,7 +1,5 @@
 //! Rules and lines.
 
-#![allow(dead_code)]
-
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;

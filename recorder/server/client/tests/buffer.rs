@@ -37,7 +37,7 @@ fn offline(dir: &Path, options: BufferOptions) -> (std::net::TcpListener, Buffer
 }
 
 #[test]
-fn whatever_the_server_answers_each_line_is_there_once_and_in_order() {
+fn each_line_is_stored_once_and_in_order_for_any_response() {
     let ledger = Arc::new(Mutex::new(Ledger::default()));
     let (count, store) = (AtomicUsize::new(0), ledger.clone());
     let server = Mock::new(move |request| {
@@ -47,7 +47,7 @@ fn whatever_the_server_answers_each_line_is_there_once_and_in_order() {
             0 => Reply::Nothing,
             1 => busy,
             2 => {
-                // The answer is lost on its way.
+                // The response is lost on its way.
                 store();
                 Reply::Nothing
             }
@@ -78,7 +78,7 @@ fn whatever_the_server_answers_each_line_is_there_once_and_in_order() {
 }
 
 #[test]
-fn what_waits_is_sent_after_the_next_opening_to_where_it_should_go() {
+fn buffered_lines_are_sent_to_their_destination_after_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let (_listener, options) = silent();
     let options =
@@ -126,12 +126,12 @@ fn pushes_until_it_is_killed() {
 }
 
 #[test]
-fn a_killed_program_loses_nothing_and_doubles_nothing() {
+fn a_killed_program_loses_and_duplicates_nothing() {
     let ledger = Arc::new(Mutex::new(Ledger::default()));
     let (count, store) = (AtomicUsize::new(0), ledger.clone());
     let server = Mock::new(move |request| {
         store.lock().unwrap().take(request);
-        // Some answers are late, so that a kill finds a batch on its way.
+        // Some responses are late, so that a kill finds a batch on its way.
         if count.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) {
             std::thread::sleep(Duration::from_millis(30));
         }
@@ -251,7 +251,7 @@ fn a_folder_has_one_sender() {
 }
 
 #[test]
-fn lines_that_are_refused_are_written_down_and_the_others_go_on() {
+fn refused_lines_are_saved_and_the_others_are_sent() {
     let server = Mock::new(|request| match request.text() {
         // This server takes 100 bytes at once.
         text if text.len() > 100 => Reply::Status(413, r#"{"error":"too large"}"#),

@@ -63,7 +63,7 @@ fn a_server_that_does_not_decompress_gets_plain_text() {
 }
 
 #[test]
-fn a_text_is_halved_until_it_fits_and_refusals_are_counted() {
+fn a_batch_is_halved_until_it_fits_and_refusals_are_counted() {
     let server = Mock::new(|request| match request.text() {
         text if text.lines().count() > 3 => Reply::Status(413, ""),
         text if text.contains("n=7i") => Reply::Status(

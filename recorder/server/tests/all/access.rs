@@ -43,9 +43,9 @@ fn other_machines_need_a_token() {
         format!("Authorization: Token anybody:{text}"),
     ];
     for way in &ways {
-        let answer = from_afar(&db, &["-H", way], "/query?q=SHOW+MEASUREMENTS");
-        assert_eq!(answer.status, 200, "{way}");
-        assert!(answer.body.contains("cpu"));
+        let response = from_afar(&db, &["-H", way], "/query?q=SHOW+MEASUREMENTS");
+        assert_eq!(response.status, 200, "{way}");
+        assert!(response.body.contains("cpu"));
     }
     let basic = from_afar(&db, &["-u", &format!("anybody:{text}")], "/query?q=SHOW+MEASUREMENTS");
     assert_eq!(basic.status, 200);
@@ -55,9 +55,9 @@ fn other_machines_need_a_token() {
     assert!(Tokens::of(db.dir.path()).revoke("grafana").unwrap());
     sleep(Duration::from_millis(1100));
     // Also for local clients: a token that is sent is checked.
-    let answer = curl(&["-H", &ways[0], &db.url("/query?q=SHOW+MEASUREMENTS")], b"");
-    assert_eq!(answer.status, 401);
-    assert!(answer.error().contains("revoked"), "{answer:?}");
+    let response = curl(&["-H", &ways[0], &db.url("/query?q=SHOW+MEASUREMENTS")], b"");
+    assert_eq!(response.status, 401);
+    assert!(response.error().contains("revoked"), "{response:?}");
     // Programs send a password because they must have one.
     assert_eq!(curl(&["-u", "root:root", &db.url("/ping")], b"").status, 204);
 }
@@ -68,19 +68,19 @@ fn a_token_sees_and_writes_its_tables_alone() {
     assert_eq!(db.write("cpu v=1 1\ndisk v=2 1\nprices v=3 1").status, 204);
     let text = token(&db, "plc", &["cpu", "d*"], &["cpu"]);
     let way = format!("Authorization: Bearer {text}");
-    let ask = |path: &str, query: &str| {
+    let run_query = |path: &str, query: &str| {
         let data = format!("q={query}");
         curl(&["-G", "-H", &way, "--data-urlencode", &data, &db.url(path)], b"")
     };
-    let listed = ask("/query", "SHOW MEASUREMENTS").body;
+    let listed = run_query("/query", "SHOW MEASUREMENTS").body;
     assert!(listed.contains("cpu") && listed.contains("disk") && !listed.contains("prices"));
     assert_eq!(
-        ask("/query", "SELECT * FROM prices").body,
+        run_query("/query", "SELECT * FROM prices").body,
         "{\"results\":[{\"statement_id\":0}]}\n"
     );
-    let everything = ask("/query", "SELECT * FROM /.*/").body;
+    let everything = run_query("/query", "SELECT * FROM /.*/").body;
     assert!(everything.contains("disk") && !everything.contains("prices"), "{everything}");
-    let sql = ask("/api/v1/sql", "SELECT * FROM prices");
+    let sql = run_query("/api/v1/sql", "SELECT * FROM prices");
     assert_eq!(sql.status, 400);
     assert!(sql.error().contains("no topic \"prices\"") && sql.error().contains("disk"), "{sql:?}");
 
@@ -94,10 +94,10 @@ fn a_token_sees_and_writes_its_tables_alone() {
         curl(&["-H", &way, "--data-binary", "@-", &db.url("/write")], lines.as_bytes())
     };
     assert_eq!(write("cpu v=4 2").status, 204);
-    let answer = write("cpu v=5 3\nprices v=6 3\ndisk v=7 3");
-    assert_eq!(answer.status, 403);
-    assert!(answer.error().contains("2 points were refused"), "{answer:?}");
-    let report = answer.json();
+    let response = write("cpu v=5 3\nprices v=6 3\ndisk v=7 3");
+    assert_eq!(response.status, 403);
+    assert!(response.error().contains("2 points were refused"), "{response:?}");
+    let report = response.json();
     assert_eq!((&report["stored"], &report["refused"]), (&1.into(), &2.into()), "{report}");
     assert_eq!(report["measurements"].as_array().map(Vec::len), Some(2), "{report}");
     assert_eq!(db.values("SELECT count(v) FROM cpu"), "[[0,3]]");
@@ -129,7 +129,8 @@ fn an_open_server_admits_all_clients_up_to_the_rate_limit() {
     let statuses: Vec<u16> = (0..12).map(|_| from_afar(&db, &[], "/ping").status).collect();
     assert_eq!(statuses[..5], [204; 5]);
     assert!(statuses.contains(&429), "{statuses:?}");
-    let refused = (0..10).map(|_| from_afar(&db, &[], "/ping")).find(|answer| answer.status == 429);
+    let refused =
+        (0..10).map(|_| from_afar(&db, &[], "/ping")).find(|response| response.status == 429);
     assert_eq!(refused.unwrap().header("Retry-After"), Some("1"));
 }
 
@@ -153,8 +154,8 @@ fn https_takes_a_new_certificate_without_a_restart() {
         ServerOptions { tls, ..ServerOptions::default() },
     );
     let url = format!("https://localhost:{}/ping", db.server.address().port());
-    let ask = || curl(&["--http1.1", "--cacert", cert.to_str().unwrap(), &url], b"");
-    assert_eq!(ask().status, 204);
+    let run_query = || curl(&["--http1.1", "--cacert", cert.to_str().unwrap(), &url], b"");
+    assert_eq!(run_query().status, 204);
     let second = run(
         Command::new("curl").args(["-sk", "-o", "/dev/null", "-w", "%{http_version}", &url]),
         b"",
@@ -166,7 +167,7 @@ fn https_takes_a_new_certificate_without_a_restart() {
 
     certificate(files.path(), "second");
     sleep(Duration::from_millis(1100));
-    assert_eq!(ask().status, 204, "it is known by the new one");
+    assert_eq!(run_query().status, 204, "it is known by the new one");
 
     let wrong = TlsFiles { certificate: key, key: cert };
     assert!(wrong.check().unwrap_err().to_string().contains("no certificate"));

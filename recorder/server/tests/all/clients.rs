@@ -27,7 +27,7 @@ fn the_influx_shell() {
     // It has a prompt only if it is on a terminal.
     let influx = format!("influx -host 127.0.0.1 -port {port}");
     let mut terminal = Command::new("script");
-    let answer = run(terminal.args(["-qec", &influx, "/dev/null"]), session.as_bytes());
+    let response = run(terminal.args(["-qec", &influx, "/dev/null"]), session.as_bytes());
     for expected in [
         "Connected to http://127.0.0.1",
         "Using database plant",
@@ -35,7 +35,7 @@ fn the_influx_shell() {
         "1.5",
         "ERR: error parsing query",
     ] {
-        assert!(answer.contains(expected), "{expected}: {answer}");
+        assert!(response.contains(expected), "{expected}: {response}");
     }
     let dump = "# DDL\nCREATE DATABASE moved\n# DML\n# CONTEXT-DATABASE: moved\ntank level=1 1\ntank level=2 2\n";
     std::fs::write(db.dir.path().join("dump.txt"), dump).unwrap();
@@ -100,9 +100,9 @@ fn telegraf() {
             metrics.as_bytes(),
         )
     };
-    let answer = write();
-    assert_eq!(answer.status, 404);
-    assert!(answer.error().contains("database not found"), "it looks for these words");
+    let response = write();
+    assert_eq!(response.status, 404);
+    assert!(response.error().contains("database not found"), "it looks for these words");
     let create =
         curl(&["--data-urlencode", "q=CREATE DATABASE \"telegraf\"", &db.url("/query")], b"");
     assert_eq!(
@@ -110,7 +110,7 @@ fn telegraf() {
         (200, "{\"results\":[{\"statement_id\":0}]}\n")
     );
     assert_eq!(write().status, 204, "it would send anything else again");
-    let answer = curl(
+    let response = curl(
         &[
             "-G",
             "--data-urlencode",
@@ -119,7 +119,7 @@ fn telegraf() {
         ],
         b"",
     );
-    let values = &answer.json()["results"][0]["series"][0]["values"][0];
+    let values = &response.json()["results"][0]["series"][0]["values"][0];
     assert_eq!(values.to_string(), r#"[1700000000,"plc",0.05,4,"1 day,  2:03"]"#);
 }
 
@@ -129,9 +129,9 @@ fn grafana() {
     let health = "q=SHOW measurements";
     let get = |query: &str| {
         let url = db.url("/query?db=tidewire&epoch=ms");
-        let answer = curl(&["-G", "--compressed", "--data-urlencode", query, &url], b"");
-        assert_eq!(answer.status, 200, "{answer:?}");
-        answer.json()["results"][0].clone()
+        let response = curl(&["-G", "--compressed", "--data-urlencode", query, &url], b"");
+        assert_eq!(response.status, 200, "{response:?}");
+        response.json()["results"][0].clone()
     };
     assert_eq!(get(health).to_string(), r#"{"statement_id":0}"#, "no series is fine");
     let lines: String = (0..600)
@@ -152,14 +152,14 @@ fn grafana() {
         ("SHOW FIELD KEYS FROM \"m\"", "fieldKey"),
         ("SHOW TAG VALUES FROM \"m\" WITH KEY = \"host\" WHERE time > 1699999999s", "key"),
     ] {
-        let answer = get(&format!("q={query}"));
-        assert_eq!(answer["series"][0]["columns"][0], columns, "{query}");
-        assert!(!answer["series"][0]["values"].as_array().unwrap().is_empty(), "{query}");
+        let response = get(&format!("q={query}"));
+        assert_eq!(response["series"][0]["columns"][0], columns, "{query}");
+        assert!(!response["series"][0]["values"].as_array().unwrap().is_empty(), "{query}");
     }
     // In its POST mode only the query is in a form.
     let url = db.url("/query?db=tidewire&epoch=ms");
-    let answer = curl(&["--data-urlencode", "q=SELECT last(value) FROM m", &url], b"");
-    assert_eq!(answer.json()["results"][0]["series"][0]["values"][0][1], 599);
+    let response = curl(&["--data-urlencode", "q=SELECT last(value) FROM m", &url], b"");
+    assert_eq!(response.json()["results"][0]["series"][0]["values"][0][1], 599);
     let change = curl(&["-G", "--data-urlencode", "q=DROP MEASUREMENT m", &url], b"");
     assert_eq!((change.status, change.header("Allow")), (405, Some("POST")));
 }

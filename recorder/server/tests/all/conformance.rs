@@ -63,8 +63,8 @@ fn send(db: &TestServer, step: &Json, database: &str) -> HttpResponse {
 }
 
 /// The documents of a response: one, or a list if they are chunked.
-fn documents(answer: &HttpResponse, step: &Json) -> Json {
-    let mut lines = answer.body.lines().map(|line| serde_json::from_str(line).unwrap());
+fn documents(response: &HttpResponse, step: &Json) -> Json {
+    let mut lines = response.body.lines().map(|line| serde_json::from_str(line).unwrap());
     match step["params"].get("chunked") {
         Some(_) => lines.collect(),
         None => lines.next_back().unwrap_or(Json::Null),
@@ -72,8 +72,8 @@ fn documents(answer: &HttpResponse, step: &Json) -> Json {
 }
 
 /// A phrase of the error that clients look for, and that is missing.
-fn lacks(wanted: &Json, got: &Json) -> Option<String> {
-    let mut phrases = text(&wanted["error"]).split("; ");
+fn lacks(expected: &Json, got: &Json) -> Option<String> {
+    let mut phrases = text(&expected["error"]).split("; ");
     let missing = |phrase: &&str| !text(&got["error"]).contains(phrase);
     phrases.find(missing).map(|phrase| format!("`{phrase}` is missing in {got}"))
 }
@@ -91,19 +91,19 @@ fn check(file: &str) {
             assert_eq!(curl(&["--data-urlencode", &create, &db.url("/query")], b"").status, 200);
             if !setup.is_empty() {
                 let lines = std::fs::read(folder().join(format!("data/{setup}.lp"))).unwrap();
-                let answer = db.post(&format!("/write?db={database}"), lines);
-                assert_eq!(answer.status, 204, "{answer:?}");
+                let response = db.post(&format!("/write?db={database}"), lines);
+                assert_eq!(response.status, 204, "{response:?}");
             }
         }
         for step in before.into_iter().flatten().chain([&case]) {
-            let answer = send(&db, step, &database);
-            let (mut wanted, mut got) = (step["answer"].clone(), documents(&answer, step));
+            let response = send(&db, step, &database);
+            let (mut expected, mut got) = (step["answer"].clone(), documents(&response, step));
             // InfluxDB does not report these.
             if let Some(got) = got.as_object_mut() {
                 let _ = ["stored", "refused", "mistakes"].map(|ours| got.remove(ours));
             }
             let query = text(&step["params"]["q"]);
-            for one in [&mut wanted, &mut got] {
+            for one in [&mut expected, &mut got] {
                 let tidy = |one: &mut Json| tidy(one, query, step["untimed"] == true);
                 match one.as_array_mut() {
                     Some(all) => all.iter_mut().for_each(tidy),
@@ -111,11 +111,14 @@ fn check(file: &str) {
                 }
             }
             let status =
-                (answer.status != step["status"]).then(|| format!("status {}", answer.status));
-            let found =
-                status.or_else(|| difference(&wanted, &got, "")).or_else(|| lacks(&wanted, &got));
+                (response.status != step["status"]).then(|| format!("status {}", response.status));
+            let found = status
+                .or_else(|| difference(&expected, &got, ""))
+                .or_else(|| lacks(&expected, &got));
             match found {
-                Some(found) => wrong.push(format!("{name}: {found}\n  {step}\n  {}", answer.body)),
+                Some(found) => {
+                    wrong.push(format!("{name}: {found}\n  {step}\n  {}", response.body))
+                }
                 None => passed += 1,
             }
         }

@@ -12,7 +12,7 @@ fn write(url: &str, key: &str, lines: &str) -> HttpResponse {
     curl(&["-H", &key, "--data-binary", "@-", url], lines.as_bytes())
 }
 
-/// Points without a time are new each time they are sent: these would be doubled.
+/// Points without a time are new each time they are sent: these would be duplicated.
 const LINES: &str = "cpu,host=a v=1\ncpu,host=b v=2\n";
 
 #[test]
@@ -63,7 +63,7 @@ fn what_a_key_cannot_cover_is_refused() {
     let db = TestServer::open();
     assert_eq!(write(&db.url("/write?stream=true"), "k", LINES).status, 400);
     assert_eq!(write(&db.url("/write"), &"x".repeat(300), LINES).status, 400);
-    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    assert_eq!(db.influxql("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
@@ -73,7 +73,10 @@ fn a_key_belongs_to_one_request() {
     // Nothing was stored: the corrected request may reuse the key.
     assert_eq!(write("cpu v=").status, 400);
     assert_eq!(write("cpu v=1 1\ncpu v=").status, 400);
-    let answer = write("cpu v=1 1\ncpu v=2 2");
-    assert!(answer.status == 422 && answer.error().contains("a key of its own"), "{answer:?}");
+    let response = write("cpu v=1 1\ncpu v=2 2");
+    assert!(
+        response.status == 422 && response.error().contains("a key of its own"),
+        "{response:?}"
+    );
     assert_eq!(db.values("SELECT v FROM cpu"), "[[1,1]]");
 }

@@ -20,10 +20,10 @@ fn the_two_calls_work_as_typed() {
     assert_eq!(shell(QUERY), "{\"results\":[{\"statement_id\":0}]}\n", "the point is of 2023");
     // The same without its time is of now.
     assert_eq!(shell(&INGEST.replace("\"timestamp\": 1678886400, ", "")), "");
-    let answer = shell(QUERY);
-    assert!(answer.ends_with(",0.75]]}]}]}\n"), "{answer}");
+    let response = shell(QUERY);
+    assert!(response.ends_with(",0.75]]}]}]}\n"), "{response}");
     assert_eq!(
-        db.ask("SELECT * FROM cpu_usage WHERE time < '2024-01-01'"),
+        db.influxql("SELECT * FROM cpu_usage WHERE time < '2024-01-01'"),
         r#"{"statement_id":0,"series":[{"name":"cpu_usage","columns":["time","host","region","value"],"values":[[1678886400000000000,"server1","us-east",0.75]]}]}"#
     );
 }
@@ -42,33 +42,34 @@ fn a_field_may_change_its_type() {
 }
 
 #[test]
-fn a_wrong_point_costs_itself() {
+fn an_invalid_point_does_not_affect_the_others() {
     let db = TestServer::open();
     let points = r#"[{"measurement": "m", "value": 1}, {"measurement": "m", "value": [2]}]"#;
-    let answer = db.post("/ingest", points);
-    assert_eq!(answer.status, 400);
+    let response = db.post("/ingest", points);
+    assert_eq!(response.status, 400);
     assert_eq!(
-        answer.error(),
+        response.error(),
         "line 1, column 66, point 1, `value`: expected a number, a string, true or false, found an array"
     );
-    let report = answer.json();
+    let report = response.json();
     assert_eq!((&report["stored"], &report["refused"]), (&1.into(), &1.into()));
     assert_eq!(report["mistakes"][0]["member"], "value");
-    assert_eq!(answer.header("Content-Type"), Some("application/json"));
+    assert_eq!(response.header("Content-Type"), Some("application/json"));
     assert_eq!(db.values("SELECT count(value) FROM m"), "[[0,1]]");
     let json = ["--header", "Content-Type: application/json; charset=utf-8", "--data-binary", "@-"];
-    let ask = |query: &str| curl(&[&json[..], &[&db.url("/query")]].concat(), query.as_bytes());
-    let answer = ask(r#"{"q": "SELECT 1"}"#);
-    assert_eq!(answer.status, 400);
+    let run_query =
+        |query: &str| curl(&[&json[..], &[&db.url("/query")]].concat(), query.as_bytes());
+    let response = run_query(r#"{"q": "SELECT 1"}"#);
+    assert_eq!(response.status, 400);
     assert!(
-        answer.error().starts_with("unknown field `q`, expected `query` or `database`"),
-        "{answer:?}"
+        response.error().starts_with("unknown field `q`, expected `query` or `database`"),
+        "{response:?}"
     );
-    let answer = ask(r#"{"query": "SHOW MEASUREMENTS", "database": "plant"}"#);
-    assert!(answer.body.contains("database not found"), "{answer:?}");
-    let answer = ask(r#"{"query": "SELECT mean(value) FORM m"}"#);
-    assert_eq!(answer.status, 400);
-    assert!(answer.error().contains("line 1, column 20: expected `FROM`"), "{answer:?}");
+    let response = run_query(r#"{"query": "SHOW MEASUREMENTS", "database": "plant"}"#);
+    assert!(response.body.contains("database not found"), "{response:?}");
+    let response = run_query(r#"{"query": "SELECT mean(value) FORM m"}"#);
+    assert_eq!(response.status, 400);
+    assert!(response.error().contains("line 1, column 20: expected `FROM`"), "{response:?}");
 }
 
 #[test]
@@ -105,30 +106,30 @@ fn the_commands_of_the_documents_work() {
     let db = TestServer::open();
     let address = db.server.address().to_string();
     let examples = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let mut answers = String::new();
+    let mut responses = String::new();
     // protoc may not be installed.
     let typed = |example: &&str| example.contains("curl") && !example.contains("protoc --");
     for example in examples.filter(typed) {
         let script = example
             .replace("localhost:8080", &address)
             .replace("curl ", "curl --silent --show-error --fail-with-body ");
-        answers += &run(Command::new("sh").args(["-ec", &script]), b"");
+        responses += &run(Command::new("sh").args(["-ec", &script]), b"");
     }
     for expected in ["0.75", "\"site\": \"bergen\"", "2.25", "[\"turns\",\"integer\"]"] {
-        assert!(answers.contains(expected), "{expected}: {answers}");
+        assert!(responses.contains(expected), "{expected}: {responses}");
     }
-    assert!(!answers.contains("error"), "{answers}");
+    assert!(!responses.contains("error"), "{responses}");
 }
 
 #[test]
 fn an_unknown_path_lists_the_routes() {
     let db = TestServer::open();
-    let answer = curl(&[&db.url("/api/v3/write")], b"");
-    assert_eq!(answer.status, 404);
+    let response = curl(&[&db.url("/api/v3/write")], b"");
+    assert_eq!(response.status, 404);
     for path in ["there is no path /api/v3/write", "/ingest", "/write", "/query", "/ping"] {
-        assert!(answer.error().contains(path), "{answer:?}");
+        assert!(response.error().contains(path), "{response:?}");
     }
-    let answer = curl(&["-X", "DELETE", &db.url("/write")], b"");
-    assert_eq!((answer.status, answer.header("Allow")), (405, Some("POST")));
-    assert!(answer.error().starts_with("DELETE /write is not possible"), "{answer:?}");
+    let response = curl(&["-X", "DELETE", &db.url("/write")], b"");
+    assert_eq!((response.status, response.header("Allow")), (405, Some("POST")));
+    assert!(response.error().starts_with("DELETE /write is not possible"), "{response:?}");
 }

@@ -39,7 +39,7 @@ for call in [
 "#;
 
 #[test]
-fn past_each_limit_of_grpc_and_of_a_followed_query_comes_an_error() {
+fn exceeding_each_limit_of_grpc_and_of_a_continuous_query_is_an_error() {
     assert_eq!(with_generated_code(&TestServer::open(), GRPC), "refused\n".repeat(6));
     assert_within_memory();
 }
@@ -57,8 +57,8 @@ fn a_query_in_any_language_ends_when_its_time_is_up() {
     let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> median()"#;
     assert_eq!(post("/api/v1/sql", "text/plain", "SELECT median(v) FROM m").status, 408);
     assert_eq!(post("/api/v2/query", "application/vnd.flux", flux).status, 408);
-    let answer = db.ask("SELECT median(v) FROM m");
-    assert!(answer.contains("\"error\""), "{answer}");
+    let response = db.influxql("SELECT median(v) FROM m");
+    assert!(response.contains("\"error\""), "{response}");
     assert_within_memory();
 }
 
@@ -80,8 +80,8 @@ fn the_newest_million_idempotency_keys_are_remembered() {
     // The second request evicts the key of the third.
     for (time, at) in [10_000, 9_999, 10_000, 1_009_999].into_iter().enumerate() {
         let (header, line) = (format!("idempotency-key: {}", key(at)), format!("m v=1 {time}"));
-        let answer = curl(&["-H", &header, "--data-binary", &line, &db.url("/write")], b"");
-        assert_eq!(answer.status, 204, "{answer:?}");
+        let response = curl(&["-H", &header, "--data-binary", &line, &db.url("/write")], b"");
+        assert_eq!(response.status, 204, "{response:?}");
     }
     assert_eq!(db.values("SELECT v FROM m"), "[[1,1],[2,1]]");
     assert_within_memory();

@@ -3,7 +3,7 @@
 use crate::support::{TestServer, curl, python, run};
 
 #[test]
-fn the_server_does_what_it_says_of_itself() {
+fn the_server_conforms_to_its_openapi_document() {
     let db = TestServer::open();
     assert_eq!(db.write("cpu,host=a v=1").status, 204);
     let described = curl(&[&db.url("/openapi.json")], b"").json();

@@ -75,7 +75,7 @@ async def main(port, page, axe):
     await here.press("Enter", 13, modifiers=2)
     await here.until("/seal/.test(document.querySelector('.problem').innerText)")
 
-    # It says that the server is away, and goes on when it is back.
+    # It shows that the server is unreachable, and resumes when it is back.
     # An invalid query, and a server that brings no Rerun.
     errors = [error for error in map(json.dumps, here.errors) if "api/v1/sql" not in error and "rerun/" not in error]
     assert not errors, errors

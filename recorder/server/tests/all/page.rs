@@ -46,7 +46,7 @@ fn people_use_the_page() {
     );
     lines += &format!("<b> quote\"=7 {}\n", time(1));
     assert_eq!(db.write(lines).status, 204);
-    db.ask(r#"CREATE DATABASE "Werk Süd""#);
+    db.influxql(r#"CREATE DATABASE "Werk Süd""#);
     let other = format!("Füllstand\\ Tank level=5 {}\n", time(1));
     assert_eq!(db.post("/write?db=Werk%20S%C3%BCd", other).status, 204);
     let hours = Spec { tables: "*".into(), every: Duration::from_secs(3600), keep: None };
@@ -62,7 +62,7 @@ fn people_use_the_page() {
         .unwrap();
     let TestServer { dir, store, server } = db;
     let mut server = Some(server);
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     for line in BufReader::new(browser.stdout.take().unwrap()).lines().map(Result::unwrap) {
         match &*line {
             "stop" => server.take().unwrap().stop(),
@@ -72,10 +72,10 @@ fn people_use_the_page() {
             }
             _ => {}
         }
-        said.push(line);
+        output.push(line);
     }
     assert!(browser.wait().unwrap().success());
-    assert_eq!(said, ["stop", "start", "done"]);
+    assert_eq!(output, ["stop", "start", "done"]);
     drop((server, dir));
 }
 
@@ -91,19 +91,19 @@ fn its_files_need_no_token_are_small_and_run_nothing_of_others() {
     for (path, kind) in
         [("/", "text/html"), ("/page/app.js", "text/javascript"), ("/page/style.css", "text/css")]
     {
-        let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url(path)], b"");
-        assert_eq!(answer.status, 200, "{path}");
-        assert!(answer.header("content-type").unwrap().starts_with(kind));
-        assert!(answer.header("content-security-policy").unwrap().contains("script-src 'self';"));
-        size += answer.body.len();
-        let tag = format!("If-None-Match: {}", answer.header("etag").unwrap());
+        let response = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url(path)], b"");
+        assert_eq!(response.status, 200, "{path}");
+        assert!(response.header("content-type").unwrap().starts_with(kind));
+        assert!(response.header("content-security-policy").unwrap().contains("script-src 'self';"));
+        size += response.body.len();
+        let tag = format!("If-None-Match: {}", response.header("etag").unwrap());
         assert_eq!(curl(&["-H", &tag, &db.url(path)], b"").status, 304, "{path}");
     }
     let wrong = db.post("/", "x=1");
     assert_eq!((wrong.status, wrong.header("allow")), (405, Some("GET, HEAD")));
     assert!(size < 500_000, "{size}");
-    let answer = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url("/metrics")], b"");
-    assert_eq!(answer.status, 401);
+    let response = curl(&["-H", "X-Forwarded-For: 192.0.2.1", &db.url("/metrics")], b"");
+    assert_eq!(response.status, 401);
 }
 
 #[test]

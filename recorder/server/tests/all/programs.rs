@@ -56,8 +56,8 @@ fn prometheus_scrapes_our_metrics_and_keeps_its_data_here() {
     let kept = |statement: &str| {
         let data = format!("q={statement}");
         let url = db.url("/query?db=prometheus&epoch=ms");
-        let answer = curl(&["--data-urlencode", &data, &url], b"").json();
-        answer["results"][0]["series"][0]["values"].as_array().cloned()
+        let response = curl(&["--data-urlencode", &data, &url], b"").json();
+        response["results"][0]["series"][0]["values"].as_array().cloned()
     };
     // Its own `up` says that it understands /metrics.
     let up = until("samples of `up`", || {
@@ -73,18 +73,19 @@ fn prometheus_scrapes_our_metrics_and_keeps_its_data_here() {
     );
     let _running = prometheus(&program, &dir.path().join("second"), port, &second);
     let time = up[1][0].as_i64().unwrap();
-    let ask = |query: &str| {
+    let run_query = |query: &str| {
         let url = format!("http://127.0.0.1:{port}/api/v1/query?time={}", time as f64 / 1e3);
         let query = format!("query={query}");
         let mut curl = Command::new("curl");
         let output = curl.args(["-s", "-G", "--data-urlencode", &query, &url]).output().unwrap();
-        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
-        answer["data"]["result"].as_array().filter(|found| !found.is_empty()).cloned()
+        let response: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+        response["data"]["result"].as_array().filter(|found| !found.is_empty()).cloned()
     };
-    let found = until("an answer of the second one", || ask("up{job=~\"tide.*\",instance!=\"x\"}"));
+    let found =
+        until("a result from the second one", || run_query("up{job=~\"tide.*\",instance!=\"x\"}"));
     assert_eq!(found[0]["metric"]["instance"], server.to_string(), "{found:?}");
     assert_eq!(found[0]["value"][1].as_str().unwrap(), up[1][1].to_string(), "{found:?}");
-    assert_eq!(ask("up{job=\"other\"}"), None);
+    assert_eq!(run_query("up{job=\"other\"}"), None);
 }
 
 #[test]
@@ -108,8 +109,8 @@ fn collectd() {
     let row = until("a load", || {
         let statement =
             "q=SELECT shortterm, midterm, longterm FROM load WHERE host = 'plc' LIMIT 1";
-        let answer = curl(&["--data-urlencode", statement, &db.url("/query?db=collectd")], b"");
-        answer.json()["results"][0]["series"][0]["values"][0].as_array().cloned()
+        let response = curl(&["--data-urlencode", statement, &db.url("/query?db=collectd")], b"");
+        response.json()["results"][0]["series"][0]["values"][0].as_array().cloned()
     });
     assert!(row[1..].iter().all(|load| load.as_f64().is_some_and(|load| load >= 0.0)), "{row:?}");
 }

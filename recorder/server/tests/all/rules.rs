@@ -25,7 +25,7 @@ assert (reply.stored, reply.refused) == (2, 0), reply
 "#;
 
 #[test]
-fn rows_of_all_formats_are_looked_at() {
+fn rules_apply_to_rows_of_all_formats() {
     let db = TestServer::open();
     let rules = "rules: [{table: tank, field: level, range: {max: 9}}]";
     let rules = Rules::parse("rules.yaml", rules, ".".as_ref()).unwrap();
@@ -47,15 +47,15 @@ fn rows_of_all_formats_are_looked_at() {
     }
     with_generated_code(&db, GRPC);
     let ways = ["csv", "grpc", "json", "lines"];
-    let answer = |sql: &str| {
+    let response = |sql: &str| {
         let all: serde_json::Value = serde_json::from_str(&db.values(sql)).unwrap();
         let mut all: Vec<String> =
             all.as_array().unwrap().iter().map(|row| row[1].as_str().unwrap().to_owned()).collect();
         all.sort();
         all
     };
-    assert_eq!(answer("SELECT way, level FROM tank"), ways);
-    let failed = answer("SELECT row, reason FROM quarantine");
+    assert_eq!(response("SELECT way, level FROM tank"), ways);
+    let failed = response("SELECT row, reason FROM quarantine");
     assert_eq!(failed.len(), ways.len(), "{failed:?}");
     for (row, way) in failed.iter().zip(ways) {
         assert!(row.starts_with(&format!("tank,way={way} level=50")), "{row}");

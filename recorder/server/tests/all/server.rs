@@ -40,9 +40,9 @@ fn shutdown_finishes_open_requests() {
         thread::sleep(Duration::from_millis(10));
     }
     begun.write_all(b"1 12").unwrap();
-    let mut answer = String::new();
-    begun.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+    let mut response = String::new();
+    begun.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 204"), "{response}");
     stopped.join().unwrap();
     let tables = store.tables();
     assert_eq!(tables.catalog().tables.len(), 1);
@@ -59,10 +59,13 @@ fn stopping_gives_up_clients_that_send_no_more() {
     // Both are accepted once this one has its response.
     assert_eq!(curl(&[&format!("http://{address}/ping")], b"").status, 204);
     server.stop();
-    let mut answer = String::new();
-    body.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-    assert!(answer.contains("retry-after: 1") && answer.contains("send this again"), "{answer}");
+    let mut response = String::new();
+    body.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    assert!(
+        response.contains("retry-after: 1") && response.contains("send this again"),
+        "{response}"
+    );
     let mut nothing = String::new();
     head.read_to_string(&mut nothing).unwrap();
     assert!(!nothing.contains("204"), "{nothing}");
@@ -104,6 +107,6 @@ fn results_are_bounded() {
     let db = TestServer::with(StoreOptions::default(), options);
     let lines: String = (0..101).map(|i| format!("t v={i} {i}\n")).collect();
     assert_eq!(db.write(lines).status, 204);
-    assert!(db.ask("SELECT v FROM t").contains("more than 100 rows"));
+    assert!(db.influxql("SELECT v FROM t").contains("more than 100 rows"));
     assert_eq!(db.values("SELECT count(v) FROM t"), "[[0,101]]");
 }

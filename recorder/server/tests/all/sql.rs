@@ -9,7 +9,7 @@ use crate::support::{HttpResponse, TestServer, curl, python, run};
 use tidewire_server::ServerOptions;
 use tidewire_store::StoreOptions;
 
-fn ask(db: &TestServer, sql: &str, more: &[&str]) -> HttpResponse {
+fn get(db: &TestServer, sql: &str, more: &[&str]) -> HttpResponse {
     let query = format!("q={sql}");
     curl(&[&["-G", "--data-urlencode", &query], more, &[&db.url("/api/v1/sql")]].concat(), b"")
 }
@@ -20,27 +20,27 @@ fn results_have_the_requested_format() {
     let lines = "cpu,host=a v=1.5,n=2i,note=\"=1+1\" 1700000000000000001\ncpu,host=b v=2 1700000000000000002";
     assert_eq!(db.write(lines).status, 204);
     let sql = "SELECT * FROM cpu ORDER BY time";
-    let json = ask(&db, sql, &[]);
+    let json = get(&db, sql, &[]);
     assert_eq!(json.header("Content-Type"), Some("application/json"));
     assert_eq!(
         json.json()[0].to_string(),
         r#"{"time":"2023-11-14T22:13:20.000000001Z","host":"a","n":2,"note":"=1+1","v":1.5}"#
     );
-    let csv = ask(&db, sql, &["-H", "Accept: text/csv"]);
+    let csv = get(&db, sql, &["-H", "Accept: text/csv"]);
     assert_eq!(
         csv.body,
         "time,host,n,note,v\n2023-11-14T22:13:20.000000001Z,a,2,'=1+1,1.5\n2023-11-14T22:13:20.000000002Z,b,,,2\n",
         "a spreadsheet takes nothing for a formula"
     );
     let lines =
-        ask(&db, "SELECT host FROM cpu ORDER BY host", &["--data-urlencode", "format=jsonl"]);
+        get(&db, "SELECT host FROM cpu ORDER BY host", &["--data-urlencode", "format=jsonl"]);
     assert_eq!(lines.body, "{\"host\":\"a\"}\n{\"host\":\"b\"}\n");
     for body in [r#"{"query": "SELECT 1 AS one"}"#, "SELECT 1 AS one"] {
         let kind = if body.starts_with('{') { "application/json" } else { "text/plain" };
         let kind = format!("Content-Type: {kind}");
-        let answer =
+        let response =
             curl(&["-H", &kind, "--data-binary", "@-", &db.url("/api/v1/sql")], body.as_bytes());
-        assert_eq!(answer.body, "[\n{\"one\":1}\n]\n", "{body}");
+        assert_eq!(response.body, "[\n{\"one\":1}\n]\n", "{body}");
     }
     let read = r#"
 import io, sys, urllib.request
@@ -69,14 +69,14 @@ fn errors_are_reported() {
         ("DROP TABLE cpu", 405, "a recording is only read"),
         ("", 400, "the query is missing"),
     ] {
-        let answer = ask(&db, sql, &[]);
-        assert_eq!(answer.status, status, "{sql}");
-        assert!(answer.error().contains(text), "{answer:?}");
+        let response = get(&db, sql, &[]);
+        assert_eq!(response.status, status, "{sql}");
+        assert!(response.error().contains(text), "{response:?}");
     }
-    let answer = ask(&db, "SELECT * FROM cpu", &["--data-urlencode", "db=plnt"]);
-    assert_eq!((answer.status, &*answer.error()), (404, "database not found: \"plnt\""));
-    let answer = ask(&db, "SELECT 1", &["--data-urlencode", "format=xml"]);
-    assert!(answer.error().contains("write json, jsonl, csv, arrow or parquet"), "{answer:?}");
+    let response = get(&db, "SELECT * FROM cpu", &["--data-urlencode", "db=plnt"]);
+    assert_eq!((response.status, &*response.error()), (404, "database not found: \"plnt\""));
+    let response = get(&db, "SELECT 1", &["--data-urlencode", "format=xml"]);
+    assert!(response.error().contains("write json, jsonl, csv, arrow or parquet"), "{response:?}");
 }
 
 const ENDLESS: &str = "SELECT count(*) FROM generate_series(1, 300000) a, generate_series(1, 300000) b WHERE a.value > b.value";
@@ -86,9 +86,9 @@ fn a_query_ends_at_its_deadline() {
     let options =
         ServerOptions { max_query_time: Duration::from_millis(300), ..ServerOptions::default() };
     let db = TestServer::with(StoreOptions::default(), options);
-    let answer = ask(&db, ENDLESS, &[]);
-    assert_eq!(answer.status, 408, "{answer:?}");
-    assert!(answer.error().contains("took too long"), "{answer:?}");
+    let response = get(&db, ENDLESS, &[]);
+    assert_eq!(response.status, 408, "{response:?}");
+    assert!(response.error().contains("took too long"), "{response:?}");
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_query_ends_when_its_client_disconnects() {
     std::thread::sleep(Duration::from_secs(1));
     drop(client);
     // There is one permit: this query waits until the other has ended. That may still be computing.
-    assert_eq!(ask(&db, "SELECT 1 AS one", &[]).body, "[\n{\"one\":1}\n]\n");
+    assert_eq!(get(&db, "SELECT 1 AS one", &[]).body, "[\n{\"one\":1}\n]\n");
 }
 
 #[test]

@@ -13,25 +13,31 @@ use tidewire_store::{Store, StoreOptions};
 #[test]
 fn valid_points_are_stored_and_the_others_reported() {
     let db = TestServer::open();
-    let answer = db.write("t v=1i 1\nt v=2.5 2\nt,x v=3i 3\nt v=4i 4\n");
-    assert_eq!(answer.status, 400);
+    let response = db.write("t v=1i 1\nt v=2.5 2\nt,x v=3i 3\nt v=4i 4\n");
+    assert_eq!(response.status, 400);
     assert_eq!(
-        answer.error(),
+        response.error(),
         "partial write: field type conflict: line 2: input field \"v\" on measurement \"t\" is type float, already \
          exists as type integer\nunable to parse 't,x v=3i 3': line 3, column 4: expected `=` and the tag's value \
          dropped=2"
     );
     assert_eq!(db.values("SELECT v FROM t"), "[[1,1],[4,4]]");
-    let answer = db.write("t\n");
-    assert!(answer.error().starts_with("unable to parse 't'"), "nothing was written: {answer:?}");
+    let response = db.write("t\n");
+    assert!(
+        response.error().starts_with("unable to parse 't'"),
+        "nothing was written: {response:?}"
+    );
 }
 
 #[test]
 fn a_field_may_change_its_type_by_another_way_in() {
     let db = TestServer::open();
     assert_eq!(db.write("t value=1 1\n").status, 204);
-    let answer = db.write("t value=\"warm\" 2\n");
-    assert!(answer.status == 400 && answer.error().contains("field type conflict"), "{answer:?}");
+    let response = db.write("t value=\"warm\" 2\n");
+    assert!(
+        response.status == 400 && response.error().contains("field type conflict"),
+        "{response:?}"
+    );
     assert_eq!(db.post("/ingest", r#"{"measurement": "t", "value": "warm"}"#).status, 204);
     let keys = r#"[["value","float"],["value_string","string"]]"#;
     assert_eq!(db.values("SHOW FIELD KEYS"), keys);
@@ -40,19 +46,19 @@ fn a_field_may_change_its_type_by_another_way_in() {
 #[test]
 fn the_name_of_the_time_is_refused_by_itself() {
     let db = TestServer::open();
-    let answer = db.write("t v=1 1\nt,time=noon v=2 2\nt v=3,time=5i 3\n");
-    assert_eq!(answer.status, 400);
-    let report = answer.error();
+    let response = db.write("t v=1 1\nt,time=noon v=2 2\nt v=3,time=5i 3\n");
+    assert_eq!(response.status, 400);
+    let report = response.error();
     assert!(
         report.starts_with("partial write: invalid tag key: line 2: input tag \"time\""),
         "{report}"
     );
     assert!(report.ends_with("dropped=2"), "{report}");
-    let answer =
+    let response =
         db.post("/ingest", r#"{"measurement": "t", "value": 1, "tags": {"time": "noon"}}"#);
-    assert!(answer.status == 400 && answer.error().contains("`tags.time`"), "{answer:?}");
+    assert!(response.status == 400 && response.error().contains("`tags.time`"), "{response:?}");
     assert_eq!(
-        db.ask("SELECT * FROM t"),
+        db.influxql("SELECT * FROM t"),
         r#"{"statement_id":0,"series":[{"name":"t","columns":["time","v"],"values":[[1,1]]}]}"#
     );
 }
@@ -115,9 +121,9 @@ fn parameters_are_checked() {
         ),
         ("db=&rp=", 204, ""),
     ] {
-        let answer = db.post(&format!("/write?{parameters}"), "t v=1 5");
-        assert_eq!(answer.status, status, "{parameters}: {answer:?}");
-        assert!(answer.body.contains(&text.replace('"', "\\\"")), "{parameters}: {answer:?}");
+        let response = db.post(&format!("/write?{parameters}"), "t v=1 5");
+        assert_eq!(response.status, status, "{parameters}: {response:?}");
+        assert!(response.body.contains(&text.replace('"', "\\\"")), "{parameters}: {response:?}");
     }
     assert_eq!(db.values("SELECT v FROM t"), "[[5,1],[5000,1]]");
 }
@@ -125,14 +131,14 @@ fn parameters_are_checked() {
 #[test]
 fn points_older_than_their_policy_are_refused() {
     let db = TestServer::open();
-    db.ask("CREATE DATABASE plant WITH DURATION 1d NAME day");
-    let answer = db.post("/write?db=plant", "t v=1 5\nt v=2\n");
-    assert_eq!(answer.status, 400);
+    db.influxql("CREATE DATABASE plant WITH DURATION 1d NAME day");
+    let response = db.post("/write?db=plant", "t v=1 5\nt v=2\n");
+    assert_eq!(response.status, 400);
     assert!(
-        answer.error().starts_with("partial write: points beyond retention policy"),
-        "{answer:?}"
+        response.error().starts_with("partial write: points beyond retention policy"),
+        "{response:?}"
     );
-    assert!(answer.error().ends_with("dropped=1"), "{answer:?}");
+    assert!(response.error().ends_with("dropped=1"), "{response:?}");
 }
 
 #[test]
@@ -154,8 +160,8 @@ fn a_full_disk_is_reported_and_nothing_is_lost() {
     let db = TestServer::with(full, ServerOptions::default());
     // The disk is looked at in the background.
     let refused = (0..1000).find_map(|i| {
-        let answer = db.write(format!("t v=1 {i}"));
-        (answer.status != 204).then_some(answer)
+        let response = db.write(format!("t v=1 {i}"));
+        (response.status != 204).then_some(response)
     });
     let refused = refused.expect("it never found out");
     assert_eq!((refused.status, refused.header("Retry-After")), (503, Some("10")));
@@ -167,9 +173,9 @@ fn too_much_is_refused() {
     let options = ServerOptions { max_request_bytes: 1000, ..ServerOptions::default() };
     let db = TestServer::with(StoreOptions::default(), options);
     let long = "t v=1 1\n".repeat(200_000);
-    let answer = db.write(&long);
-    assert_eq!(answer.status, 413);
-    assert!(answer.error().contains("1000 bytes"), "{answer:?}");
+    let response = db.write(&long);
+    assert_eq!(response.status, 413);
+    assert!(response.error().contains("1000 bytes"), "{response:?}");
     let url = db.url("/write");
     let chunked = ["--header", "Transfer-Encoding: chunked", "--data-binary", "@-", &url];
     assert_eq!(curl(&chunked, long.as_bytes()).status, 413);
@@ -179,7 +185,7 @@ fn too_much_is_refused() {
     assert!(packed.len() < 1000);
     let gzip = ["--header", "Content-Encoding: gzip", "--data-binary", "@-", &url];
     assert_eq!(curl(&gzip, &packed).status, 413);
-    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    assert_eq!(db.influxql("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
@@ -193,7 +199,7 @@ fn what_a_stream_brings_has_the_time_at_which_it_comes() {
         stream.write_all(b"8\r\ncpu v=1\n\r\n").unwrap();
         let expected = format!("[[0,{count}]]");
         let until = Instant::now() + Duration::from_secs(30);
-        while !db.ask("SELECT count(v) FROM cpu").contains(&expected) {
+        while !db.influxql("SELECT count(v) FROM cpu").contains(&expected) {
             assert!(Instant::now() < until, "point {count} is not there");
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -210,21 +216,30 @@ fn acknowledged_points_are_stored() {
     let packed = packed.finish().unwrap();
     let url = db.url("/write");
     let torn = &packed[..packed.len() / 2];
-    let answer = curl(&["-H", "Content-Encoding: gzip", "--data-binary", "@-", &url], torn);
-    assert_eq!((answer.status, &answer.json()["stored"]), (400, &0.into()), "{answer:?}");
-    assert_eq!(db.ask("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
+    let response = curl(&["-H", "Content-Encoding: gzip", "--data-binary", "@-", &url], torn);
+    assert_eq!((response.status, &response.json()["stored"]), (400, &0.into()), "{response:?}");
+    assert_eq!(db.influxql("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
 #[test]
 fn wrong_formats_and_parameters_are_reported() {
     let db = TestServer::open();
     let csv = "time,site,flow\n1,oslo,2.5\n";
-    let answer = db.post("/ingest?format=csv&measurement=pump&tag=site", csv);
-    assert!(answer.status == 400 && answer.error().contains("did you mean tags?"), "{answer:?}");
-    let answer = db.post("/ingest?format=csv&measurement=pump&tags=site,flow", csv);
-    assert!(answer.status == 400 && answer.error().contains("no column is left"), "{answer:?}");
-    let answer = curl(&["-d", "@-", &db.url("/ingest")], b"pump flow=1");
-    assert!(answer.status == 400 && answer.error().contains("?format=csv, lines"), "{answer:?}");
+    let response = db.post("/ingest?format=csv&measurement=pump&tag=site", csv);
+    assert!(
+        response.status == 400 && response.error().contains("did you mean tags?"),
+        "{response:?}"
+    );
+    let response = db.post("/ingest?format=csv&measurement=pump&tags=site,flow", csv);
+    assert!(
+        response.status == 400 && response.error().contains("no column is left"),
+        "{response:?}"
+    );
+    let response = curl(&["-d", "@-", &db.url("/ingest")], b"pump flow=1");
+    assert!(
+        response.status == 400 && response.error().contains("?format=csv, lines"),
+        "{response:?}"
+    );
 }
 
 #[test]

@@ -84,8 +84,8 @@ pub fn datagram(
 pub fn cut(stream: &[u8], input: &mut Input<'_>) -> Vec<Vec<u8>> {
     let (mut rest, mut parts) = (stream, Vec::new());
     while !rest.is_empty() {
-        let most = [1, 9, 30, 400, 20_000][input.below(5)];
-        let length = if input.more() { 1 + input.below(most) } else { 20_000 };
+        let max = [1, 9, 30, 400, 20_000][input.below(5)];
+        let length = if input.more() { 1 + input.below(max) } else { 20_000 };
         let (part, after) = rest.split_at(length.min(rest.len()));
         parts.push(part.to_vec());
         rest = after;

@@ -61,7 +61,7 @@ const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < RECEIVE_TIMEOUT, "waited in vain for {what}");
+        assert!(start.elapsed() < RECEIVE_TIMEOUT, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }

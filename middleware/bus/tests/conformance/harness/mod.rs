@@ -112,7 +112,7 @@ impl<'hosts> Combination<'hosts> {
         run(&Combination { hosts: &hosts, typed, keyed, topic });
     }
 
-    /// The participant that writes says that it is alive.
+    /// Asserts the liveliness of the participant that writes.
     pub fn assert_liveliness(&self) {
         self.hosts.writing.assert_liveliness();
     }

@@ -1,6 +1,4 @@
-//! A server on loopback that answers what a test says.
-
-#![allow(dead_code, reason = "each test file uses its part")]
+//! A mock server on loopback whose responses the test chooses.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -39,7 +37,7 @@ pub enum Reply {
     Status(u16, &'static str),
     /// With a header line.
     With(u16, &'static str, &'static str),
-    /// The connection ends without an answer.
+    /// The connection ends without a response.
     Nothing,
 }
 

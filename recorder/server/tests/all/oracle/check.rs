@@ -115,8 +115,8 @@ pub fn groups(node: &Node, model: &Model, random: &mut StdRng) -> Result<(), Str
     let query = format!(
         "SELECT {functions} FROM \"{name}\" WHERE time >= {start} AND time < {end}{only} GROUP BY time({length}ns) fill(none)"
     );
-    let answer: Json = serde_json::from_str(&node.influxql(&query)?).unwrap();
-    let rows = answer["results"][0]["series"][0]["values"].as_array().into_iter().flatten();
+    let response: Json = serde_json::from_str(&node.influxql(&query)?).unwrap();
+    let rows = response["results"][0]["series"][0]["values"].as_array().into_iter().flatten();
     let group = |row: &Json| {
         (row[0].as_i64().unwrap(), [1, 2, 3, 4].map(|at| row[at].as_f64().unwrap_or(f64::NAN)))
     };

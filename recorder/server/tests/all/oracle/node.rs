@@ -51,10 +51,10 @@ impl Node {
             every: Duration::from_secs(seconds),
             keep: (days > 0).then(|| Duration::from_secs(days * 86_400)),
         };
-        let wanted: Vec<_> =
+        let expected: Vec<_> =
             [(3600, 0)].into_iter().chain(fine.map(|days| (1800, days))).map(rollup).collect();
         let patterns: Vec<_> =
-            wanted.iter().map(|it| (it.tables.clone(), it.every.as_nanos() as i64)).collect();
+            expected.iter().map(|it| (it.tables.clone(), it.every.as_nanos() as i64)).collect();
         let rules = days.map(|days| Rule {
             tables: "*".into(),
             age: Duration::from_secs(days as u64 * 86_400),
@@ -65,7 +65,7 @@ impl Node {
                 Some(Retention { rules: rules.into_iter().collect(), ..Retention::default() }),
             )
             .unwrap();
-        self.maker = Builder::new(self.store.clone(), wanted);
+        self.maker = Builder::new(self.store.clone(), expected);
     }
 
     pub fn stop(self, is_kill: bool) {
@@ -78,19 +78,19 @@ impl Node {
 
     /// The head and the body of a response that has a status of 200 or 204.
     pub fn post(&self, path: &str, kind: &str, body: &str) -> Result<(String, String), String> {
-        let (mut stream, mut answer) =
+        let (mut stream, mut response) =
             (TcpStream::connect(self.server.address()).unwrap(), String::new());
         let head = format!(
             "POST {path} HTTP/1.0\r\nhost: localhost\r\ncontent-type: {kind}\r\ncontent-length: {}",
             body.len()
         );
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
-        stream.read_to_string(&mut answer).unwrap();
-        match answer.split_once("\r\n\r\n") {
+        stream.read_to_string(&mut response).unwrap();
+        match response.split_once("\r\n\r\n") {
             Some((head, text)) if head[9..].starts_with("20") && !text.contains("\"error\"") => {
                 Ok((head.into(), text.into()))
             }
-            _ => Err(format!("{body}: {answer}")),
+            _ => Err(format!("{body}: {response}")),
         }
     }
 

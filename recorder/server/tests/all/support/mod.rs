@@ -1,7 +1,5 @@
 //! A server on a free port, and `curl` as its client.
 
-#![allow(dead_code)]
-
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -46,18 +44,18 @@ impl TestServer {
     }
 
     /// The result of a query, as compact JSON.
-    pub fn ask(&self, query: &str) -> String {
+    pub fn influxql(&self, query: &str) -> String {
         let query = format!("q={query}");
         let url = self.url("/query?epoch=ns");
-        let answer = curl(&["--data-urlencode", &query, &url], b"");
-        assert_eq!(answer.status, 200, "{query}: {}", answer.body);
-        answer.json()["results"][0].to_string()
+        let response = curl(&["--data-urlencode", &query, &url], b"");
+        assert_eq!(response.status, 200, "{query}: {}", response.body);
+        response.json()["results"][0].to_string()
     }
 
     /// The values of the first series in a result.
     pub fn values(&self, query: &str) -> String {
-        let answer: Json = serde_json::from_str(&self.ask(query)).unwrap();
-        answer["series"][0]["values"].to_string()
+        let response: Json = serde_json::from_str(&self.influxql(query)).unwrap();
+        response["series"][0]["values"].to_string()
     }
 }
 

@@ -94,8 +94,8 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_accident() {
     let _writer = Store::open(&dir, StoreOptions::default()).unwrap();
     wrong(&["tide", "--all"], 1, "process");
     for command in ["repair", "compact"] {
-        let (code, said) = refused(&[command, &dir]);
-        assert!(code == 1 && said.contains("process"), "{said}");
+        let (code, output) = refused(&[command, &dir]);
+        assert!(code == 1 && output.contains("process"), "{output}");
     }
 }
 
@@ -115,9 +115,9 @@ fn a_damaged_recording_is_repaired_and_losses_are_reported() {
     assert_eq!(refused(&["verify", &dir]).0, 1);
     for args in [&["repair", &dir, "--dry-run"][..], &["repair", &dir]] {
         let out = tidewire(args);
-        let said = String::from_utf8(out.stdout).unwrap();
-        assert_eq!(out.status.code(), Some(1), "{said}");
-        assert!(said.contains("lost: 50 samples of tide, 1970-01-01T00:00:00"), "{said}");
+        let output = String::from_utf8(out.stdout).unwrap();
+        assert_eq!(out.status.code(), Some(1), "{output}");
+        assert!(output.contains("lost: 50 samples of tide, 1970-01-01T00:00:00"), "{output}");
     }
     assert_eq!(refused(&["verify", &dir]).0, 0);
     assert!(scratch.path().join("run1/damaged/1/parts").join(file.file_name().unwrap()).exists());

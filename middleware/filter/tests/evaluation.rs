@@ -1,4 +1,4 @@
-//! What expressions say of samples, in every encoding.
+//! How expressions evaluate on samples, in every encoding.
 
 use serde_json::{Value as Json, json};
 use tidewire_filter::Filter;
@@ -14,7 +14,7 @@ fn types(idl: &str) -> TypeRegistry {
     types
 }
 
-/// Each expression with what it says of the value.
+/// Each expression with its result for the value.
 fn check(ty: &TypeHandle, value: &Value, expected: &[(&str, bool)]) {
     for encoding in ENCODINGS {
         let payload = tidewire_idl::encode(ty, value, encoding).unwrap();

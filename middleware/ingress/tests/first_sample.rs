@@ -69,7 +69,7 @@ fn all_come(endpoint: &str, send: impl FnOnce(&Site, &[String])) {
 }
 
 #[test]
-fn of_a_burst_over_a_unix_socket() {
+fn the_first_sample_of_a_burst_arrives_over_a_unix_socket() {
     all_come("line+unix://DIR/in", |site, lines| {
         let mut client = site.client("in");
         client.send(lines.concat().as_bytes());
@@ -78,7 +78,7 @@ fn of_a_burst_over_a_unix_socket() {
 }
 
 #[test]
-fn of_a_burst_of_datagrams() {
+fn the_first_sample_of_a_burst_of_datagrams_arrives() {
     all_come("line+udp://127.0.0.1:0", |site, lines| {
         let address = site.report().endpoint.replace("line+udp://", "");
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
