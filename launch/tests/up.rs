@@ -140,7 +140,7 @@ fn an_anomaly_has_what_came_before_it_recorded() {
     // The fault begins after 3 s: what was longer ago than 2 s is not there.
     assert!(counts["recorded"].as_u64() < counts["received"].as_u64(), "{counts}");
 
-    // A parameter that is wrong is reported with its place.
+    // A parameter that is wrong is reported with its location.
     std::fs::write(&file, text.replace("2s", "soon")).unwrap();
     let check = Command::new(env!("CARGO_BIN_EXE_tidewire")).arg("check").arg(&file).output();
     let check = check.unwrap();

@@ -1,4 +1,4 @@
-//! What a user sees for a wrong profile file: the place, a caret, and what to do.
+//! What a user sees for an invalid profile file: the location, a caret, and what to do.
 
 use tidewire_qos::Library;
 

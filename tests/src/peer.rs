@@ -3,6 +3,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use tidewire_skip::venv;
 
 use crate::{Child, CommandOutput, root};
 
@@ -45,13 +46,13 @@ impl Peer {
 
     /// Where a release of ROS 2 is installed.
     pub fn ros_prefix(release: &str) -> PathBuf {
-        Self::venv().join(format!("ros-{release}"))
+        venv().join(format!("ros-{release}"))
     }
 
     /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.
     pub fn program(name: &str) -> Option<PathBuf> {
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let unpacked = Self::venv().join("programs");
+        let unpacked = venv().join("programs");
         let others = [unpacked.join("bin"), unpacked.join("sbin"), "/usr/sbin".into()];
         let folders = std::env::split_paths(&path).chain(others);
         let found = folders.map(|folder| folder.join(name)).find(|file| file.is_file());
@@ -61,20 +62,12 @@ impl Peer {
         found
     }
 
-    fn venv() -> PathBuf {
-        let usual = || {
-            let home = PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
-            home.join(".cache/tidewire/venv")
-        };
-        std::env::var_os("TIDEWIRE_VENV").map_or_else(usual, PathBuf::from)
-    }
-
     /// The interpreter with `script` as its first argument.
     ///
     /// # Panics
     /// The packages are not installed.
     pub fn python(script: &str) -> Command {
-        let python = Self::venv().join("bin/python");
+        let python = venv().join("bin/python");
         assert!(
             python.exists(),
             "{} is missing; run deploy/setup.sh test (make test does)",

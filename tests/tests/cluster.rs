@@ -143,12 +143,12 @@ fn writes_are_applied_exactly_once_under_partitions_and_crashes() {
             let (pause, length) = (some(500, 1500), some(200, 4000));
             sleep(pause);
             let at = random.random_range(0..4);
-            let log = |what: &str| {
-                println!("{:5.1} s: host {at} {what}", started.elapsed().as_secs_f64())
+            let log = |host: usize, what: &str| {
+                println!("{:5.1} s: host {host} {what}", started.elapsed().as_secs_f64());
             };
             match (random.random_range(0..10), &mesh, &disk) {
                 (0..2, ..) => {
-                    log("is paused");
+                    log(at, "is paused");
                     nodes[at].signal(libc::SIGSTOP);
                     sleep(length);
                     nodes[at].signal(libc::SIGCONT);
@@ -156,7 +156,7 @@ fn writes_are_applied_exactly_once_under_partitions_and_crashes() {
                 (2..5, Some(mesh), _) => {
                     // A network partition: outbound, inbound, or both.
                     let ways = random.random_range(1..4);
-                    log(["", "cannot send", "cannot receive", "is partitioned"][ways]);
+                    log(at, ["", "cannot send", "cannot receive", "is partitioned"][ways]);
                     let cut = |is_cut| {
                         for other in (0..4).filter(|other| *other != at) {
                             let pairs = [(1, at, other), (2, other, at)];
@@ -172,24 +172,18 @@ fn writes_are_applied_exactly_once_under_partitions_and_crashes() {
                     cut(false);
                 }
                 (5, _, Some(disk)) => {
-                    println!(
-                        "{:5.1} s: the disk of host 2 is full",
-                        started.elapsed().as_secs_f64()
-                    );
+                    log(2, "has a full disk");
                     let ballast = disk.fill();
                     sleep(length);
                     fs::remove_file(ballast).unwrap();
                 }
                 (6, ..) => {
                     let seconds = random.random_range(-5000..5000);
-                    println!(
-                        "{:5.1} s: the clock of host 1 is {seconds} s off",
-                        started.elapsed().as_secs_f64()
-                    );
+                    log(1, &format!("has a clock offset of {seconds} s"));
                     fs::write(&clock, format!("{seconds:+}")).unwrap();
                 }
                 _ => {
-                    log("is killed");
+                    log(at, "is killed");
                     endpoints[at].is_up.store(false, Ordering::Relaxed);
                     nodes[at].kill();
                     sleep(length);

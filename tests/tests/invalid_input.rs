@@ -579,16 +579,7 @@ fn unknown_names_are_reported_with_those_in_the_recording() {
     replay(&["--remap", "vibraton:=v"]).fails_with(1, &["vibraton", "vibration"]);
     replay(&["--regex", "^nothing$"]).fails_with(1, &["vibration"]);
     cli(&["sim", "csv", &path(&dir, "none.csv"), "--domain", &domain]).fails_with(1, &["none.csv"]);
-    cli(&[
-        "record",
-        "-o",
-        &path(&dir, "x"),
-        "--interface",
-        "nope0",
-        "--for",
-        "1s",
-        "--domain",
-        &domain,
-    ])
-    .fails_with(1, &["nope0"]);
+    let out = path(&dir, "x");
+    cli(&["record", "-o", &out, "--interface", "nope0", "--for", "1s", "--domain", &domain])
+        .fails_with(1, &["nope0"]);
 }

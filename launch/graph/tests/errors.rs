@@ -1,4 +1,4 @@
-//! What a user sees for a wrong launch file: the place, a caret, and what to do.
+//! What a user sees for an invalid launch file: the location, a caret, and what to do.
 
 use crate::common::{error, heads, kinds};
 use tidewire_graph::{GraphError, Options, load, parse};

@@ -16,12 +16,6 @@ fn start(domain: u16, security: Security) -> Result<DdsParticipant, DdsError> {
     DdsParticipant::start(options)
 }
 
-fn refused(security: Security) -> String {
-    let error = start(DOMAIN, security).map(drop).expect_err("wrong credentials");
-    assert!(matches!(error, DdsError::Security { domain: DOMAIN, .. }), "{error}");
-    error.to_string()
-}
-
 #[track_caller]
 fn assert_contains(error: &str, parts: &[&str]) {
     for part in parts {
@@ -29,37 +23,53 @@ fn assert_contains(error: &str, parts: &[&str]) {
     }
 }
 
+/// Asserts that no participant starts with these credentials, and returns the error, which must contain `parts`.
+#[track_caller]
+fn assert_refused(security: Security, parts: &[&str]) -> String {
+    let error = start(DOMAIN, security).map(drop).expect_err("wrong credentials");
+    assert!(matches!(error, DdsError::Security { domain: DOMAIN, .. }), "{error}");
+    let error = error.to_string();
+    assert_contains(&error, parts);
+    error
+}
+
 #[test]
 fn files_that_are_not_what_they_should_be() {
     let keys = Keys::new(&["us", "them"]);
     let good = || keys.of("us");
 
-    let error = refused(Security { private_key: "file:/nowhere/key.pem".into(), ..good() });
-    assert_contains(
-        &error,
+    assert_refused(
+        Security { private_key: "file:/nowhere/key.pem".into(), ..good() },
         &["/nowhere/key.pem", "dds.sec.auth.private_key", "No such file", "correct the path"],
     );
-    let error = refused(Security { identity_ca: "data:,not PEM".into(), ..good() });
-    assert_contains(&error, &["the text in dds.sec.auth.identity_ca is not a certificate"]);
+    let error = assert_refused(
+        Security { identity_ca: "data:,not PEM".into(), ..good() },
+        &["the text in dds.sec.auth.identity_ca is not a certificate"],
+    );
     assert!(!error.contains("not PEM"), "{error}");
-    let error = refused(Security { permissions: "pkcs11:object=p".into(), ..good() });
-    assert_contains(&error, &["dds.sec.access.permissions is not a supported URI", "file:PATH"]);
+    assert_refused(
+        Security { permissions: "pkcs11:object=p".into(), ..good() },
+        &["dds.sec.access.permissions is not a supported URI", "file:PATH"],
+    );
     let of_them = keys.of("them").private_key;
-    let error = refused(Security { private_key: of_them, ..good() });
-    assert_contains(
-        &error,
+    assert_refused(
+        Security { private_key: of_them, ..good() },
         &["them/key.pem", "is not the key of the certificate", "requested with"],
     );
     let certificate = good().identity_certificate;
-    let error = refused(Security { private_key: certificate, ..good() });
-    assert_contains(&error, &["us/cert.pem in dds.sec.auth.private_key is not a private key"]);
+    assert_refused(
+        Security { private_key: certificate, ..good() },
+        &["us/cert.pem in dds.sec.auth.private_key is not a private key"],
+    );
 }
 
 #[test]
 fn an_untrusted_or_expired_certificate() {
     let (keys, others) = (Keys::new(&["us"]), Keys::new(&["us"]));
-    let error = refused(Security { identity_ca: others.of("us").identity_ca, ..keys.of("us") });
-    assert_contains(&error, &["us/cert.pem", "not accepted by the identity CA", "that the CA in"]);
+    assert_refused(
+        Security { identity_ca: others.of("us").identity_ca, ..keys.of("us") },
+        &["us/cert.pem", "not accepted by the identity CA", "that the CA in"],
+    );
 
     let ca = ["-CA", "ca/identity_ca.cert.pem", "-CAkey", "ca/identity_ca.key.pem"];
     keys.openssl(&["req", "-new", "-key", "us/key.pem", "-subj", "/CN=us", "-out", "request.pem"]);
@@ -67,17 +77,18 @@ fn an_untrusted_or_expired_certificate() {
     issue.extend(ca.into_iter().chain(["-out", "old.pem"]));
     keys.openssl(&issue);
     let old = file(keys.folder("old.pem"));
-    let error = refused(Security { identity_certificate: old, ..keys.of("us") });
-    assert_contains(&error, &["old.pem", "certificate has expired", "issue a new certificate"]);
+    assert_refused(
+        Security { identity_certificate: old, ..keys.of("us") },
+        &["old.pem", "certificate has expired", "issue a new certificate"],
+    );
 }
 
 #[test]
 fn documents_must_be_signed_by_the_permissions_authority() {
     let keys = Keys::new(&["us", "them"]);
     let plain = file(keys.folder("governance.xml"));
-    let error = refused(Security { governance: plain, ..keys.of("us") });
-    assert_contains(
-        &error,
+    assert_refused(
+        Security { governance: plain, ..keys.of("us") },
         &["governance.xml", "dds.sec.access.governance", "is not signed", "smime -sign"],
     );
 
@@ -86,35 +97,30 @@ fn documents_must_be_signed_by_the_permissions_authority() {
     sign.extend(signer.into_iter().chain(["-out", "forged.p7s"]));
     keys.openssl(&sign);
     let forged = file(keys.folder("forged.p7s"));
-    let error = refused(Security { permissions: forged, ..keys.of("us") });
-    assert_contains(
-        &error,
+    assert_refused(
+        Security { permissions: forged, ..keys.of("us") },
         &["forged.p7s", "dds.sec.access.permissions", "not signed by the certificate"],
     );
 
     let path = keys.folder("us/permissions.p7s");
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, text.replace("<max>230</max>", "<max>231</max>")).unwrap();
-    let error = refused(keys.of("us"));
-    assert_contains(&error, &["permissions.p7s", "or was changed"]);
+    assert_refused(keys.of("us"), &["permissions.p7s", "or was changed"]);
 }
 
 #[test]
 fn governance_and_permissions_that_deny_access() {
     let keys = Keys::new(&["us", "them"]);
     let theirs = keys.of("them").permissions;
-    let error = refused(Security { permissions: theirs, ..keys.of("us") });
-    assert_contains(
-        &error,
+    assert_refused(
+        Security { permissions: theirs, ..keys.of("us") },
         &["Subject name is invalid", "a grant for the subject of the certificate"],
     );
     let everywhere = "<id_range><min>0</min><max>230</max></id_range>";
     keys.edit("us/permissions.xml", everywhere, "<id>42</id>");
-    let error = refused(keys.of("us"));
-    assert_contains(&error, &["name this domain"]);
+    assert_refused(keys.of("us"), &["name this domain"]);
     keys.edit("governance.xml", everywhere, "<id>42</id>");
-    let error = refused(keys.of("us"));
-    assert_contains(&error, &["domain 58"]);
+    assert_refused(keys.of("us"), &["domain 58"]);
     start(42, keys.of("us")).map(drop).expect("what domain 42 asks for");
 }
 
@@ -126,9 +132,8 @@ fn a_key_may_have_a_password_and_text_may_stand_in_the_property() {
     let locked = || file(keys.folder("us/locked.pem"));
     let of_us = || Security { private_key: locked(), ..keys.of("us") };
     for password in [None, Some("wrong".to_owned())] {
-        let error = refused(Security { password, ..of_us() });
-        assert_contains(
-            &error,
+        assert_refused(
+            Security { password, ..of_us() },
             &["locked.pem", "the password does not open it", "dds.sec.auth.password"],
         );
     }

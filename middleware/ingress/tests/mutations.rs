@@ -260,7 +260,7 @@ fn mutated_clients_disturb_no_other() {
         good.send(&temperature_frame(round, &payload));
         assert_eq!(good.reply(), (round, 0, String::new()));
     }
-    // Once the places of those before are free.
+    // Once the slots of those before are free.
     let start = Instant::now();
     let replies = loop {
         let mut lines = site.client("lines");

@@ -38,11 +38,9 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
         program.args([&domain.to_string(), "cpu", "2"]).stdout(Stdio::piped()).spawn().unwrap();
     let transports = Transports { dds: true, shm: false };
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
-    let start = std::time::Instant::now();
-    while !bus.topics().iter().any(|topic| topic.name == "cpu") {
-        assert!(start.elapsed() < common::TIMEOUT, "it never came");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+    tidewire_skip::until("the topic appears", || {
+        bus.topics().iter().any(|topic| topic.name == "cpu")
+    });
     let options = IngressOptions { point: "plant".into(), ..IngressOptions::default() };
     let site = Site::on(bus, &["line+unix://DIR/in"], options);
     let mut client = site.client("in");

@@ -34,7 +34,7 @@ fn a_reader_beside_a_writer_sees_monotone_exact_counts() {
                     }
                 }
                 assert_eq!(found, through);
-                // Samples carry their place in the order of appends: a cut has no holes.
+                // Samples carry their position in the order of appends: a cut has no holes.
                 if rounds % 8 == 0 {
                     let all = reader.merged(&["a", "b"], None, None).unwrap();
                     assert!(all.map(|s| s.unwrap().1.info.sequence).eq(1..=through));

@@ -1,4 +1,4 @@
-//! Damage is reported with its file and place, the rest stays readable, and nothing crashes.
+//! Damage is reported with its file and offset, the rest stays readable, and nothing crashes.
 
 use std::fs;
 use std::path::{Path, PathBuf};

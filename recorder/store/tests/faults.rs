@@ -1,5 +1,5 @@
 //! A disk that fails: full, with I/O errors, half-way through a write. Nothing acknowledged is lost, appends are refused with a
-//! place and a remedy, and recording resumes when the disk recovers.
+//! path and a remedy, and recording resumes when the disk recovers.
 
 use std::io;
 use std::path::Path;

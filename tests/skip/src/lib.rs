@@ -7,6 +7,8 @@ mod port;
 mod process;
 mod wait;
 
+use std::path::PathBuf;
+
 pub use port::free_port;
 pub use process::{KillOnDrop, kill_after, test_command};
 pub use wait::{poll, until, until_within};
@@ -35,6 +37,25 @@ pub fn skipped(reason: &str) {
         "{test} cannot run: {reason}\nGive CI what it needs, or list it in tests/skip/allowed.txt with the reason."
     );
     eprintln!("skipped: {reason}");
+}
+
+/// Skips the test for lack of a program, if this system does not offer its package.
+///
+/// # Panics
+/// The package is offered, and so should have been installed.
+#[track_caller]
+pub fn skip_without_package(package: &str) {
+    let shown = std::process::Command::new("apt-cache").args(["show", "--quiet", package]).output();
+    let is_offered = shown.is_ok_and(|output| output.status.success());
+    assert!(!is_offered, "{package} is not installed; run deploy/setup.sh test (make test does)");
+    skip!("this system has no package {package}");
+}
+
+/// The Python environment in which `deploy/setup.sh test` installs what tests need.
+pub fn venv() -> PathBuf {
+    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
+    std::env::var_os("TIDEWIRE_VENV")
+        .map_or_else(|| home().join(".cache/tidewire/venv"), PathBuf::from)
 }
 
 fn is_listed(list: &str, test: &str) -> bool {

@@ -1,6 +1,6 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -83,17 +83,7 @@ impl Vendor {
     pub fn build(self) -> Option<PathBuf> {
         let recipe = self.recipe();
         if !Path::new(recipe.header).exists() {
-            let offered = Command::new("apt-cache")
-                .args(["show", "--quiet", recipe.package])
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .status();
-            assert!(
-                !offered.is_ok_and(|status| status.success()),
-                "{} is not installed; run deploy/setup.sh test (make test does)",
-                recipe.package
-            );
-            tidewire_skip::skip!("this system has no package {} ({self:?})", recipe.package);
+            tidewire_skip::skip_without_package(recipe.package);
             return None;
         }
         Some(compile(&recipe))

@@ -1,6 +1,6 @@
 //! What the tests share: a collecting sink, payloads and waits.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -85,10 +85,7 @@ pub fn peer(role: &str, domain: u16, topic: &str, ty: &str, count: usize) -> Com
 
 /// The Python that has this package, which `deploy/setup.sh test` installs.
 pub fn python() -> Command {
-    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
-    let venv = std::env::var_os("TIDEWIRE_VENV")
-        .map_or_else(|| home().join(".cache/tidewire/venv"), PathBuf::from);
-    let python = venv.join("bin/python");
+    let python = tidewire_skip::venv().join("bin/python");
     assert!(python.exists(), "{} is missing; run deploy/setup.sh test", python.display());
     let mut command = Command::new(python);
     command.env("PYTHONUNBUFFERED", "1");

@@ -153,7 +153,7 @@ fn sizes_that_grow_while_a_reader_is_stopped_keep_their_order() {
     let (here, there) = (shm.join(1, "p"), shm.join(2, "q"));
     let spec = reliable("t", Duration::from_millis(20));
     let mut reader = there.reader(&spec, guid(9)).unwrap();
-    // Their places among the reader's publishers come first, and those who come next get them.
+    // Their slots among the reader's publishers come first, and those who come next get them.
     let mut others = [1, 2, 3].map(|id| here.writer(&spec, guid(id)).unwrap());
     let mut writer = here.writer(&spec, guid(4)).unwrap();
     for (id, other) in (1..).zip(&mut others) {
@@ -215,7 +215,7 @@ fn history_that_overflows_a_stopped_late_joiner_is_lost() {
     let mut writer = here.writer(&spec, guid(1)).unwrap();
     spec.qos.resource_limits.max_samples = Some(16);
     let mut reader = there.reader(&spec, guid(3)).unwrap();
-    // It has a place for one sample more while one is on its way.
+    // It has a slot for one sample more while one is on its way.
     let fit = (5..=40)
         .take_while(|&sequence| {
             let start = if sequence == 5 { HISTORY_START } else { 0 };

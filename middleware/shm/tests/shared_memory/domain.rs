@@ -47,7 +47,7 @@ fn a_clean_end_leaves_nothing_behind() {
     assert!(!shm.residue().is_empty(), "a sample still needs its domain");
     drop(sample);
     assert_eq!(shm.residue(), Vec::<PathBuf>::new());
-    // And again, in the same place. Who only watches does not hold it up.
+    // And again, in the same directory. An observer does not block it.
     let here = shm.join(1, "p");
     let watching = here.strengths(&spec);
     drop(here);

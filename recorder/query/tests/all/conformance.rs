@@ -142,7 +142,7 @@ fn a_field_of_several_types_is_seen_whole() {
     }
 }
 
-/// Columns are found again although their places and types change between planning and reading.
+/// Columns are found again although their positions and types change between planning and reading.
 #[test]
 fn results_are_right_while_fields_are_added() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Wrong input gets an error with a place and a remedy.
+//! Invalid queries get an error with a position and a remedy.
 
 use crate::common::pumps;
 use tidewire_query::{Engine, QueryError};

@@ -30,8 +30,7 @@ fn other_machines_need_a_token() {
     let db = TestServer::open();
     assert_eq!(db.write("cpu v=1 1").status, 204, "this one needs none");
     let refused = from_afar(&db, &[], "/query?q=SHOW+MEASUREMENTS");
-    assert_eq!(refused.status, 401);
-    assert!(refused.error().contains("tidewire token add"), "{refused:?}");
+    refused.assert_error(401, "tidewire token add");
     assert!(refused.header("WWW-Authenticate").unwrap().starts_with("Basic"));
     let health = from_afar(&db, &[], "/health");
     assert_eq!((health.status, &health.json()["recording"]), (200, &serde_json::Value::Null));
@@ -56,8 +55,7 @@ fn other_machines_need_a_token() {
     sleep(Duration::from_millis(1100));
     // Also for local clients: a token that is sent is checked.
     let response = curl(&["-H", &ways[0], &db.url("/query?q=SHOW+MEASUREMENTS")], b"");
-    assert_eq!(response.status, 401);
-    assert!(response.error().contains("revoked"), "{response:?}");
+    response.assert_error(401, "revoked");
     // Programs send a password because they must have one.
     assert_eq!(curl(&["-u", "root:root", &db.url("/ping")], b"").status, 204);
 }
@@ -95,8 +93,7 @@ fn a_token_sees_and_writes_its_tables_alone() {
     };
     assert_eq!(write("cpu v=4 2").status, 204);
     let response = write("cpu v=5 3\nprices v=6 3\ndisk v=7 3");
-    assert_eq!(response.status, 403);
-    assert!(response.error().contains("2 points were refused"), "{response:?}");
+    response.assert_error(403, "2 points were refused");
     let report = response.json();
     assert_eq!((&report["stored"], &report["refused"]), (&1.into(), &2.into()), "{report}");
     assert_eq!(report["measurements"].as_array().map(Vec::len), Some(2), "{report}");
@@ -162,8 +159,7 @@ fn https_takes_a_new_certificate_without_a_restart() {
     );
     assert_eq!(second, "2", "clients that can speak HTTP/2");
     let plain = curl(&[&db.url("/ping")], b"");
-    assert_eq!(plain.status, 400);
-    assert!(plain.error().contains("write https://"), "{plain:?}");
+    plain.assert_error(400, "write https://");
 
     certificate(files.path(), "second");
     sleep(Duration::from_millis(1100));

@@ -74,9 +74,6 @@ fn a_key_belongs_to_one_request() {
     assert_eq!(write("cpu v=").status, 400);
     assert_eq!(write("cpu v=1 1\ncpu v=").status, 400);
     let response = write("cpu v=1 1\ncpu v=2 2");
-    assert!(
-        response.status == 422 && response.error().contains("a key of its own"),
-        "{response:?}"
-    );
+    response.assert_error(422, "a key of its own");
     assert_eq!(db.values("SELECT v FROM cpu"), "[[1,1]]");
 }

@@ -68,8 +68,7 @@ fn an_invalid_point_does_not_affect_the_others() {
     let response = run_query(r#"{"query": "SHOW MEASUREMENTS", "database": "plant"}"#);
     assert!(response.body.contains("database not found"), "{response:?}");
     let response = run_query(r#"{"query": "SELECT mean(value) FORM m"}"#);
-    assert_eq!(response.status, 400);
-    assert!(response.error().contains("line 1, column 20: expected `FROM`"), "{response:?}");
+    response.assert_error(400, "line 1, column 20: expected `FROM`");
 }
 
 #[test]

@@ -87,8 +87,7 @@ fn a_query_ends_at_its_deadline() {
         ServerOptions { max_query_time: Duration::from_millis(300), ..ServerOptions::default() };
     let db = TestServer::with(StoreOptions::default(), options);
     let response = get(&db, ENDLESS, &[]);
-    assert_eq!(response.status, 408, "{response:?}");
-    assert!(response.error().contains("took too long"), "{response:?}");
+    response.assert_error(408, "took too long");
 }
 
 #[test]

@@ -3,12 +3,17 @@
 use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use crate::support::{TestServer, curl};
 use flate2::{Compression, write::GzEncoder};
 use tidewire_server::ServerOptions;
 use tidewire_store::{Store, StoreOptions};
+
+fn compress(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
 
 #[test]
 fn valid_points_are_stored_and_the_others_reported() {
@@ -34,10 +39,7 @@ fn a_field_may_change_its_type_by_another_way_in() {
     let db = TestServer::open();
     assert_eq!(db.write("t value=1 1\n").status, 204);
     let response = db.write("t value=\"warm\" 2\n");
-    assert!(
-        response.status == 400 && response.error().contains("field type conflict"),
-        "{response:?}"
-    );
+    response.assert_error(400, "field type conflict");
     assert_eq!(db.post("/ingest", r#"{"measurement": "t", "value": "warm"}"#).status, 204);
     let keys = r#"[["value","float"],["value_string","string"]]"#;
     assert_eq!(db.values("SHOW FIELD KEYS"), keys);
@@ -56,7 +58,7 @@ fn the_name_of_the_time_is_refused_by_itself() {
     assert!(report.ends_with("dropped=2"), "{report}");
     let response =
         db.post("/ingest", r#"{"measurement": "t", "value": 1, "tags": {"time": "noon"}}"#);
-    assert!(response.status == 400 && response.error().contains("`tags.time`"), "{response:?}");
+    response.assert_error(400, "`tags.time`");
     assert_eq!(
         db.influxql("SELECT * FROM t"),
         r#"{"statement_id":0,"series":[{"name":"t","columns":["time","v"],"values":[[1,1]]}]}"#
@@ -67,18 +69,15 @@ fn the_name_of_the_time_is_refused_by_itself() {
 fn bodies_come_in_many_ways() {
     let db = TestServer::open();
     assert_eq!(db.write("t v=1 1\r\nt v=2 2\r\n").status, 204);
-    let mut packer = GzEncoder::new(Vec::new(), Compression::default());
-    packer.write_all(b"t v=3 3\nt v=4 4").unwrap();
-    let packed = packer.finish().unwrap();
+    let compressed = compress(b"t v=3 3\nt v=4 4");
     let url = db.url("/write");
     let gzip = ["--header", "Content-Encoding: gzip", "--data-binary", "@-", &url];
-    assert_eq!(curl(&gzip, &packed).status, 204);
+    assert_eq!(curl(&gzip, &compressed).status, 204);
     let chunked = ["--header", "Transfer-Encoding: chunked", "--data-binary", "@-", &url];
     assert_eq!(curl(&chunked, b"t v=5 5\n").status, 204);
     assert_eq!(db.values("SELECT v FROM t"), "[[1,1],[2,2],[3,3],[4,4],[5,5]]");
     let broken = curl(&gzip, b"t v=6 6");
-    assert_eq!(broken.status, 400);
-    assert!(broken.error().contains("cannot be decompressed"), "{broken:?}");
+    broken.assert_error(400, "cannot be decompressed");
     let other = curl(&["--header", "Content-Encoding: br", "--data-binary", "x", &url], b"");
     assert_eq!(other.status, 415);
 }
@@ -174,17 +173,14 @@ fn too_much_is_refused() {
     let db = TestServer::with(StoreOptions::default(), options);
     let long = "t v=1 1\n".repeat(200_000);
     let response = db.write(&long);
-    assert_eq!(response.status, 413);
-    assert!(response.error().contains("1000 bytes"), "{response:?}");
+    response.assert_error(413, "1000 bytes");
     let url = db.url("/write");
     let chunked = ["--header", "Transfer-Encoding: chunked", "--data-binary", "@-", &url];
     assert_eq!(curl(&chunked, long.as_bytes()).status, 413);
-    let mut packer = GzEncoder::new(Vec::new(), Compression::default());
-    packer.write_all(&long.as_bytes()[..100_000]).unwrap();
-    let packed = packer.finish().unwrap();
-    assert!(packed.len() < 1000);
+    let compressed = compress(&long.as_bytes()[..100_000]);
+    assert!(compressed.len() < 1000);
     let gzip = ["--header", "Content-Encoding: gzip", "--data-binary", "@-", &url];
-    assert_eq!(curl(&gzip, &packed).status, 413);
+    assert_eq!(curl(&gzip, &compressed).status, 413);
     assert_eq!(db.influxql("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
 }
 
@@ -198,11 +194,9 @@ fn what_a_stream_brings_has_the_time_at_which_it_comes() {
     for count in 1..4 {
         stream.write_all(b"8\r\ncpu v=1\n\r\n").unwrap();
         let expected = format!("[[0,{count}]]");
-        let until = Instant::now() + Duration::from_secs(30);
-        while !db.influxql("SELECT count(v) FROM cpu").contains(&expected) {
-            assert!(Instant::now() < until, "point {count} is not there");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        tidewire_skip::until(&format!("point {count} is stored"), || {
+            db.influxql("SELECT count(v) FROM cpu").contains(&expected)
+        });
     }
     stream.write_all(b"0\r\n\r\n").unwrap();
 }
@@ -211,11 +205,9 @@ fn what_a_stream_brings_has_the_time_at_which_it_comes() {
 fn acknowledged_points_are_stored() {
     let db = TestServer::open();
     let lines: String = (0..5000).map(|n| format!("cpu v={n} {n}\n")).collect();
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(lines.as_bytes()).unwrap();
-    let packed = packed.finish().unwrap();
+    let compressed = compress(lines.as_bytes());
     let url = db.url("/write");
-    let torn = &packed[..packed.len() / 2];
+    let torn = &compressed[..compressed.len() / 2];
     let response = curl(&["-H", "Content-Encoding: gzip", "--data-binary", "@-", &url], torn);
     assert_eq!((response.status, &response.json()["stored"]), (400, &0.into()), "{response:?}");
     assert_eq!(db.influxql("SHOW MEASUREMENTS"), r#"{"statement_id":0}"#);
@@ -226,20 +218,11 @@ fn wrong_formats_and_parameters_are_reported() {
     let db = TestServer::open();
     let csv = "time,site,flow\n1,oslo,2.5\n";
     let response = db.post("/ingest?format=csv&measurement=pump&tag=site", csv);
-    assert!(
-        response.status == 400 && response.error().contains("did you mean tags?"),
-        "{response:?}"
-    );
+    response.assert_error(400, "did you mean tags?");
     let response = db.post("/ingest?format=csv&measurement=pump&tags=site,flow", csv);
-    assert!(
-        response.status == 400 && response.error().contains("no column is left"),
-        "{response:?}"
-    );
+    response.assert_error(400, "no column is left");
     let response = curl(&["-d", "@-", &db.url("/ingest")], b"pump flow=1");
-    assert!(
-        response.status == 400 && response.error().contains("?format=csv, lines"),
-        "{response:?}"
-    );
+    response.assert_error(400, "?format=csv, lines");
 }
 
 #[test]

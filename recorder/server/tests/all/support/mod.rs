@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 use tidewire_server::{Server, ServerOptions};
+use tidewire_skip::{skip_without_package, venv};
 use tidewire_store::{Store, StoreOptions};
 
 /// A recording with its server.
@@ -71,9 +72,15 @@ impl HttpResponse {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// What `{"error": …}` says.
+    /// The message in `{"error": …}`.
     pub fn error(&self) -> String {
         self.json()["error"].as_str().unwrap_or_else(|| panic!("{self:?}")).to_owned()
+    }
+
+    /// Asserts the status, and that the error message contains `words`.
+    #[track_caller]
+    pub fn assert_error(&self, status: u16, words: &str) {
+        assert!(self.status == status && self.error().contains(words), "{self:?}");
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -100,7 +107,7 @@ pub fn curl(arguments: &[&str], input: &[u8]) -> HttpResponse {
 }
 
 fn split(text: &str) -> (&str, &str) {
-    text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer: {text:?}"))
+    text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no response: {text:?}"))
 }
 
 /// What a program prints. It must end well.
@@ -123,10 +130,7 @@ pub fn has(program: &str, package: &str) -> bool {
     if Command::new(program).arg("-version").output().is_ok() {
         return true;
     }
-    let offered = Command::new("apt-cache").args(["show", "--quiet", package]).output();
-    let offered = offered.is_ok_and(|output| output.status.success());
-    assert!(!offered, "{package} is not installed; run deploy/setup.sh test (make test does)");
-    tidewire_skip::skip!("this system has no package {package}");
+    skip_without_package(package);
     false
 }
 
@@ -149,17 +153,7 @@ pub fn program(name: &str) -> Option<PathBuf> {
     folders.extend(["/usr/sbin".into(), venv().join("programs/bin"), venv().join("programs/sbin")]);
     let found = folders.iter().map(|folder| folder.join(name)).find(|file| file.exists());
     if found.is_none() {
-        let offered = Command::new("apt-cache").args(["show", "--quiet", name]).output();
-        let offered = offered.is_ok_and(|output| output.status.success());
-        assert!(!offered, "{name} is not there; run deploy/setup.sh test (make test does)");
-        tidewire_skip::skip!("this system has no package {name}");
+        skip_without_package(name);
     }
     found
-}
-
-fn venv() -> PathBuf {
-    std::env::var_os("TIDEWIRE_VENV").map_or_else(
-        || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache/tidewire/venv"),
-        PathBuf::from,
-    )
 }
