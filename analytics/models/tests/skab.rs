@@ -1,7 +1,7 @@
 //! A real test bed: trained on SKAB's anomaly-free recording, judged on its experiments.
 //!
 //! Each experiment runs under conditions of its own, so it counts as a new series: the first
-//! windows calibrate it, and only what comes after is judged. Figures: area under the ROC curve
+//! windows calibrate it, and only what comes after is judged. Metrics: area under the ROC curve
 //! over the seconds (no threshold), and F1 with the threshold that training fixed, without point
 //! adjustment.
 

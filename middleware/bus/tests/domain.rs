@@ -1,4 +1,4 @@
-//! Who is there, what does not fit, what survives.
+//! Discovery, incompatible endpoints, and robustness against malformed datagrams.
 
 use std::net::UdpSocket;
 use std::time::Duration;

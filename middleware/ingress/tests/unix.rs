@@ -372,7 +372,7 @@ fn topics_of_ros_services_are_written_only_where_allow_names_them() {
     }
 }
 
-/// A reader that takes nothing holds its writer up; the ingress then reads nothing either, so that in
+/// A reader that takes nothing blocks its writer; the ingress then reads nothing either, so that in
 /// the end the client waits, and loses nothing.
 #[test]
 fn a_full_reader_blocks_the_client_and_nothing_is_lost() {
@@ -413,7 +413,7 @@ fn a_full_reader_blocks_the_client_and_nothing_is_lost() {
         }
         client.finish()
     });
-    // The reader sleeps: its writer fills up and the client comes to a stand.
+    // The reader sleeps: its writer fills up and the client blocks.
     let mut last = (0, 0);
     let stood = std::time::Instant::now();
     while last.1 < 10 {

@@ -44,7 +44,7 @@ fn a_write_to_one_recorder_is_replicated_to_all() {
     old.close().unwrap();
     let first = node(&dir.path().join("0"), &[]);
     let second = node(&dir.path().join("1"), &[&first]);
-    // It gets all files, and starts again.
+    // It installs a snapshot, and restarts.
     until("the second recorder has been sent the files", || second.cluster.is_replaced());
     second.cluster.stop();
     Arc::into_inner(second.store).unwrap().close().unwrap();

@@ -85,7 +85,7 @@ fn filters_see_tags_fields_and_values() {
         ("r._field == \"state\" and r._value =~ /red/", 1),
         ("r._value == \"warm\"", 2),
         ("r._value == true", 3),
-        // A tag that is missing is an empty text for simple comparisons, and nothing for others.
+        // A tag that is missing is an empty string for simple comparisons, and nothing for others.
         ("r.line != \"b\" and r._field == \"flow\"", 4),
         ("not r.line == \"b\" and r._field == \"flow\"", 0),
         ("exists r.line", 2),

@@ -16,7 +16,7 @@ fn recording() -> tempfile::TempDir {
     dir
 }
 
-/// Waits until the clock says so many ms since the beginning.
+/// Waits until the clock shows so many ms since the beginning.
 fn await_clock(clock: &RawReader, ms: i64) {
     let deadline = std::time::Instant::now() + TIMEOUT;
     let mut last = None;

@@ -87,7 +87,7 @@ rules:
     assert_eq!(said(&store), ["a of oslo: 1", "b of bergen: 1", "b of bergen: 3"]);
 }
 
-/// The last value may be some rows back, and those that did not do count for nothing.
+/// The last value may be some rows back, and rejected rows do not count.
 #[test]
 fn rates_find_the_last_value_after_a_restart() {
     let rules = "rules: [{field: t, rate: {max: 1, per: 1s}}]";

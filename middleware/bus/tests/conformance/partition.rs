@@ -1,4 +1,4 @@
-//! Who is in one partition (DDS 1.4, 2.2.3.13).
+//! Which endpoints share a partition (DDS 1.4, 2.2.3.13).
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Policy;

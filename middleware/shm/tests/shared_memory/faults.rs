@@ -151,8 +151,8 @@ fn a_late_joiner_sees_no_dead_participants() {
     assert_eq!(present, [1, 2]);
 }
 
-/// iceoryx2 waits for ever for a segment that has no size yet: who is killed between making and sizing one
-/// must not take along those who clear up after it.
+/// iceoryx2 waits for ever for a segment that has no size yet: a process killed between creating and sizing one
+/// must not block the processes that clean up after it.
 #[test]
 fn an_empty_segment_of_a_killed_process_blocks_nothing() {
     let shm = TestDomain::new();

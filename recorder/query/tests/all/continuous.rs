@@ -37,7 +37,7 @@ fn pumps() -> (tempfile::TempDir, Store) {
     (dir, store)
 }
 
-/// All rows at once, and those of many short stretches that overlap.
+/// All rows at once, and those of many short time ranges that overlap.
 fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let continuous = engine.continuous(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
     let text = |rows: Vec<TimedRow>| rows.into_iter().map(|row| format!("{row:?}"));

@@ -17,7 +17,7 @@ pub struct Cluster {
     listeners: Mutex<Vec<PeerListener>>,
     visits: AtomicUsize,
     failures: AtomicUsize,
-    /// Who has what is old.
+    /// The replicas of the old volumes.
     homes: Mutex<Vec<DataLocation>>,
 }
 

@@ -33,7 +33,7 @@ fn victim() {
     let start = std::env::var(START).unwrap();
     let (samples, rows) = start.split_once(' ').unwrap();
     let (samples, rows): (i64, i64) = (samples.parse().unwrap(), rows.parse().unwrap());
-    // Files are small, and there are many to join.
+    // Files are small, and there are many to compact.
     let options = StoreOptions {
         segment_bytes: 16 << 10,
         block_age: Duration::from_millis(1),

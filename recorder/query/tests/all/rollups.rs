@@ -193,7 +193,7 @@ fn percentiles_stay_exact_until_the_rows_expire() {
         assert!(near(&found, plain), "{found:?}\n{plain:?}");
     }
 
-    // The rows of the first hour go; those of the second might have gone.
+    // The rows of the first hour expire; those of the second might have.
     drop(builder);
     let told_before = store.rollups();
     let all = told_before.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
@@ -325,7 +325,7 @@ fn pumps() -> (tempfile::TempDir, Arc<Store>, Engine, i64) {
     (dir, store, engine, begin)
 }
 
-/// The rows of the first hour go, and for half of it the shorter rollups, too.
+/// The rows of the first hour expire, and for half of it the shorter rollups, too.
 fn lose(store: &Store, begin: i64) {
     let lose = |own: Rollup| Rollup {
         fixed: begin + 60 * MINUTE,
