@@ -26,11 +26,7 @@ pub fn start(args: &[&str], domain: u16) -> Child {
 }
 
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !done() {
-        assert!(Instant::now() < deadline, "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    tidewire_skip::poll(TIMEOUT, Duration::from_millis(10), what, || done().then_some(()));
 }
 
 pub fn finish(mut child: Child) -> Output {
@@ -55,4 +51,12 @@ pub fn text(bytes: &[u8]) -> String {
 pub fn interrupt(child: Child) -> Output {
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     finish(child)
+}
+
+/// Asserts the exit code, and returns standard error.
+#[track_caller]
+pub fn exits_with(code: i32, output: &Output) -> String {
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{stderr}");
+    stderr
 }

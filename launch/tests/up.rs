@@ -2,8 +2,8 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
+use crate::common::{command, until};
 use serde_json::Value;
 
 fn launch_file(dir: &Path, domain: u16) -> String {
@@ -20,8 +20,7 @@ fn launch_file(dir: &Path, domain: u16) -> String {
 }
 
 fn up(file: &str, out: &Path, more: &[&str]) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(["up", file, "--json", "-o", &out.display().to_string()])
+    command(&["up", file, "--json", "-o", &out.display().to_string()])
         .args(more)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -56,14 +55,6 @@ fn pids_of(out: &Path) -> Vec<i32> {
     pids
 }
 
-fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 #[test]
 fn the_sample_counts_of_a_short_run_match() {
     let dir = tempfile::tempdir().unwrap();
@@ -80,16 +71,16 @@ fn the_sample_counts_of_a_short_run_match() {
     );
     let topics = summary["topics"].as_array().unwrap();
     for name in ["vibration", "current", "temperature", "imu", "joint_states", "truth"] {
-        let book = topics
+        let counts = topics
             .iter()
             .find(|b| b["topic"] == name)
             .unwrap_or_else(|| panic!("no {name} in {summary}"));
-        let written = book["written"].as_u64().unwrap();
-        assert!(written > 0, "{book}");
+        let written = counts["written"].as_u64().unwrap();
+        assert!(written > 0, "{counts}");
         for count in ["received", "recorded", "queried"] {
-            assert_eq!(book[count].as_u64(), Some(written), "{book}");
+            assert_eq!(counts[count].as_u64(), Some(written), "{counts}");
         }
-        assert_eq!(book["site"], "plant");
+        assert_eq!(counts["site"], "plant");
     }
     assert!(summary["anomalies"]["injected"].as_u64().unwrap() >= 1);
     assert!(summary["bytes_per_sample"].as_f64().unwrap() > 0.0);
@@ -102,21 +93,18 @@ fn a_killed_recorder_restarts_and_the_gap_is_reported() {
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
     let child = up(&launch_file(dir.path(), domain), &out, &["--for", "6s"]);
-    wait_until("samples", || recorded(&out) > 0);
+    until("samples", || recorded(&out) > 0);
     let recorder = pids_of(&out)[0];
     Command::new("kill").args(["-9", &recorder.to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     let summary = summary(&output);
     assert!(printed.contains("recorder was down for"), "{printed}");
-    for book in summary["topics"].as_array().unwrap() {
-        assert_eq!(book["recorded"], book["queried"], "{book}");
-        assert!(book["recorded"].as_u64() > Some(0), "{book}");
+    for counts in summary["topics"].as_array().unwrap() {
+        assert_eq!(counts["recorded"], counts["queried"], "{counts}");
+        assert!(counts["recorded"].as_u64() > Some(0), "{counts}");
     }
-    let verify = Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(["verify", &out.join("plant").display().to_string()])
-        .output()
-        .unwrap();
+    let verify = command(&["verify", &out.join("plant").display().to_string()]).output().unwrap();
     assert_eq!(verify.status.code(), Some(0), "{}", String::from_utf8_lossy(&verify.stdout));
 }
 
@@ -136,7 +124,7 @@ fn an_anomaly_has_what_came_before_it_recorded() {
     );
     std::fs::write(&file, &text).unwrap();
     let child = up(&file.display().to_string(), &out, &["--for", "0"]);
-    wait_until("an anomaly", || recorded(&out) > 0);
+    until("an anomaly", || recorded(&out) > 0);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
     let summary = summary(&output);
@@ -147,12 +135,12 @@ fn an_anomaly_has_what_came_before_it_recorded() {
         topic.and_then(|topic| topic.first).unwrap_or_else(|| panic!("no {name} in {summary}"))
     };
     assert!(first("anomaly") > first("vibration"));
-    let book = summary["topics"].as_array().unwrap().iter().find(|b| b["topic"] == "vibration");
-    let book = book.unwrap();
+    let counts = summary["topics"].as_array().unwrap().iter().find(|b| b["topic"] == "vibration");
+    let counts = counts.unwrap();
     // The fault begins after 3 s: what was longer ago than 2 s is not there.
-    assert!(book["recorded"].as_u64() < book["received"].as_u64(), "{book}");
+    assert!(counts["recorded"].as_u64() < counts["received"].as_u64(), "{counts}");
 
-    // A parameter that is wrong is reported with its place.
+    // A parameter that is wrong is reported with its location.
     std::fs::write(&file, text.replace("2s", "soon")).unwrap();
     let check = Command::new(env!("CARGO_BIN_EXE_tidewire")).arg("check").arg(&file).output();
     let check = check.unwrap();
@@ -170,7 +158,7 @@ fn an_interrupt_ends_cleanly() {
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
     let child = up(&launch_file(dir.path(), domain), &out, &["--for", "0"]);
-    wait_until("samples", || recorded(&out) > 0);
+    until("samples", || recorded(&out) > 0);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -194,7 +182,7 @@ fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
     std::fs::write(at("plant.yaml"), text).unwrap();
     let launcher = up(at("plant.yaml").to_str().unwrap(), &at("run"), &["--for", "0"]);
     let read = |name: &str| std::fs::read_to_string(at(name)).unwrap_or_default();
-    wait_until("the program", || read("pid").ends_with('\n'));
+    until("the program", || read("pid").ends_with('\n'));
     let mut pids: Vec<String> = pids_of(&at("run")).iter().map(i32::to_string).collect();
     assert_eq!(pids.len(), 1);
     pids.push(launcher.id().to_string());
@@ -203,7 +191,7 @@ fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
         assert!(
             Command::new("kill").args(["-TERM", read("pid").trim()]).status().unwrap().success()
         );
-        wait_until("its trap", || !read("signals").is_empty());
+        until("its trap", || !read("signals").is_empty());
     }
     assert!(Command::new("kill").arg("-TERM").args(pids).status().unwrap().success());
     let output = launcher.wait_with_output().unwrap();
@@ -250,7 +238,7 @@ fn a_program_of_the_users_gets_its_cpu_and_priority() {
     let out = dir.path().join("run");
     let child = up(&file.display().to_string(), &out, &["--for", "0"]);
     let read = || std::fs::read_to_string(&printed).unwrap_or_default();
-    wait_until("the program speaks", || read().lines().count() == 2);
+    until("the program speaks", || read().lines().count() == 2);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     child.wait_with_output().unwrap();
     assert_eq!(read(), "7\nCpus_allowed_list:\t0\n");
@@ -289,7 +277,7 @@ fn programs_keep_their_own_dds_unless_the_user_names_one() {
         let mut run =
             command.args(["--for", "0"]).args(options).env_remove("TIDEWIRE_DDS").spawn().unwrap();
         let read = || std::fs::read_to_string(&seen).unwrap_or_default();
-        wait_until("the program runs", || read().ends_with('\n'));
+        until("the program runs", || read().ends_with('\n'));
         let pid = rustix::process::Pid::from_child(&run);
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
         run.wait().unwrap();

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::TIMEOUT;
+
 /// A child process whose standard output is read line by line; killed when dropped.
 pub struct Child {
     child: std::process::Child,
@@ -62,6 +64,15 @@ impl Child {
         }
     }
 
+    /// The next line, as JSON.
+    ///
+    /// # Panics
+    /// As [`Child::line`], or it is not JSON.
+    pub fn json_line(&self) -> Value {
+        let line = self.line(TIMEOUT);
+        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"))
+    }
+
     /// The next JSON line with this `event`.
     ///
     /// # Panics
@@ -98,7 +109,7 @@ impl Child {
     ///
     /// # Panics
     /// Its standard input is closed.
-    pub fn say(&self, line: &str) {
+    pub fn send_line(&self, line: &str) {
         let mut input = self.child.stdin.as_ref().expect("standard input is open");
         writeln!(input, "{line}").unwrap_or_else(|error| panic!("{}: {line}: {error}", self.name));
     }
@@ -119,6 +130,29 @@ impl Child {
                 waitid(WaitId::Pid(pid), Options::STOPPED | Options::EXITED | Options::NOWAIT).ok();
             }
         }
+    }
+
+    /// Sends a signal and waits for the process to exit.
+    ///
+    /// # Panics
+    /// It fails, or hangs.
+    #[track_caller]
+    pub fn stop(&mut self, signal: i32) {
+        self.signal(signal);
+        let status = self.wait(TIMEOUT);
+        assert!(status.success(), "{} ended with {status}", self.name);
+    }
+
+    /// As [`Child::stop`], and returns the unread output: the JSON summary that a node prints when it exits.
+    ///
+    /// # Panics
+    /// It fails, hangs, or prints no JSON.
+    #[track_caller]
+    pub fn finish(&mut self, signal: i32) -> Value {
+        self.signal(signal);
+        let output = self.rest(TIMEOUT).concat();
+        assert!(self.wait(TIMEOUT).success(), "{}: {output}", self.name);
+        serde_json::from_str(&output).unwrap_or_else(|error| panic!("{error}: {output}"))
     }
 
     /// Closes its standard input.

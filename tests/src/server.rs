@@ -3,20 +3,19 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::Value;
 use tidewire_bench::tsdb::Client;
 
 use crate::{Child, TIMEOUT, text, tidewire};
 
 /// A `tidewire serve` on a free port.
-pub struct Web {
+pub struct Server {
     /// The process, whose last output line is still unread.
-    pub server: Child,
+    pub process: Child,
     /// Where it listens, such as `127.0.0.1:41234`.
     pub http: String,
 }
 
-impl Web {
+impl Server {
     /// Serves a folder.
     ///
     /// # Panics
@@ -47,10 +46,10 @@ impl Web {
     /// # Panics
     /// It does not start.
     pub fn start(command: &mut Command) -> Self {
-        let server = Child::spawn(command);
-        let first: Value = serde_json::from_str(&server.line(TIMEOUT)).expect("JSON comes first");
-        let http = first["http"].as_str().expect("it says where it listens").to_owned();
-        Self { server, http }
+        let process = Child::spawn(command);
+        let first = process.json_line();
+        let http = first["http"].as_str().expect("it prints its address").to_owned();
+        Self { process, http }
     }
 
     /// A client for the server at an address.
@@ -77,17 +76,17 @@ impl Web {
         );
         // The server may reject the request before it has read all of it.
         let _ = stream.write_all(&[head.as_bytes(), body].concat());
-        let (mut answer, mut part) = (Vec::new(), vec![0; 64 << 10]);
+        let (mut response, mut part) = (Vec::new(), vec![0; 64 << 10]);
         while let Ok(length @ 1..) = stream.read(&mut part) {
-            answer.extend(&part[..length]);
-            if answer.len() == length
-                && String::from_utf8_lossy(&answer).contains("text/event-stream\r\n")
+            response.extend(&part[..length]);
+            if response.len() == length
+                && String::from_utf8_lossy(&response).contains("text/event-stream\r\n")
             {
                 break;
             }
         }
-        let answer = String::from_utf8_lossy(&answer);
-        let (head, body) = answer
+        let response = String::from_utf8_lossy(&response);
+        let (head, body) = response
             .split_once("\r\n\r\n")
             .unwrap_or_else(|| panic!("no response to {request:.200}"));
         (head[9..12].parse().expect("a status"), body.to_owned())
@@ -100,6 +99,31 @@ impl Web {
     pub fn sql(&self, query: &str) -> String {
         let (_, csv) = self.call("POST /api/v1/sql?format=csv", &[], query);
         csv.split_once('\n').map_or(&*csv, |(_, rows)| rows).trim().to_owned()
+    }
+
+    /// The status and body of the response to an SQL query in CSV, over `GET`.
+    pub fn get_csv(http: &str, sql: &str) -> std::io::Result<(u16, String)> {
+        let (status, body) =
+            Self::client(http).get("/api/v1/sql", &[("q", sql), ("format", "csv")])?;
+        Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    }
+
+    /// Writes line protocol.
+    ///
+    /// # Panics
+    /// The server does not accept it.
+    #[track_caller]
+    pub fn write_lines(&self, lines: impl AsRef<[u8]>) {
+        let (status, body) = self.call("POST /write", &[], lines);
+        assert_eq!(status, 204, "{body}");
+    }
+
+    /// Shuts the server down with SIGTERM.
+    ///
+    /// # Panics
+    /// It fails, or hangs.
+    pub fn stop(mut self) {
+        self.process.stop(libc::SIGTERM);
     }
 
     /// Writes line protocol, and returns whether it was accepted.

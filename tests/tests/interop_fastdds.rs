@@ -1,8 +1,10 @@
-//! Beside Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our tools, ROS 2 over it.
+//! Interoperability with Fast DDS (2.9 in Debian 12): its samples and ours, its topics in our tools, ROS 2 over it.
 //! Fast DDS 2.9 knows XCDR1 alone, and no mutable types.
 
 use tidewire_tests::interop::Vendor::FastDds;
 use tidewire_tests::interop::{self, Load};
+
+tidewire_tests::common_interop_tests!(FastDds);
 
 #[test]
 fn keyed_samples_go_both_ways() {
@@ -17,27 +19,12 @@ fn samples_without_key_go_both_ways() {
 #[test]
 fn large_samples_go_both_ways() {
     // Fragments it loses are repaired 2 KB at a time by RustDDS, so from us just one.
-    interop::to_and_fro(FastDds, "Frame", Load::large(4, 4 << 20), Load::large(1, 4 << 20));
+    interop::both_ways_with(FastDds, "Frame", Load::large(4, 4 << 20), Load::large(1, 4 << 20));
 }
 
 #[test]
 fn large_keyed_samples_go_both_ways() {
-    interop::to_and_fro(FastDds, "View", Load::large(6, 4 << 20), Load::large(1, 4 << 20));
-}
-
-#[test]
-fn samples_around_the_size_of_a_datagram_go_both_ways() {
-    interop::both_ways(FastDds, "View", Load::large(20, 65_000));
-}
-
-#[test]
-fn late_joiners_get_history_of_a_topic_without_key() {
-    interop::late_joiners_get_history(FastDds, "Tick");
-}
-
-#[test]
-fn late_joiners_get_history_of_each_instance() {
-    interop::late_joiners_get_history(FastDds, "Valve");
+    interop::both_ways_with(FastDds, "View", Load::large(6, 4 << 20), Load::large(1, 4 << 20));
 }
 
 #[test]
@@ -58,22 +45,6 @@ fn types_may_have_grown_on_our_side() {
 }
 
 #[test]
-fn the_tools_serve_their_topics() {
-    interop::the_tools_serve_their_topics(FastDds, "Fast DDS");
-}
-
-#[test]
-fn unknown_types_are_recorded_and_replayed() {
-    interop::unknown_types_are_recorded_and_replayed(FastDds, "Valve");
-    interop::unknown_types_are_recorded_and_replayed(FastDds, "Tick");
-}
-
-#[test]
-fn a_ros_talker_is_understood() {
-    interop::a_ros_talker_is_understood(FastDds);
-}
-
-#[test]
-fn we_talk_to_a_ros_listener() {
-    interop::we_talk_to_a_ros_listener(FastDds);
+fn the_tools_list_and_echo_their_topics() {
+    interop::the_tools_list_and_echo_their_topics(FastDds, "Fast DDS");
 }

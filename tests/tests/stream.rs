@@ -1,26 +1,25 @@
-//! `tidewire stream`: what it tells as time goes on are the rows that the same SQL gives afterwards.
+//! Continuous queries (`tidewire stream`) emit the rows that the same SQL returns from the recording afterwards.
 
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use rand::{SeedableRng, rngs::StdRng};
-use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
-use tidewire_tests::{Child, TIMEOUT, say, text, tidewire, until};
+use tidewire_tests::{Child, TIMEOUT, cli, participant, query, text, tidewire, until};
 use tidewire_types::sensor::Temperature;
 
 const SECOND: i64 = 1_000_000_000;
 const START: i64 = 1_772_377_200 * SECOND;
 
-/// A window that a row can be in twice, and one that it is in once.
+/// A tumbling window, and a hopping window that has each row twice.
 const SQL: [&str; 2] = [
     "SELECT date_bin(INTERVAL '2 seconds', time) AS time, point, round(avg(celsius), 6) AS mean, count(*) AS n FROM temperature GROUP BY 1, 2",
     "SELECT s AS time, point, max(celsius) AS most FROM (SELECT *, unnest(hop(time, INTERVAL '5 seconds', INTERVAL '10 seconds')) AS s FROM temperature) GROUP BY s, point",
 ];
 
 #[test]
-fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
+fn results_match_the_recording_despite_disorder_late_rows_and_kills() {
     let (dir, domain) = (tempfile::tempdir().unwrap(), free_domain());
     let (run, domain_text) = (dir.path().join("run"), domain.to_string());
     let start =
@@ -32,7 +31,7 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
     };
     let mut streams = [stream(0), stream(1)];
 
-    let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
+    let bus = participant(domain, "writer");
     let writer = bus.writer::<Temperature>("temperature", &Qos::reliable()).unwrap();
     until("the recorder reads", || writer.matched_readers() > 0);
     let mut rng = StdRng::seed_from_u64(5);
@@ -68,34 +67,28 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
         writer.write_at(&sample, START + at * SECOND / 10).unwrap();
     }
 
-    let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).succeeds().json();
+    let select = |sql: &str| query(&run, sql);
     let tables = [("tumbling", "time, point, mean, n"), ("hopping", "time, point, most")];
     for (sql, (table, columns)) in SQL.into_iter().zip(tables) {
         until("the rows are the same", || {
-            let told = say(&[
-                "query",
-                "-d",
-                text(&run),
-                "--json",
-                &format!("SELECT {columns} FROM {table} ORDER BY time, point"),
-            ]);
-            told.code == Some(0) && told.json() == ask(&format!("{sql} ORDER BY 1, 2"))
+            let emitted = format!("SELECT {columns} FROM {table} ORDER BY time, point");
+            let output = cli(&["query", "-d", text(&run), "--json", &emitted]);
+            output.code == Some(0) && output.json() == select(&format!("{sql} ORDER BY 1, 2"))
         });
-        assert!(ask(&format!("SELECT * FROM {table}")).as_array().unwrap().len() > 40);
+        assert!(select(&format!("SELECT * FROM {table}")).as_array().unwrap().len() > 40);
     }
     for node in streams.iter_mut().chain([&mut recorder]) {
-        node.signal(libc::SIGINT);
-        assert!(node.wait(TIMEOUT).success());
+        node.stop(libc::SIGINT);
     }
 }
 
 #[test]
-fn a_late_row_before_the_first_one_is_told() {
+fn a_late_row_before_the_first_one_is_emitted() {
     let dir = tempfile::tempdir().unwrap();
-    let web = tidewire_tests::Web::serve(dir.path());
+    let server = tidewire_tests::Server::serve(dir.path());
     let write = |second: i64| {
         let line = format!("level v={second} {}", START + second * SECOND);
-        assert_eq!(web.call("POST /write", &[], line).0, 204);
+        server.write_lines(line);
     };
     write(50);
     write(60);
@@ -109,23 +102,23 @@ fn a_late_row_before_the_first_one_is_told() {
 }
 
 #[test]
-fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
+fn a_topic_is_queried_without_a_recording_and_errors_are_reported() {
     let domain = free_domain();
     let sql = "SELECT time, point, celsius FROM temperature WHERE celsius > 40";
     let domain_text = domain.to_string();
     let stream = Child::spawn(&mut tidewire(&["stream", sql, "--domain", &domain_text, "--json"]));
-    let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
+    let bus = participant(domain, "writer");
     let writer = bus.writer::<Temperature>("temperature", &Qos::reliable()).unwrap();
     until("it reads", || writer.matched_readers() > 0);
     for (at, celsius) in [(0, 20.0), (1, 50.0), (2, 30.0)] {
         writer.write_at(&Temperature { point: "a".into(), celsius }, START + at * SECOND).unwrap();
     }
-    let row: serde_json::Value = serde_json::from_str(&stream.line(TIMEOUT)).unwrap();
+    let row = stream.json_line();
     let expected = serde_json::json!({ "time_ns": START + SECOND, "again": false, "row": { "point": "a", "celsius": 50.0 } });
     assert_eq!(row, expected);
 
     let dir = tempfile::tempdir().unwrap();
     tidewire_tests::Recording::open(dir.path()).close().unwrap();
-    say(&["stream", "SELEC 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["SELEC"]);
-    say(&["stream", "SELECT 1", "-d", text(dir.path())]).fails(1).stderr_contains(&["date_bin"]);
+    cli(&["stream", "SELEC 1", "-d", text(dir.path())]).fails_with(1, &["SELEC"]);
+    cli(&["stream", "SELECT 1", "-d", text(dir.path())]).fails_with(1, &["date_bin"]);
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_bridge::wire::{Header, HeaderError, VERSION, key_of};
 use tidewire_bridge::{BridgeOptions, BridgeStats, run};
@@ -11,16 +11,9 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, RawTopic};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
+use tidewire_skip::until;
 use zenoh::Wait;
 use zenoh::qos::CongestionControl;
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "gave up waiting until {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
 
 /// Another site, without a bridge.
 fn site(endpoint: &str) -> zenoh::Session {
@@ -111,7 +104,7 @@ fn a_bridge_ends_while_another_site_keeps_sending() {
 
 /// They subscribe to all topics and know only version 1 of headers. They warn their user of other versions.
 #[test]
-fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
+fn a_bridge_of_an_older_release_is_notified_that_it_is_too_old() {
     let domain = free_domain();
     let bridge = Bridge::start(domain);
     let older = site(&bridge.endpoint);
@@ -121,7 +114,7 @@ fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
     let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
     let writer = bus.raw_writer(&RawTopic::new("a//topic", "T", false), &Qos::reliable()).unwrap();
     let mut notice = None;
-    until("it is told", || {
+    until("it is notified", || {
         writer.write(&[0, 1, 0, 0, 1, 2, 3, 4], 1, None).unwrap();
         notice = samples.try_recv().unwrap();
         notice.is_some()

@@ -1,4 +1,4 @@
-//! Who is there, what does not fit, what survives.
+//! Discovery, incompatible endpoints, and robustness against malformed datagrams.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -14,8 +14,8 @@ fn topics_list_names_types_keys_and_endpoints() {
     let (a, b) = pair(BOTH);
     let _writer = a.writer::<Temperature>("plant/temperature", &Qos::event()).unwrap();
     let _reader = b.raw_reader(&raw("other", false), &Qos::reliable()).unwrap();
-    wait("both topics at a", || a.topics().len() == 2);
-    wait("both topics at b", || b.topics().len() == 2);
+    until("both topics at a", || a.topics().len() == 2);
+    until("both topics at b", || b.topics().len() == 2);
     let topics = b.topics();
     let temperature = topics.iter().find(|t| t.name == "plant/temperature").unwrap();
     assert_eq!(temperature.type_name, "tidewire::sensor::Temperature");
@@ -45,9 +45,9 @@ fn participants_are_listed_once_on_any_transport() {
     let _other = both.raw_writer(&topic, &qos).unwrap();
     let known =
         |prefix| watcher.participants().iter().any(|p| p.prefix == prefix && p.vendor.is_some());
-    wait("discovery", || known(both.guid_prefix()));
+    until("discovery", || known(both.guid_prefix()));
     let found = || watcher.topics().into_iter().find(|t| t.name == "shared");
-    wait("all of them", || {
+    until("all of them", || {
         found().is_some_and(|topic| (topic.writers.len(), topic.readers.len()) == (2, 1))
     });
     settle();
@@ -120,7 +120,7 @@ fn wrong_use_gets_a_clear_error() {
 }
 
 #[test]
-fn without_a_place_for_shared_memory_dds_carries_everything() {
+fn without_a_shared_memory_directory_dds_carries_everything() {
     let domain = testing::free_domain();
     let options = tidewire_shm::ShmOptions {
         root: Some("/proc/no/shared/memory/here".into()),
@@ -130,9 +130,7 @@ fn without_a_place_for_shared_memory_dds_carries_everything() {
     assert_eq!(a.transports(), DDS);
     let b = Participant::builder().domain(domain).name("b").build().unwrap();
     let topic = raw("anyway", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[3]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 3);
 }
@@ -151,9 +149,7 @@ fn loopback_only_still_finds_its_neighbours() {
     };
     let (a, b) = (make("a"), make("b"));
     let topic = raw("lo", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[4]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 4);
 }
@@ -174,9 +170,7 @@ impl Random {
 fn malformed_datagrams_do_not_stop_the_traffic() {
     let (a, b) = pair(DDS);
     let topic = raw("tough", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
 
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let base = 7400 + 250 * a.domain();
@@ -225,7 +219,7 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
         writer.write(&payload(&[i % 3, i]), 0, None).unwrap();
     }
     let mut seen = std::collections::BTreeSet::new();
-    wait("500 samples through the noise", || {
+    until("500 samples through the noise", || {
         while let Some(sample) = reader.take().unwrap() {
             if sample.info.writer == writer.guid() && sample.payload.len() == 12 {
                 seen.insert(word(&sample, 1));
@@ -237,9 +231,7 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
     b.check().unwrap();
     // New endpoints still find each other.
     let topic = raw("after", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     writer.write(&payload(&[8]), 0, None).unwrap();
     assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 8);
 }
@@ -256,7 +248,7 @@ fn deaths_are_announced_on_the_loopback_interface_too() {
     let (topic, qos) = (raw("told", false), Qos::reliable());
     let writer = writing.raw_writer(&topic, &qos).unwrap();
     let _reader = reading.raw_reader(&topic, &qos).unwrap();
-    wait("they match", || writer.matched_readers() == 1);
+    until("they match", || writer.matched_readers() == 1);
     watching.declare_dead(&reading.guid_prefix());
-    wait("its reader counts no more", || writer.matched_readers() == 0);
+    until("its reader counts no more", || writer.matched_readers() == 0);
 }

@@ -13,16 +13,14 @@ fn burst(transports: Transports) {
     const COUNT: u32 = 20_000;
     let (a, b) = pair(transports);
     let topic = raw("burst", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     // RustDDS acknowledges more than it caches if the taking thread gets no CPU. The type is
     // unknown, so it must see some samples first to size its cache.
     let taken = Arc::new(AtomicU32::new(0));
     let seen = taken.clone();
     let feeder = std::thread::spawn(move || {
         for i in 0..COUNT {
-            wait("room", || {
+            until("the reader to catch up", || {
                 let taken = seen.load(Ordering::Relaxed);
                 i - taken < if taken < 300 { 500 } else { 4_000 }
             });
@@ -33,7 +31,7 @@ fn burst(transports: Transports) {
         writer
     });
     let mut got = Vec::with_capacity(COUNT as usize);
-    wait("the whole burst", || {
+    until("the whole burst", || {
         reader.take_into(&mut got, usize::MAX);
         taken.store(got.len() as u32, Ordering::Relaxed);
         got.len() >= COUNT as usize
@@ -59,14 +57,12 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
     // RustDDS alone would keep 64.
     let (a, b) = pair(DDS);
     let topic = raw("sleep", true);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     // These let it size its cache.
     let put = |i| writer.write(&payload(&[i % 7, i]), 0, None).unwrap();
     let mut got = Vec::new();
     let mut take = |count| {
-        wait("all", || {
+        until("all", || {
             reader.take_into(&mut got, usize::MAX);
             got.len() >= count
         });
@@ -93,7 +89,7 @@ fn keep_last_over_dds_keeps_the_newest_of_what_was_not_taken() {
     assert!(writer.wait_for_acknowledgments(TIMEOUT));
     settle();
     let mut got = Vec::new();
-    wait("the newest", || {
+    until("the newest", || {
         reader.take_into(&mut got, 100);
         got.last().is_some_and(|sample| word(sample, 0) == 9)
     });
@@ -105,9 +101,7 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
     for transports in [DDS, SHM, BOTH] {
         let (a, b) = pair(transports);
         let topic = raw("wake", false);
-        let reader = b.raw_reader(&topic, &everything()).unwrap();
-        let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        let (reader, writer) = connect(&a, &b, &topic);
         let feeder = std::thread::spawn(move || {
             for i in 0..50 {
                 std::thread::sleep(Duration::from_millis(u64::from(i % 3)));
@@ -132,9 +126,7 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
 fn async_readers_are_woken() {
     let (a, b) = pair(BOTH);
     let topic = raw("async", false);
-    let reader = b.raw_reader(&topic, &everything()).unwrap();
-    let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let (reader, writer) = connect(&a, &b, &topic);
     let feeder = std::thread::spawn(move || {
         for i in 0..20 {
             std::thread::sleep(Duration::from_millis(1));
@@ -175,7 +167,7 @@ fn a_time_based_filter_thins_a_stream() {
             writer.write(&payload(&[tenth]), 1 + i64::from(tenth) * 100_000_000, None).unwrap();
         }
         let mut got = Vec::new();
-        wait("all of them", || {
+        until("all of them", || {
             reader.take_into(&mut got, 100);
             got.len() >= expected.len()
         });
@@ -239,9 +231,9 @@ fn an_undelivered_sample_can_be_retried_without_a_gap() {
     let large = payload(&[7; 1 << 20]);
     let (mut written, mut refused, mut got) = (0, 0, 0);
     // Samples that are held take the writer's memory.
-    let take = |most| {
+    let take = |max| {
         let mut some = Vec::new();
-        reader.take_into(&mut some, most);
+        reader.take_into(&mut some, max);
         some.len()
     };
     while written < 100 {
@@ -257,7 +249,7 @@ fn an_undelivered_sample_can_be_retried_without_a_gap() {
             }
         }
     }
-    wait("all", || {
+    until("all", || {
         got += take(usize::MAX);
         got >= 100
     });

@@ -1,8 +1,8 @@
-//! Writers in a process that is stopped, goes on, and is killed. This test runs its own binary again
+//! Writers in a process that is stopped, resumed and killed. This test runs its own binary again
 //! as that process.
 
 use std::io::{BufRead, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 
 use crate::common::*;
 use tidewire_bus::{Change, Participant, Reader, Transports};
@@ -13,7 +13,7 @@ use tidewire_types::sensor::Temperature;
 
 const TOPIC: &str = "plant/temperature";
 
-/// Cyclone DDS says after four fifths of it that a writer is alive, which a loaded machine may delay.
+/// Cyclone DDS asserts a writer's liveliness after four fifths of it, which a loaded machine may delay.
 const LEASE: std::time::Duration = std::time::Duration::from_millis(2_500);
 
 fn lively() -> Qos {
@@ -41,48 +41,40 @@ fn as_the_other_process() {
     // A loaded machine may make it lose some before.
     let before = writer.liveliness_lost().total;
     println!("written");
-    wait("its liveliness to be lost", || writer.liveliness_lost().total > before);
+    until("its liveliness to be lost", || writer.liveliness_lost().total > before);
     writer.write(&temperature(3.0)).unwrap();
     println!("lost");
     std::thread::sleep(2 * TIMEOUT);
 }
 
 struct Other {
-    process: Child,
-    says: Lines<BufReader<ChildStdout>>,
+    process: KillOnDrop,
+    lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Other {
     fn start(domain: u16, transports: &str) -> Self {
-        let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["liveliness::as_the_other_process", "--exact", "--nocapture"])
-            .env("TIDEWIRE_TEST_LIVELINESS", transports)
-            .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
-            .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let says = BufReader::new(process.stdout.take().unwrap()).lines();
-        Self { process, says }
+        let mut process = KillOnDrop::spawn(
+            test_command("liveliness::as_the_other_process")
+                .env("TIDEWIRE_TEST_LIVELINESS", transports)
+                .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
+                .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")
+                .stdout(Stdio::piped()),
+        );
+        let lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
+        Self { process, lines }
     }
 
-    fn waits_until_it_says(&mut self, word: &str) {
+    fn await_line(&mut self, word: &str) {
         assert!(
-            self.says.by_ref().any(|line| line.unwrap().contains(word)),
-            "it never said {word}"
+            self.lines.by_ref().any(|line| line.unwrap().contains(word)),
+            "it never printed {word}"
         );
     }
 
     fn signal(&self, signal: &str) {
-        let pid = self.process.id().to_string();
+        let pid = self.process.0.id().to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
-    }
-}
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -103,20 +95,20 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let reader = bus.reader::<Temperature>(TOPIC, &lively()).unwrap();
     let mut other = Other::start(domain, name);
-    other.waits_until_it_says("written");
+    other.await_line("written");
     let counts = || {
         let status = reader.liveliness_changed();
         (status.alive_count, status.not_alive_count)
     };
     let mut all = Vec::new();
     let mut next = |what: &str, expected| {
-        wait(what, || {
+        until(what, || {
             all.extend(next_change(&reader));
             all.last() == Some(&expected)
         });
     };
     next("the first sample", Ok(1.0));
-    wait("it to be alive", || counts() == (1, 0));
+    until("it to be alive", || counts() == (1, 0));
 
     other.signal("-STOP");
     // The status is never read, so the reader must detect this itself.
@@ -128,17 +120,17 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     weak.write(&temperature(2.0)).unwrap();
     next("the weaker writer", Ok(2.0));
 
-    // On Cyclone DDS it may have said a while before it was stopped that it is alive, and has not been
+    // On Cyclone DDS it may have asserted its liveliness a while before it was stopped, and has not been
     // stopped for its lease yet.
     std::thread::sleep(LEASE + LEASE / 5);
     other.signal("-CONT");
-    other.waits_until_it_says("lost");
+    other.await_line("lost");
     next("the stronger writer", Ok(3.0));
-    wait("both to be alive", || counts() == (2, 0));
+    until("both to be alive", || counts() == (2, 0));
 
     let changes = reader.liveliness_changed().changes;
     other.signal("-KILL");
-    wait("the other to be gone", || counts() == (1, 0) || counts() == (1, 1));
+    until("the other to be gone", || counts() == (1, 0) || counts() == (1, 1));
     assert!(reader.liveliness_changed().changes > changes);
     drop(weak);
     next("the end of the instance", Err(InstanceState::Unregistered));

@@ -31,7 +31,7 @@ fn profile_of(folder: &std::path::Path) -> Profile {
 }
 
 #[test]
-fn rustdds_refuses_and_says_who_has_it() {
+fn rustdds_refuses_security_and_names_the_backend_that_has_it() {
     let keys = Keys::new(&["us"]);
     let builder = || {
         let builder = Participant::builder().domain(testing::free_domain());
@@ -48,7 +48,7 @@ fn rustdds_refuses_and_says_who_has_it() {
 }
 
 #[test]
-fn shared_memory_is_refused_beside_it() {
+fn shared_memory_is_refused_with_security() {
     let keys = Keys::new(&["us"]);
     for transports in [BOTH, SHM] {
         let builder = Participant::builder().domain(testing::free_domain()).transports(transports);
@@ -107,11 +107,11 @@ mod cyclone {
             writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
         }
         assert_eq!(writer.dds_data_written(), u64::from(COUNT));
-        wait("the reader to go", || writer.matched_readers() == 0);
+        until("the reader to go", || writer.matched_readers() == 0);
     }
 
     #[test]
-    fn a_profile_switches_it_on() {
+    fn a_profile_enables_security() {
         let keys = Keys::new(&["us", "them"]);
         let domain = testing::free_domain();
         let us = secured(domain, &keys.folder("us"), "plant/us");
@@ -130,14 +130,11 @@ mod cyclone {
             writer.wait_for_readers(2, TIMEOUT).unwrap();
             writer.write(&Temperature { point: point.clone(), celsius: -1.0 }).unwrap();
         }
-        let _other = Other(
-            Command::new(std::env::current_exe().unwrap())
-                .args(["security::cyclone::as_the_other_process", "--exact", "--nocapture"])
+        let _other = KillOnDrop::spawn(
+            test_command("security::cyclone::as_the_other_process")
                 .env(KEYS, keys.folder("them"))
                 .env(DOMAIN, domain.to_string())
-                .stdout(Stdio::null())
-                .spawn()
-                .unwrap(),
+                .stdout(Stdio::null()),
         );
         for i in 0..COUNT {
             let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other");

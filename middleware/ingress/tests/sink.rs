@@ -5,19 +5,12 @@ use std::net::{Shutdown, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidewire_ingress::{IngressOptions, IngressStats, LineSink, Outputs, Reason, Reject, run};
+use tidewire_skip::until;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-fn until(what: &str, done: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "waiting until {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
 
 /// An ingress on no bus, for as long as `work` takes.
 fn with(options: &IngressOptions, sink: LineSink<'_>, work: impl FnOnce(&IngressStats)) {
@@ -37,13 +30,13 @@ fn with(options: &IngressOptions, sink: LineSink<'_>, work: impl FnOnce(&Ingress
 fn finish(mut client: UnixStream) -> String {
     client.shutdown(Shutdown::Write).unwrap();
     client.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let mut said = String::new();
-    client.read_to_string(&mut said).unwrap();
-    said
+    let mut replies = String::new();
+    client.read_to_string(&mut replies).unwrap();
+    replies
 }
 
 #[test]
-fn lines_that_are_right_go_on_as_they_came() {
+fn valid_lines_are_forwarded_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let options = IngressOptions {
@@ -63,8 +56,8 @@ fn lines_that_are_right_go_on_as_they_came() {
         client
             .write_all(b"# none\ncpu,b=2,a=1  x=1 7\ncpu x=\n\nlog t=\"two\nlines\"\r\n")
             .unwrap();
-        let said = finish(client);
-        assert!(said.starts_with("error: line 3: column 7:"), "{said}");
+        let replies = finish(client);
+        assert!(replies.starts_with("error: line 3: column 7:"), "{replies}");
         assert_eq!(stats.topics(), []);
 
         let mut client = UnixStream::connect(at("frames")).unwrap();
@@ -86,7 +79,7 @@ fn lines_that_are_right_go_on_as_they_came() {
 }
 
 #[test]
-fn a_full_sink_holds_back_clients_and_costs_datagrams() {
+fn a_full_sink_applies_backpressure_and_drops_datagrams() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lines");
     let options = IngressOptions {

@@ -19,8 +19,8 @@ fn program(dir: &Path) -> Option<Command> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let run = |command: &mut Command| {
         let output = command.current_dir(dir).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{command:?}: {said}");
+        let replies = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{command:?}: {replies}");
     };
     run(Command::new("idlc").arg(root.join("idl/types/line.idl")));
     let source = root.join("tests/interop/native/rows.c");
@@ -38,11 +38,9 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
         program.args([&domain.to_string(), "cpu", "2"]).stdout(Stdio::piped()).spawn().unwrap();
     let transports = Transports { dds: true, shm: false };
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
-    let start = std::time::Instant::now();
-    while !bus.topics().iter().any(|topic| topic.name == "cpu") {
-        assert!(start.elapsed() < common::TIMEOUT, "it never came");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+    tidewire_skip::until("the topic appears", || {
+        bus.topics().iter().any(|topic| topic.name == "cpu")
+    });
     let options = IngressOptions { point: "plant".into(), ..IngressOptions::default() };
     let site = Site::on(bus, &["line+unix://DIR/in"], options);
     let mut client = site.client("in");
@@ -56,7 +54,7 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
             .as_bytes(),
     );
     assert_eq!(client.finish(), b"");
-    let said = BufReader::new(program.stdout.take().unwrap()).lines();
-    assert_eq!(said.map(Result::unwrap).collect::<Vec<_>>(), lines);
+    let replies = BufReader::new(program.stdout.take().unwrap()).lines();
+    assert_eq!(replies.map(Result::unwrap).collect::<Vec<_>>(), lines);
     assert!(program.wait().unwrap().success());
 }

@@ -1,11 +1,17 @@
-//! Test support for all crates: skipping a test that cannot run on this machine, and free ports for servers.
+//! Test support for all crates: skipping a test that cannot run on this machine, free ports, polling and child processes.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/skip/allowed.txt` lists it.
 
 mod port;
+mod process;
+mod wait;
+
+use std::path::PathBuf;
 
 pub use port::free_port;
+pub use process::{KillOnDrop, kill_after, test_command};
+pub use wait::{poll, until, until_within};
 
 const ALLOWED: &str = include_str!("../allowed.txt");
 
@@ -33,6 +39,25 @@ pub fn skipped(reason: &str) {
     eprintln!("skipped: {reason}");
 }
 
+/// Skips the test for lack of a program, if this system does not offer its package.
+///
+/// # Panics
+/// The package is offered, and so should have been installed.
+#[track_caller]
+pub fn skip_without_package(package: &str) {
+    let shown = std::process::Command::new("apt-cache").args(["show", "--quiet", package]).output();
+    let is_offered = shown.is_ok_and(|output| output.status.success());
+    assert!(!is_offered, "{package} is not installed; run deploy/setup.sh test (make test does)");
+    skip!("this system has no package {package}");
+}
+
+/// The Python environment in which `deploy/setup.sh test` installs what tests need.
+pub fn venv() -> PathBuf {
+    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
+    std::env::var_os("TIDEWIRE_VENV")
+        .map_or_else(|| home().join(".cache/tidewire/venv"), PathBuf::from)
+}
+
 fn is_listed(list: &str, test: &str) -> bool {
     let mut entries = list.lines().filter_map(|line| line.trim().split_once(' '));
     entries.any(|(name, _reason)| name == test)
@@ -40,8 +65,6 @@ fn is_listed(list: &str, test: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
     #[test]
@@ -58,9 +81,8 @@ mod tests {
             return skip!("no {} here", "camera");
         }
         for (ci, passes) in [("", true), ("true", false)] {
-            let mut again = Command::new(std::env::current_exe().unwrap());
-            again.args(["--exact", TEST, "--nocapture"]).env("TIDEWIRE_TEST_SKIPS", "1");
-            let output = again.env("CI", ci).output().unwrap();
+            let mut again = test_command(TEST);
+            let output = again.env("TIDEWIRE_TEST_SKIPS", "1").env("CI", ci).output().unwrap();
             assert_eq!(output.status.success(), passes, "CI={ci}");
             assert!(String::from_utf8_lossy(&output.stderr).contains("no camera here"));
         }

@@ -1,4 +1,4 @@
-//! What we announce is read by a peer that has never heard of it, or has the same type.
+//! What we announce is read by a peer that does not know it, or has the same type.
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
@@ -23,16 +23,16 @@ struct Ours {
 impl Ours {
     fn new(domain: u16, topic: &str, word: &str) -> Self {
         let count = COUNT.to_string();
-        let told = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
+        let peer = Child::spawn(Peer::python("peer.py").args(["values", "-", "-", word, &count]));
         let ty = twin(word);
         let objects = TypeObjects::of(&ty).ok();
-        let theirs = told.event("type", TIMEOUT);
+        let theirs = peer.event("type", TIMEOUT);
         let same = objects.is_some_and(|objects| {
             let hash = |relation| objects.hash(relation).to_string();
             theirs["minimal"] == hash(Relation::Minimal)
                 && theirs["complete"] == hash(Relation::Complete)
         });
-        let values = (0..COUNT).map(|_| told.event("value", TIMEOUT)["value"].take()).collect();
+        let values = (0..COUNT).map(|_| peer.event("value", TIMEOUT)["value"].take()).collect();
 
         let builder = Participant::builder().domain(domain).name("types").dds(Backend::Cyclone);
         let builder = builder.transports(Transports { dds: true, shm: false });
@@ -51,7 +51,7 @@ impl Ours {
         for (i, value) in self.values.iter().enumerate() {
             let value = tidewire_idl::Value::from_json(&self.ty, value).expect("it fits the type");
             let payload = tidewire_idl::encode(&self.ty, &value, encoding).expect("as above");
-            self.writer.write(&payload, i as i64 + 1, None).expect("there is room");
+            self.writer.write(&payload, i as i64 + 1, None).expect("the write does not time out");
         }
         let mut received: Vec<_> = (0..COUNT)
             .map(|_| reader.event("received", TIMEOUT))

@@ -2,11 +2,11 @@
 
 pub mod writing;
 
-use std::process::Child;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tidewire_bus::{Participant, RawTopic, Sample, Transports, testing};
+use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, Sample, Transports, testing};
 use tidewire_qos::Qos;
+pub use tidewire_skip::{KillOnDrop, test_command, until};
 
 /// Long enough for a loaded machine; nothing waits it out unless it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,24 +29,6 @@ pub fn join(domain: u16, name: &str, transports: Transports) -> Participant {
     Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
 }
 
-/// A child process that is killed when this is dropped.
-pub struct Other(pub Child);
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-pub fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
-
 /// Waits long enough for samples in flight to arrive, before asserting that no more do.
 pub fn settle() {
     std::thread::sleep(Duration::from_millis(300));
@@ -54,6 +36,14 @@ pub fn settle() {
 
 pub fn raw(name: &str, keyed: bool) -> RawTopic {
     RawTopic::new(name, "test::Raw", keyed)
+}
+
+/// A reader of `to`, and a writer of `from` that has matched it, both with the QoS of [`everything`].
+pub fn connect(from: &Participant, to: &Participant, topic: &RawTopic) -> (RawReader, RawWriter) {
+    let reader = to.raw_reader(topic, &everything()).unwrap();
+    let writer = from.raw_writer(topic, &everything()).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    (reader, writer)
 }
 
 /// An XCDR1 little-endian payload of four-byte words.

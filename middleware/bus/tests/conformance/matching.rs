@@ -38,7 +38,7 @@ pub fn destination_order(c: &Combination<'_>) -> Found {
     ordered(c, &weak, &Qos { destination_order: order, ..weak.clone() })
 }
 
-/// Both sides must say the same.
+/// Both sides must have the same kind.
 pub fn ownership(c: &Combination<'_>) -> Found {
     let exclusive = Qos { ownership: Ownership::Exclusive, ..everything() };
     if !c.typed && c.keyed {
@@ -92,7 +92,7 @@ pub fn type_name(c: &Combination<'_>) -> Found {
     let reader = c.reader("types", &everything()).unwrap();
     let witness = c.foreign_reader("types");
     let foreign = c.foreign_writer("types");
-    crate::common::wait("the other type's reader", || {
+    crate::common::until("the other type's reader", || {
         foreign.write(&[0, 1, 0, 0, 1, 0, 0, 0], now_ns(), None).unwrap();
         witness.take().unwrap().is_some()
     });

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsReader, DdsWriter};
 use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Security};
+use tidewire_skip::test_command;
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsSample, Sink};
 
-use crate::common::{key, large, wait};
+use crate::common::{key, large, until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const FOLDER: &str = "TIDEWIRE_TEST_KEYS";
@@ -32,8 +33,7 @@ impl Other {
     /// With the credentials in `folder`. The test binary has a test `as_the_other_side` that calls
     /// [`run`].
     pub fn start(domain: u16, folder: &Path) -> Self {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["security::as_the_other_side", "--exact", "--nocapture"])
+        let mut child = test_command("security::as_the_other_side")
             .env(FOLDER, folder)
             .env(DOMAIN, domain.to_string())
             .stdin(Stdio::piped())
@@ -90,7 +90,7 @@ impl Drop for Other {
     }
 }
 
-fn say(line: Value) {
+fn emit(line: Value) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "\n{line}");
     let _ = out.flush();
@@ -111,7 +111,7 @@ impl Sink for Printer {
         key(key_payload)
     }
     fn deliver(&self, sample: DdsSample) {
-        say(json!({
+        emit(json!({
             "event": "got", "sequence": sample.sequence, "length": sample.payload.len(),
             "sum": sum(&sample.payload), "state": format!("{:?}", sample.state),
         }));
@@ -136,24 +136,24 @@ pub fn run() {
     let reader: Arc<Mutex<Option<DdsReader>>> = Arc::default();
     *writer.lock() = Some(bus.writer(&spec("to_us")).unwrap());
     *reader.lock() = Some(bus.reader(&spec("to_them"), Arc::new(Printer)).unwrap());
-    say(json!({ "event": "started" }));
+    emit(json!({ "event": "started" }));
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let words: Vec<&str> = line.split(' ').collect();
         let (writer, reader) = (writer.lock(), reader.lock());
         let (Some(writer), Some(reader)) = (&*writer, &*reader) else { return };
         match words[..] {
             ["await"] => {
-                wait("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
-                say(json!({ "event": "matched" }));
+                until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
+                emit(json!({ "event": "matched" }));
             }
             ["write", size] => {
                 let sample = large(size.parse().unwrap());
                 let sequence = writer.write(sample.clone(), key(&sample), 1).unwrap();
-                say(json!({ "event": "written", "sequence": sequence, "sum": sum(&sample) }));
+                emit(json!({ "event": "written", "sequence": sequence, "sum": sum(&sample) }));
             }
             ["count"] => {
                 let known = bus.discovered();
-                say(json!({
+                emit(json!({
                     "event": "count", "readers": writer.matched().len(),
                     "writers": reader.matched().len(), "participants": known.participants.len(),
                 }));

@@ -2,22 +2,23 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 use tidewire_idl::Guid;
 use tidewire_qos::{Qos, Reliability};
 use tidewire_shm::{ShmDomain, ShmError, ShmOptions, ShmReader, ShmSample, ShmWriter};
+pub use tidewire_skip::until;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
 /// A root directory and a domain id of the test's own.
-pub struct Place {
+pub struct TestDomain {
     pub root: PathBuf,
     pub domain: u16,
     _dir: TempDir,
 }
 
-impl Place {
+impl TestDomain {
     pub fn new() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let dir = tempfile::Builder::new().prefix("shm-test").tempdir().unwrap();
@@ -57,7 +58,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for TestDomain {
     /// Cleans up after killed processes, as the next participant would.
     fn drop(&mut self) {
         let _ = ShmDomain::join(self.domain, [255; 12], "last", &self.options());
@@ -110,13 +111,4 @@ pub fn checked(sample: &ShmSample) -> u64 {
     let sequence = sample.meta().sequence;
     assert_eq!(&sample[..], payload(sequence, sample.len()));
     sequence
-}
-
-/// Waits for something that must come about; the limit only ends a broken test.
-pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(20), "waited in vain for: {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }

@@ -37,7 +37,7 @@ fn pumps() -> (tempfile::TempDir, Store) {
     (dir, store)
 }
 
-/// All rows at once, and those of many short stretches that overlap.
+/// All rows at once, and those of many short time ranges that overlap.
 fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let continuous = engine.continuous(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
     let text = |rows: Vec<TimedRow>| rows.into_iter().map(|row| format!("{row:?}"));
@@ -58,7 +58,7 @@ fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 }
 
 #[test]
-fn parts_are_the_whole() {
+fn incremental_results_equal_a_single_query() {
     let (dir, _store) = pumps();
     let engine = Engine::open(dir.path()).unwrap();
     for sql in [

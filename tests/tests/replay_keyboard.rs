@@ -1,4 +1,4 @@
-//! A replay in a terminal: its keys do what they say, and whatever ends it leaves the terminal in order.
+//! Keyboard control of a replay, and the terminal settings that it restores however it ends.
 
 use std::fs::read_to_string;
 use std::io::{Read, Write};
@@ -66,7 +66,7 @@ impl Terminal {
         self.keys.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Waits until the terminal shows what fits.
+    /// Waits until the terminal's output matches a regular expression.
     fn shows(&self, pattern: &str) {
         let pattern = regex::Regex::new(pattern).unwrap();
         let fits = || pattern.is_match(&self.shown.lock().unwrap());
@@ -99,7 +99,7 @@ fn pid(dir: &Path) -> Option<Pid> {
 }
 
 #[test]
-fn keys_steer_a_replay() {
+fn keys_control_a_replay() {
     let mut terminal = Terminal::new("--start-paused");
     terminal.shows(r"0\.0 of 99\.0 s +x1\.00 +paused +0 samples");
     terminal.press("s");
@@ -120,7 +120,7 @@ fn keys_steer_a_replay() {
 }
 
 #[test]
-fn a_replay_leaves_its_terminal_in_order() {
+fn a_replay_restores_its_terminal() {
     let terminal = Terminal::new("--start-paused");
     terminal.shows("paused");
     kill_process(pid(terminal.dir.path()).unwrap(), Signal::TERM).unwrap();
