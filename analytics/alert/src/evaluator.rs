@@ -210,7 +210,7 @@ mod tests {
             evaluator.evaluate_due(second * SECOND, &mut out);
         }
         assert!(out.is_empty(), "{out:?}");
-        assert!(evaluator.failures().next().unwrap().1.contains("no topic \"nothing\""));
+        assert!(evaluator.failures().next().unwrap().1.contains("no topic or table \"nothing\""));
         for second in [60, 70, 80] {
             evaluator.evaluate_due(second * SECOND, &mut out);
         }

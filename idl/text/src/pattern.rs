@@ -16,7 +16,7 @@ pub fn fnmatch(pattern: &str, name: &str) -> bool {
     matches(pattern, name, shell_element)
 }
 
-/// Matches a pattern whose only wildcard is `*`: the syntax of tokens, retention and rollups. These patterns are stored, so a
+/// Matches a pattern whose only wildcard is `*`: the syntax of token scopes. These patterns are stored, so a
 /// further wildcard would widen existing tokens.
 pub fn star_match(pattern: &str, name: &str) -> bool {
     matches(pattern, name, |pattern, c| pattern.next() == Some(c))

@@ -37,11 +37,11 @@ pub fn nearest<'a>(wrong: &str, candidates: impl IntoIterator<Item = &'a str>) -
 
 /// `` did you mean `x`? known: a, b, c ``
 pub fn remedy(wrong: &str, candidates: &[&str]) -> String {
-    told(nearest(wrong, candidates.iter().copied()), candidates)
+    format_remedy(nearest(wrong, candidates.iter().copied()), candidates)
 }
 
 /// As [`remedy`], where the nearest is known.
-pub fn told(near: Option<&str>, candidates: &[&str]) -> String {
+pub fn format_remedy(near: Option<&str>, candidates: &[&str]) -> String {
     let known = format!("known: {}", candidates.join(", "));
     match near {
         Some(near) => format!("did you mean `{near}`? {known}"),

@@ -21,6 +21,11 @@ pub fn seconds(text: &str) -> Result<f64, String> {
     duration(text).map(|duration| duration.as_secs_f64())
 }
 
+/// As [`seconds`], for options that also take any floating-point number and check its range later.
+pub fn float_seconds(text: &str) -> Result<f64, String> {
+    text.parse().or_else(|_| seconds(text))
+}
+
 /// Parses an RFC 3339 time into ns since the Unix epoch. A time without a zone, such as `2026-11-22`, is UTC; `30d` is 30 days ago.
 pub fn instant(text: &str) -> anyhow::Result<i64> {
     let utc = || {

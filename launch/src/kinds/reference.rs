@@ -50,7 +50,7 @@ fn type_name(ty: ParamType) -> String {
         ParamType::List(ParamType::Any) => "list".into(),
         ParamType::List(item) => format!("{}[]", type_name(*item)),
         ParamType::Map(_) => "map".into(),
-        ParamType::Any => String::new(),
+        ParamType::Any => "any".into(),
     }
 }
 

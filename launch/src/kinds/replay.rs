@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use parking_lot::Mutex;
+use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, ReplayOptions, Summary};
@@ -19,7 +20,7 @@ pub static KIND: Kind = Kind {
     command: Some("replay"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<ReplayOptions>(params).map(drop),
+    check: |params| options(params).map(drop),
     run,
     stop_phase: Phase::Source,
     resources: Profile::new(Class::Record, UrgentThread::Unknown),
@@ -40,16 +41,16 @@ params::declare! {
         pub with: Vec<PathBuf> => optional(List(&InputFile)),
         /// Playback speed factor; `inf`: as fast as readers take samples
         #[arg(short, long, default_value_t = 1.0)]
-        pub rate: f64 => optional(Float).help("Playback speed factor"),
+        pub rate: f64 => optional(Text),
         /// Start over at the end
         #[arg(short, long)]
         pub r#loop: bool => optional(Bool),
-        /// Skip this many seconds; durable topics (`/tf_static`) start with their last samples
+        /// Skip this duration or number of seconds; durable topics (`/tf_static`) start with their last samples
         #[arg(long, default_value = "0", value_name = "S", value_parser = time::seconds)]
-        pub start_offset: f64 => optional(Float),
-        /// Stop this many seconds after the first sample
+        pub start_offset: f64 => optional(Text),
+        /// Stop this duration or number of seconds after the first sample
         #[arg(long, value_name = "S", value_parser = time::seconds)]
-        pub end_offset: Option<f64> => optional(Float),
+        pub end_offset: Option<f64> => optional(Text),
         /// Play only these names or patterns
         #[arg(long, num_args = 1.., value_name = "TOPIC")]
         pub topics: Vec<String> => optional(List(&Text)),
@@ -65,9 +66,9 @@ params::declare! {
         /// Keep the recorded source timestamps
         #[arg(long)]
         pub keep_timestamps: bool => optional(Bool),
-        /// Seconds to wait until every topic has a reader
-        #[arg(long, default_value_t = 2.0, value_name = "S")]
-        pub wait: f64 => optional(Float),
+        /// Duration or number of seconds to wait until every topic has a reader
+        #[arg(long, default_value_t = 2.0, value_name = "S", value_parser = time::float_seconds)]
+        pub wait: f64 => optional(Text),
         /// Start paused
         #[arg(short = 'p', long)]
         pub start_paused: bool => optional(Bool).help("Start paused; requires `control`"),
@@ -90,8 +91,30 @@ params::declare! {
     }
 }
 
+/// The keys that take a duration or `inf` are strings, since JSON has no number for these.
+fn options(params: &Value) -> Result<ReplayOptions, String> {
+    let mut params = params.as_object().cloned().unwrap_or_default();
+    let mut take = |key: &str, parse: fn(&str) -> Result<f64, String>| {
+        let text = params.remove(key).map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
+        text.map(|text| parse(&text).map_err(|error| format!("`{key}`: {error}"))).transpose()
+    };
+    let rate = take("rate", |text| text.parse().map_err(|_| format!("`{text}` is not a number")))?;
+    let [start, end, wait] =
+        ["start_offset", "end_offset", "wait"].map(|key| take(key, time::float_seconds));
+    let rest: ReplayOptions = params::check(&params.into())?;
+    let options = ReplayOptions {
+        rate: rate.unwrap_or(rest.rate),
+        start_offset: start?.unwrap_or(rest.start_offset),
+        end_offset: end?,
+        wait: wait?.unwrap_or(rest.wait),
+        ..rest
+    };
+    options.check().map_err(|error| error.to_string())?;
+    Ok(options)
+}
+
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let mut options: ReplayOptions = params::parse(spec)?;
+    let mut options = params::validated(spec, options(&spec.params))?;
     options.qos = spec.qos.clone().or(options.qos);
     ensure!(
         !options.start_paused || options.control.is_some(),
@@ -130,4 +153,22 @@ fn report(summary: &Summary) -> Report {
             .add(&TopicReport { written: topic.samples, ..TopicReport::default() });
     }
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::options;
+
+    #[test]
+    fn keys_take_numbers_durations_and_infinity() {
+        let params = json!({"dir": "a", "rate": "inf", "wait": "2w", "start_offset": "1e1", "end_offset": 20});
+        let read = options(&params).unwrap();
+        assert_eq!((read.rate, read.wait), (f64::INFINITY, 1_209_600.0));
+        assert_eq!((read.start_offset, read.end_offset), (10.0, Some(20.0)));
+        for (key, wrong) in [("rate", "0"), ("rate", "2s"), ("wait", "-1"), ("wait", "soon")] {
+            assert!(options(&json!({"dir": "a", key: wrong})).unwrap_err().contains(key));
+        }
+    }
 }

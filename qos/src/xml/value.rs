@@ -30,7 +30,7 @@ impl<T: Copy> Enumerators<T> {
         let near = suggest::nearest(self.bare(wrong), self.values.iter().map(|(name, _)| *name));
         let names: Vec<_> = self.values.iter().map(|(name, _)| format!("{name}{suffix}")).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
-        suggest::told(near.map(|near| format!("{near}{suffix}")).as_deref(), &names)
+        suggest::format_remedy(near.map(|near| format!("{near}{suffix}")).as_deref(), &names)
     }
 }
 

@@ -23,8 +23,8 @@ pub enum QueryError {
         /// A remedy, when one is likely.
         hint: Option<String>,
     },
-    /// `FROM` names no recorded topic.
-    #[error("no topic \"{name}\" in this recording{}; it has {}", suggestion(.nearest), listed(.known))]
+    /// `FROM` names no topic or table of the recording.
+    #[error("no topic or table \"{name}\" in this recording{}; it has {}", suggestion(.nearest), listed(.known))]
     UnknownTable {
         name: String,
         /// The closest recorded topic.

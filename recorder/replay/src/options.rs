@@ -9,6 +9,7 @@ use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::Order;
 
 use crate::controls::Controls;
+use crate::error::ReplayError;
 
 /// Options of a replay, named as `ros2 bag play` names them. The parameters of a `replay` node in a launch file.
 ///
@@ -117,6 +118,30 @@ impl Default for ReplayOptions {
 }
 
 impl ReplayOptions {
+    /// Checks the ranges of the numbers, without opening the recording.
+    pub fn check(&self) -> Result<(), ReplayError> {
+        let bad = |option, what: String| Err(ReplayError::Option { option, what });
+        if self.rate.is_nan() || self.rate <= 0.0 {
+            return bad(
+                "rate",
+                format!("{} is not above 0; 1 is as recorded, inf as fast as can be", self.rate),
+            );
+        }
+        for (option, value) in [
+            ("start_offset", Some(self.start_offset)),
+            ("end_offset", self.end_offset),
+            ("wait", Some(self.wait)),
+        ] {
+            if let Some(value) = value.filter(|v| !v.is_finite() || *v < 0.0) {
+                return bad(option, format!("{value} is not a non-negative number of seconds"));
+            }
+        }
+        if let Some(hz) = self.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
+            return bad("clock", format!("{hz} is not how often a second: write 100, for example"));
+        }
+        Ok(())
+    }
+
     /// Plays everything in `dir` once, at the recorded speed.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self { dir: dir.into(), ..Self::default() }

@@ -70,7 +70,7 @@ impl Plan {
         recordings: &Recordings,
         options: &ReplayOptions,
     ) -> Result<Self, ReplayError> {
-        check(options)?;
+        options.check()?;
         let mut damage = Damage::default();
         let recorded = recorded(recordings, &mut damage);
         let regex =
@@ -334,29 +334,6 @@ fn first_encoding(
 
 fn encoding(sample: &Sample) -> Option<DataRepresentation> {
     (sample.payload.len() >= 4).then(|| representation(&sample.payload))
-}
-
-fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
-    let bad = |option, what: String| Err(ReplayError::Option { option, what });
-    if options.rate.is_nan() || options.rate <= 0.0 {
-        return bad(
-            "rate",
-            format!("{} is not above 0; 1 is as recorded, inf as fast as can be", options.rate),
-        );
-    }
-    for (option, value) in [
-        ("start_offset", Some(options.start_offset)),
-        ("end_offset", options.end_offset),
-        ("wait", Some(options.wait)),
-    ] {
-        if let Some(value) = value.filter(|v| !v.is_finite() || *v < 0.0) {
-            return bad(option, format!("{value} is not a non-negative number of seconds"));
-        }
-    }
-    if let Some(hz) = options.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
-        return bad("clock", format!("{hz} is not how often a second: write 100, for example"));
-    }
-    Ok(())
 }
 
 /// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.

@@ -71,6 +71,9 @@ impl Context<'_> {
             (Value::Scalar(scalar), ParamType::List(item)) if !is_null(scalar) => {
                 Some(Json::Array(vec![self.convert(node, name, *item, help, scope)?]))
             }
+            (Value::Map(_), ParamType::List(ParamType::Any)) => {
+                Some(Json::Array(vec![self.any(node, scope)?]))
+            }
             (Value::List(items), ParamType::List(item)) => {
                 let converted: Vec<_> =
                     items.iter().map(|node| self.convert(node, name, *item, help, scope)).collect();

@@ -53,7 +53,7 @@ params::declare! {
         #[arg(long, default_value_t = 256, value_name = "N")]
         pub max_topics: usize => optional(Int),
         /// Maximum bytes of a frame or line
-        #[arg(long, default_value_t = 1 << 20, value_name = "BYTES")]
+        #[arg(long, default_value_t = 1 << 20, value_name = "BYTES", value_parser = frame_size)]
         pub max_frame: usize => optional(Int),
         /// Frames, lines or UDP datagrams per second and client; 0: no limit
         #[arg(long, default_value_t = 0.0, value_name = "N")]
@@ -175,6 +175,11 @@ fn read(mut params: Value) -> Result<(IngressOptions, Option<Upstream>), String>
         }
     }
     Ok((options, upstream))
+}
+
+fn frame_size(text: &str) -> Result<usize, String> {
+    let bytes = tidewire_graph::parse_size(text).and_then(|bytes| bytes.try_into().ok());
+    bytes.ok_or_else(|| format!("`{text}` is not a size: write 65536 or 1MiB"))
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use serde::{Serialize, Serializer};
 use tidewire_bus::Participant;
 use tidewire_sim::{Stats, Wiring};
 
-use crate::base::{Counts, NodeSpec, Report, TopicReport, bus};
+use crate::base::{Counts, NodeSpec, Report, TopicReport, bus, time};
 use crate::kinds::kind::Hooks;
 use crate::kinds::params;
 
@@ -34,10 +34,10 @@ pub struct Faults {
     #[serde(serialize_with = "without_none")]
     kinds: Option<Vec<Fault>>,
     /// Seconds before the first fault
-    #[arg(long = "first-fault", default_value_t = 15.0, value_name = "S")]
+    #[arg(long = "first-fault", default_value_t = 15.0, value_name = "S", value_parser = time::float_seconds)]
     first_s: f64,
     /// Mean seconds between faults
-    #[arg(long = "fault-every", default_value_t = 30.0, value_name = "S")]
+    #[arg(long = "fault-every", default_value_t = 30.0, value_name = "S", value_parser = time::float_seconds)]
     every_s: f64,
 }
 

@@ -51,7 +51,7 @@ use crate::{distributed, influxql};
 /// tidewire_store::Store::open(dir.path(), Default::default())?.close()?;
 /// let engine = tidewire_query::Engine::open(dir.path())?;
 /// let error = engine.sql_blocking("SELECT * FROM nothing").unwrap_err();
-/// assert_eq!(error.to_string(), r#"no topic "nothing" in this recording; it has none"#);
+/// assert_eq!(error.to_string(), r#"no topic or table "nothing" in this recording; it has none"#);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Engine {

@@ -110,7 +110,7 @@ fn unsupported_queries_are_rejected() {
             "SELECT max(time) AS t, name FROM pump GROUP BY name, date_bin(INTERVAL '1 hour', time)",
             "where its window begins",
         ),
-        ("SELECT time FROM pmp", "no topic \"pmp\""),
+        ("SELECT time FROM pmp", "no topic or table \"pmp\""),
         ("SHOW TABLES", "only SELECT"),
         ("SELECT now() AS time", "needs the time"),
     ] {

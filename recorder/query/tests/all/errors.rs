@@ -17,7 +17,7 @@ fn an_unknown_topic_lists_the_topics() {
     let error = refused(r#"SELECT * FROM "plant/pump""#);
     assert_eq!(
         error.to_string(),
-        "no topic \"plant/pump\" in this recording (did you mean \"plant/pumps\"?); \
+        "no topic or table \"plant/pump\" in this recording (did you mean \"plant/pumps\"?); \
          it has \"plant/pumps\""
     );
     let dir = pumps();

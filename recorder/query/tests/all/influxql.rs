@@ -253,11 +253,11 @@ fn errors_have_a_remedy() {
     for (text, message) in [
         (
             r#"SELECT note FROM "plant/pump""#,
-            r#"no topic "plant/pump" in this recording (did you mean "plant/pumps"?); it has "plant/pumps""#,
+            r#"no topic or table "plant/pump" in this recording (did you mean "plant/pumps"?); it has "plant/pumps""#,
         ),
         (
             r#"SHOW SERIES FROM nothing"#,
-            r#"no topic "nothing" in this recording; it has "plant/pumps""#,
+            r#"no topic or table "nothing" in this recording; it has "plant/pumps""#,
         ),
         (
             r#"SELECT mean(motorcurent) FROM "plant/pumps""#,

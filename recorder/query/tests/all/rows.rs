@@ -287,8 +287,14 @@ fn influxql_reads_tables_and_topics() {
         ["\"cpu\" has rows from 2026-01-31T12:00:00.000000000Z to 2026-01-31T12:00:01.990000000Z"]
     );
     for (text, message) in [
-        ("SELECT idle FROM cpus", "no topic \"cpus\" in this recording (did you mean \"cpu\"?)"),
-        ("SELECT free FROM telegraf..cpu", "no topic \"cpu\" in this recording; it has \"disk\""),
+        (
+            "SELECT idle FROM cpus",
+            "no topic or table \"cpus\" in this recording (did you mean \"cpu\"?)",
+        ),
+        (
+            "SELECT free FROM telegraf..cpu",
+            "no topic or table \"cpu\" in this recording; it has \"disk\"",
+        ),
         (
             "SELECT free FROM plant..cpu",
             "database not found: \"plant\"\n  hint: there are telegraf, tidewire",

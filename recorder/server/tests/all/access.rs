@@ -80,7 +80,10 @@ fn a_token_sees_and_writes_its_tables_alone() {
     assert!(everything.contains("disk") && !everything.contains("prices"), "{everything}");
     let sql = run_query("/api/v1/sql", "SELECT * FROM prices");
     assert_eq!(sql.status, 400);
-    assert!(sql.error().contains("no topic \"prices\"") && sql.error().contains("disk"), "{sql:?}");
+    assert!(
+        sql.error().contains("no topic or table \"prices\"") && sql.error().contains("disk"),
+        "{sql:?}"
+    );
 
     let topic = TopicMeta::raw("secret", "tidewire::line::Row");
     db.store.register_topic(&topic).unwrap();
