@@ -1,8 +1,10 @@
 //! Volumes: shards of old rows that only some recorders of a cluster store, and all can query.
 
 use std::fmt::Write;
+use std::mem::MaybeUninit;
 use std::ops::Range;
 
+use rustix::fs::inotify;
 use serde_json::Value;
 use tidewire_tests::{Node, Server, cli, text, until};
 
@@ -209,14 +211,21 @@ fn the_only_replica_of_a_volume_survives_installing_a_snapshot() {
         cluster.nodes[other].endpoint().write(&format!("k{row}"), "other value=1");
         index("purged.json") > known + 100
     });
+    // The folder `before` may exist too briefly for polling.
+    let events =
+        inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC).unwrap();
+    inotify::add_watch(&events, &dirs[replica], inotify::WatchFlags::DELETE).unwrap();
     cluster.nodes[replica].start();
-    let (before, mut was_there) = (dirs[replica].join("before"), false);
     until("the volume is back", || {
-        was_there |= before.exists();
         let counted = cluster.nodes[other].endpoint().influxql("SELECT count(value) FROM load");
         counted.is_ok_and(|counted| counted[0]["values"][0][1] == rows.len())
     });
     cluster.settle(0, 1);
     cluster.check(&rows, "after it has installed a snapshot");
-    assert!(was_there && !before.exists(), "it kept its own files while it installed the snapshot");
+    let mut buffer = [MaybeUninit::uninit(); 4096];
+    let mut events = inotify::Reader::new(events, &mut buffer);
+    until("it removes the files that it kept beside the snapshot", || {
+        let mut is_before = || events.next().ok().map(|it| it.file_name() == Some(c"before"));
+        std::iter::from_fn(&mut is_before).any(|found| found)
+    });
 }
