@@ -193,7 +193,7 @@ def test_a_child_of_fork_leaves_what_its_parent_has_alone():
         "    except tidewire.Error as error: sys.exit(print(error))\n"
         "os.wait(); writer.write({'celsius': 5}); print(reader.recv(30).data.celsius)",
     )
-    assert "make one in each process\n5.0" in output.stdout
+    assert "create one in each process\n5.0" in output.stdout
 
 
 def test_a_timeout_names_its_cause(bus):
@@ -218,7 +218,7 @@ def test_samples_of_another_layout_are_counted_and_reported_once():
         reader, wrong, right = bus.reader("pump", new), bus.writer("pump", old), bus.writer("pump", new)
         wrong.write(old("a"))
         wrong.write(old("b"))
-        with pytest.warns(tidewire.Note, match="is no Pump as it is known here") as notes:
+        with pytest.warns(tidewire.Note, match="does not match the local definition of Pump") as notes:
             assert reader.take() is None
         right.write(new("c", 1))
         assert (reader.recv(TIMEOUT).data.name, reader.undecodable, len(notes)) == ("c", 2, 1)

@@ -85,7 +85,7 @@ def test_scores_become_events_and_an_exception_costs_one_sample(bus, start, doma
         ({"args": {"limit": 3}}, "unexpected keyword argument 'limit'"),
         ({"python": sys._base_executable}, "pip install tidewire"),
         ({"python": "/no/python"}, "cannot run /no/python"),
-        ({"topics": []}, "has to name one"),
+        ({"topics": []}, "must name at least one"),
     ],
 )
 def test_an_invalid_node_names_the_remedy(domain, params, message):

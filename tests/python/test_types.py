@@ -85,8 +85,8 @@ def test_messages_of_ros_2_use_the_shipped_ones():
     ("members", "message"),
     [
         ({"name": "far too long"}, "name"),
-        ({"name": 5}, "Pump.name: it takes a str, not int"),
-        ({"from_": 1.5}, "Pump.from_: it takes an integer"),
+        ({"name": 5}, "Pump.name: expected a str, not int"),
+        ({"from_": 1.5}, "Pump.from_: expected an integer"),
         ({"from_": 40000}, "40000"),
         ({"mode": "RUNING"}, "RUNNING"),
         ({"image": [256]}, "256 is no uint8"),

@@ -306,7 +306,7 @@ fn topic_tools_and_a_recorder_report_the_same_samples_in_json() {
     assert_eq!(echo.lines().count(), 3, "{echo}");
     let none = ["--filter", "celsius < -300", "--timeout", "5s", "--domain", &number];
     cli(&[&["topic", "echo", "temperature"][..], &none].concat())
-        .fails_with(1, &["no sample on `temperature` passes the filter", "kept"]);
+        .fails_with(1, &["no sample on `temperature` passes the filter", "filtered out"]);
 
     let list = on(&["topic", "list"], &[]).json();
     let vibration = list.as_array().unwrap().iter().find(|t| t["topic"] == "vibration").unwrap();

@@ -183,7 +183,7 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     let scratch = tempfile::tempdir().unwrap();
     let out = text(scratch.path());
     let demo = Child::spawn(&mut tidewire(&["demo", "--for", "0", "-o", out, "view:=false"]));
-    let link = demo.line_where(Duration::from_secs(60), |line| line.starts_with("look at it: "));
+    let link = demo.line_where(Duration::from_secs(60), |line| line.starts_with("dashboard: "));
     let mut browser = Peer::python("newcomer.py")
         .arg(link.split(' ').nth(3).unwrap())
         .stdout(Stdio::piped())

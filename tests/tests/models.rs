@@ -30,7 +30,7 @@ fn a_model_is_swapped_and_rolled_back() {
     };
     train(&one, "first", &old, &[]);
     let output = train(&other, "second", &new, &["--from", text(&old)]);
-    assert!(output.contains("on rows held back"), "{output}");
+    assert!(output.contains("on held-out rows"), "{output}");
 
     let shown = cli(&["model", "show", text(&old), text(&new), "--json"]).succeeds().json();
     assert_eq!(
@@ -41,7 +41,7 @@ fn a_model_is_swapped_and_rolled_back() {
     let id = || {
         cli(&["model", "show", text(&old), "--json"]).succeeds().json()[0]["model"]["id"].clone()
     };
-    cli(&["model", "back", text(&old)]).fails_with(1, &["has had no other model"]);
+    cli(&["model", "back", text(&old)]).fails_with(1, &["has no previous model"]);
     cli(&["model", "swap", text(&old), text(&new)]).succeeds();
     assert_eq!(id(), "second");
     cli(&["model", "back", text(&old)]).succeeds();

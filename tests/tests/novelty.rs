@@ -34,8 +34,9 @@ fn anomalies_are_detected_in_a_csv_file_without_a_model() {
     // 15:00 on the first day.
     assert_eq!(found[0]["start_ns"], 1_772_377_200_000_000_000_i64);
     assert_eq!(found[0]["peak_ns"], found[0]["start_ns"]);
-    let output =
-        cli(&["detect", text(&file)]).succeeds().stderr_contains(&["text is not looked at: note"]);
+    let output = cli(&["detect", text(&file)])
+        .succeeds()
+        .stderr_contains(&["text columns are ignored: note"]);
     assert!(
         output.out.contains("2026-03-01T15:00:00.000Z") && output.out.contains("1,500 rows"),
         "{}",
@@ -47,14 +48,14 @@ fn anomalies_are_detected_in_a_csv_file_without_a_model() {
         cli(&["detect", text(&file), "--plot", "--html", text(&page), "--sensitivity", "0.01"]);
     assert!(output.succeeds().out.contains('▲'));
     let page = std::fs::read_to_string(page).unwrap();
-    assert!(page.contains("<svg") && page.contains("what was most like it"), "{page}");
+    assert!(page.contains("<svg") && page.contains("nearest match"), "{page}");
 
     cli(&["detect"]).fails_with(2, &["--live TOPIC"]);
     cli(&["detect", text(&file), "--sensitivity", "often"]).fails_with(2, &["such as 1 or 0.1"]);
     cli(&["detect", text(&file), "--field", "levl"]).fails_with(1, &["choose from: level, pump"]);
     cli(&["detect", text(&file), "model.twm"]).fails_with(1, &["one CSV file at a time"]);
     std::fs::write(&file, "time;note\n2026-03-01;a\n2026-03-02;b\n").unwrap();
-    cli(&["detect", text(&file)]).fails_with(1, &["no column of numbers"]);
+    cli(&["detect", text(&file)]).fails_with(1, &["no numeric column"]);
 }
 
 #[test]
@@ -170,7 +171,7 @@ fn csv_files_with_several_series_and_gaps_are_understood() {
     assert!(of("b/celsius")["values"][0].as_f64().unwrap() > 79.0, "{next}");
     assert_eq!(of("a/celsius")["step_ns"], 248_120_300);
     assert!(next.as_array().unwrap().iter().all(|it| it["field"] != "a/dead"), "{next}");
-    cli(&["forecast", text(&ovens)]).succeeds().stderr_contains(&["a/dead is left out"]);
+    cli(&["forecast", text(&ovens)]).succeeds().stderr_contains(&["a/dead is skipped"]);
     let found = cli(&["detect", text(&ovens), "--json", "--point", "b"]).succeeds().json();
     let found = found.as_array().unwrap();
     assert!(

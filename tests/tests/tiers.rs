@@ -246,7 +246,7 @@ fn tiered_rows_survive_a_second_import_a_lost_index_and_a_lost_object() {
     assert!(run(&["repair", at]).fails(1).out.contains("--give-up"));
     let away = dir.path().join("away");
     std::fs::rename(&archive, &away).unwrap();
-    run(&["tier", "-d", at, "--give-up"]).fails_with(1, &["does not answer"]);
+    run(&["tier", "-d", at, "--give-up"]).fails_with(1, &["object store is unreachable"]);
     std::fs::rename(&away, &archive).unwrap();
     assert!(run(&["tier", "-d", at, "--give-up"]).succeeds().out.contains("10 rows"));
     run(&["tier", "-d", at, "--back"]).succeeds();

@@ -102,7 +102,7 @@ fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
     println!("{volumes:#?}");
     cluster.check(&rows, "shared");
     let table = cluster.cli(1, &["volumes"]).succeeds().out;
-    assert!(table.contains("KEPT BY") && table.contains("2020-09-13"), "{table}");
+    assert!(table.contains("REPLICAS") && table.contains("2020-09-13"), "{table}");
 
     // A delete also applies on recorders that had fetched the rows from others.
     cluster.nodes[2].influxql("DELETE FROM load WHERE host = 'h1' AND time < 1600030000s");
@@ -162,7 +162,7 @@ fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
         let volumes = cluster.settle(0, 2);
         volumes.iter().all(|placement| !replicas(placement).contains(&gone))
     });
-    assert!(cluster.cli(0, &["status"]).succeeds().out.contains("none left: it may go"));
+    assert!(cluster.cli(0, &["status"]).succeeds().out.contains("0, drained"));
     cluster.nodes[3].kill();
     until("the removal is committed", || cluster.cli(0, &["remove", &gone]).code == Some(0));
     cluster.check(&rows, "without one for good");

@@ -16,7 +16,7 @@ pub enum Error {
         why: io::Error,
     },
     /// The file holds no key.
-    #[error("{} is no key of an agent: `tidewire agent --key FILE` makes one where there is no such file", path.display())]
+    #[error("{} is not an agent key: `tidewire agent --key FILE` creates one if the file does not exist", path.display())]
     NoKey {
         /// The file.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// No agent answers.
     #[error(
-        "no agent answers at {address}: {why}; start one there with `tidewire agent --listen ADDRESS --key FILE`"
+        "no agent responds at {address}: {why}; start one there with `tidewire agent --listen ADDRESS --key FILE`"
     )]
     Unreachable {
         /// As it was given.
@@ -46,7 +46,7 @@ pub enum Error {
         why: io::Error,
     },
     /// The agent has another key.
-    #[error("the agent at {address} has another key: copy the file that its `--key` names")]
+    #[error("the agent at {address} has a different key: copy the file that its `--key` names")]
     OtherKey {
         /// As it was given.
         address: String,

@@ -55,7 +55,7 @@ impl Key {
         let write = || {
             let mut secret = [0; 32];
             let random = tidewire_tls::provider().secure_random.fill(&mut secret);
-            random.map_err(|_| io::Error::other("the system has no random numbers"))?;
+            random.map_err(|_| io::Error::other("the system's random number generator failed"))?;
             let mut file =
                 OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
             writeln!(file, "{}", secret.map(|byte| format!("{byte:02x}")).concat())?;

@@ -80,19 +80,19 @@ nodes:
             &[]
         ),
         [
-            "l.yaml:2:10: version `2` of launch files is not known here",
+            "l.yaml:2:10: unsupported launch file version `2`",
             "l.yaml:3:1: a launch file has no key `colour`",
-            "l.yaml:4:25: a DDS domain is an integer, and `300` is not one here",
+            "l.yaml:4:25: a DDS domain must be an integer in range, not `300`",
             "l.yaml:4:37: `hall7` is not an IP address",
             "l.yaml:4:57: the site `hall` has no domain",
-            "l.yaml:6:13: no kind of node is called `nothing`",
+            "l.yaml:6:13: unknown node kind `nothing`",
             "l.yaml:7:12: a node has either `kind` or `run`, not both",
             "l.yaml:8:3: the node has neither `kind` nor `run`",
             "l.yaml:9:12: `run` names no program",
             "l.yaml:10:12: `run` has a `'` that is not closed",
             "l.yaml:11:21: no site `plnat`",
             "l.yaml:11:39: needs `a1`, and there is no such node",
-            "l.yaml:11:50: `nice` is an integer, and `50` is not one here",
+            "l.yaml:11:50: `nice` must be an integer in range, not `50`",
             "l.yaml:11:68: `stop_timeout` is a duration, not `5`",
             "l.yaml:11:76: `0-x` is not a CPU",
             "l.yaml:12:26: `params` are for built-in kinds",
@@ -104,7 +104,7 @@ nodes:
             "l.yaml:14:28: `log` is not a regular expression: unclosed group",
             "l.yaml:14:50: `env` is a map, and here is a list",
             "l.yaml:14:66: `a` is one value, and here is a list",
-            "l.yaml:15:3: `j k` cannot name a node",
+            "l.yaml:15:3: `j k` is not a valid node name",
         ]
     );
 }
@@ -133,7 +133,7 @@ fn needing_what_is_left_out() {
         "args: {view: false}\nnodes: {a: {run: x, needs: v}, v: {run: x, if: '${view}'}}",
         &[],
     );
-    assert!(text.contains("l.yaml:2:28: needs `v`, which its condition leaves out"), "{text}");
+    assert!(text.contains("l.yaml:2:28: needs `v`, which is disabled by its condition"), "{text}");
     assert!(text.contains("or write `v?` to need it only when it runs"), "{text}");
 }
 
@@ -157,9 +157,9 @@ argument:1:1: the launch file has no argument `sped`
         [
             "argument:1:1: `speed` is not an argument",
             "argument:1:1: `on` is given twice",
-            "argument:1:5: `on` is true or false, and `3` is not",
+            "argument:1:5: `on` must be true or false, not `3`",
             "argument:1:7: `c` is not a choice of `mode`",
-            "argument:1:8: `speed` is a number, and `fast` is not",
+            "argument:1:8: `speed` must be a number, not `fast`",
             "l.yaml:2:57: the argument `must` has no value",
         ]
     );

@@ -43,11 +43,11 @@ impl<T> ForkSafe<T> {
         let what = self.what;
         if !self.is_ours() {
             return Err(crate::error::Error::new_err(format!(
-                "this {what} belongs to the process that this one was forked from: make one in each process"
+                "this {what} belongs to the process that this one was forked from: create one in each process"
             )));
         }
         let open = self.it.lock().clone();
-        open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: make another one")))
+        open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: create a new one")))
     }
 
     /// Closes the handle. The value lives until the result is dropped and its users are done.

@@ -18,7 +18,9 @@ pub fn until<T: Send>(
     mut attempt: impl FnMut(Duration) -> PyResult<Option<T>> + Send,
 ) -> PyResult<Option<T>> {
     if timeout.is_some_and(|seconds| seconds.is_nan() || seconds < 0.0) {
-        return Err(PyValueError::new_err("a timeout is seconds from 0 on, or None for no limit"));
+        return Err(PyValueError::new_err(
+            "a timeout must be 0 or more seconds, or None for no limit",
+        ));
     }
     let limit = timeout.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let begun = Instant::now();
@@ -68,7 +70,7 @@ impl<T: Send + 'static> Task<T> {
         until(py, timeout, |moment| match self.0.lock().recv_timeout(moment) {
             Ok(it) => Ok(Some(it)),
             Err(std::sync::mpsc::RecvTimeoutError::Timeout) => Ok(None),
-            Err(_) => Err(crate::error::Error::new_err("it has ended: see the standard error")),
+            Err(_) => Err(crate::error::Error::new_err("it has stopped: see standard error")),
         })
     }
 }

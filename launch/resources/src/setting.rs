@@ -131,7 +131,7 @@ impl Tuning {
     pub(crate) fn description(self) -> [(&'static str, String); 3] {
         let waiting = match self.waiting {
             Waiting::Spin => "spins".to_owned(),
-            Waiting::Look => "looks, then sleeps".to_owned(),
+            Waiting::Look => "spins, then sleeps".to_owned(),
             Waiting::Sleep => "sleeps".to_owned(),
             Waiting::Gather { ms } => format!("batches of {ms} ms"),
         };

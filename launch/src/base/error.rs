@@ -55,7 +55,8 @@ pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
         n => format!("{n} damaged parts were"),
     };
     let dir = dir.display();
-    Err(anyhow!("{dir}: {parts} left out")).remedy(format!("see what `tidewire verify {dir}` says"))
+    Err(anyhow!("{dir}: {parts} skipped"))
+        .remedy(format!("run `tidewire verify {dir}` for details"))
 }
 
 /// Prints an error the one way all commands do and returns the exit code.

@@ -75,7 +75,7 @@ fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
         Ok(_) => Vec::new(),
         Err(RulesError::Invalid { problems }) => problems,
         Err(error @ RulesError::Read { .. }) => {
-            vec![launch.problem(error.to_string(), "paths start at the folder of the launch file")]
+            vec![launch.problem(error.to_string(), "paths are relative to the launch file")]
         }
     }
 }

@@ -144,7 +144,7 @@ fn report(
         notes.push(format!("{} swapped", output::number(s.swapped, "model")));
     }
     if s.unfit > 0 {
-        notes.push(format!("{} series no longer like the training: train anew", s.unfit));
+        notes.push(format!("{} series drifted from the training data: retrain", s.unfit));
     }
     if s.undecodable > 0 {
         notes.push(format!("{} not of the model's type", s.undecodable));

@@ -169,7 +169,7 @@ pub fn validated<T>(spec: &NodeSpec, checked: Result<T, String>) -> anyhow::Resu
 
 /// The context of an error of [`parse`], with the name of the node.
 #[derive(Debug, thiserror::Error)]
-#[error("the parameters of `{0}` are wrong")]
+#[error("the parameters of `{0}` are invalid")]
 pub struct InvalidParams(pub String);
 
 /// Deserialises parameters for a kind's `check`.

@@ -85,8 +85,8 @@ fn check(params: &Value) -> Result<(), String> {
         return Err(format!("there is no file {} beside the launch file", params.file.display()));
     }
     let wrong = match params {
-        _ if params.topics.is_empty() => "`topics` has to name one at least",
-        Params { calm_s: Some(..0.0), .. } => "`calm_s` is seconds from 0 on",
+        _ if params.topics.is_empty() => "`topics` must name at least one topic",
+        Params { calm_s: Some(..0.0), .. } => "`calm_s` must be 0 or more seconds",
         _ => return Ok(()),
     };
     Err(wrong.to_owned())

@@ -148,7 +148,7 @@ fn end_soon_after(stop: &Stop) -> std::io::Result<()> {
     let watch = move || {
         stop.wait_or(|| false);
         std::thread::sleep(std::time::Duration::from_millis(1200));
-        tracing::warn!("the viewer does not close down in time; ended");
+        tracing::warn!("the viewer did not shut down in time; stopped");
         std::process::exit(0);
     };
     std::thread::Builder::new().name("end".into()).spawn(watch).map(drop)
@@ -158,7 +158,7 @@ fn report(stats: &ViewStats, place: Option<&str>) -> Report {
     let undecoded = stats.undecoded.load(Ordering::Relaxed);
     let mut note = place.unwrap_or_default().to_owned();
     if stats.waits.load(Ordering::Relaxed) {
-        note.push_str(", which does not answer");
+        note.push_str(", which does not respond");
     }
     if undecoded > 0 {
         note.push_str(&format!(

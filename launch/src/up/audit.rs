@@ -63,7 +63,7 @@ impl Queries {
         let first = table.rows().next().and_then(|row| row.first().and_then(number));
         first
             .and_then(|n| u64::try_from(n).ok())
-            .with_context(|| format!("no count came back for {topic}"))
+            .with_context(|| format!("the query returned no count for {topic}"))
     }
 
     /// The faults announced on `truth`, each once or twice.

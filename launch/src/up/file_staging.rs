@@ -104,7 +104,7 @@ impl Staging<'_> {
         self.bytes += if file.is_file() { file.len() } else { 0 };
         ensure!(
             self.bytes <= MAX_BYTES && self.files.len() < MAX_FILES && depth < MAX_DEPTH,
-            "a node takes at most 64 MiB in 10,000 files"
+            "a node's files are limited to 64 MiB in 10,000 files"
         );
         if file.is_file() {
             self.files.push((to, Some(STANDARD.encode(fs::read(path)?))));

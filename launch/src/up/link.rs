@@ -71,7 +71,7 @@ pub fn remote(
             let mut why = match open(&host, &log, &mut ssh)
                 .and_then(|stream| talk(&host, &config, &stream, &emit))
             {
-                Ok(()) => "it has ended the connection".to_owned(),
+                Ok(()) => "it closed the connection".to_owned(),
                 Err(error) => format!("{error:#}"),
             };
             if let Some(mut ssh) = ssh {
@@ -133,7 +133,7 @@ fn talk(
     emit: &impl Fn(LinkEvent) -> bool,
 ) -> anyhow::Result<()> {
     let silence = |error: io::Error, time: Duration| match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => anyhow!("it has not answered for {time:?}"),
+        ErrorKind::WouldBlock | ErrorKind::TimedOut => anyhow!("it has not responded for {time:?}"),
         _ => anyhow!("the connection is broken: {error}"),
     };
     let connect_timeout = host.timeout.max(MIN_CONNECT_TIMEOUT);
@@ -164,7 +164,7 @@ fn talk(
     let heard = lines.try_for_each(|line| {
         let line = line.map_err(|error| silence(error, timeout))?;
         emit(LinkEvent::HostEvent(
-            serde_json::from_slice(&line).context("its agent is not understood")?,
+            serde_json::from_slice(&line).context("its agent sent an invalid message")?,
         ));
         Ok(())
     });

@@ -20,7 +20,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
             && let Err(error) = tidewire_agent::Key::read(key)
         {
             let remedy =
-                "copy the agent's key with `scp -p`; paths start at the folder of the launch file"
+                "copy the agent's key with `scp -p`; paths are relative to the launch file"
                     .to_owned();
             problems.push(Problem { span: host.origin.clone(), what: error.to_string(), remedy });
         }
@@ -36,7 +36,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
                 let launch = Launch { graph, node, output, recording: recording.as_deref() };
                 problems.extend((kind.hooks.check_files)(&launch, &params));
                 if let Err(what) = (kind.check)(&params.into()) {
-                    let what = format!("the parameters of `{}` are wrong: {what}", node.name);
+                    let what = format!("the parameters of `{}` are invalid: {what}", node.name);
                     problems.push(launch.problem(what, &kind.help_hint()));
                 }
             }
@@ -68,7 +68,10 @@ pub fn warnings(all: &Deployment) -> Vec<String> {
     {
         let span = all.wishes.get(&node.name).map_or(&node.origin, |it| &it.origin);
         for Finding { found, remedy } in abilities.lacks(&demand::asked(all, node)) {
-            let what = format!("`{}` does not get all that it asks for here: {found}", node.name);
+            let what = format!(
+                "`{}` does not get all requested resources on this host: {found}",
+                node.name
+            );
             lacks.push(
                 Problem { span: span.clone(), what, remedy: remedy.unwrap_or_default().to_owned() }
                     .to_string(),

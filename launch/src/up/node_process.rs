@@ -25,7 +25,7 @@ const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
     let spec: NodeSpec =
-        serde_json::from_str(spec).context("the node's specification is not understood")?;
+        serde_json::from_str(spec).context("the node's specification is invalid")?;
     if let Some(exec) = kinds::find(&spec.kind).and_then(|kind| kind.hooks.exec) {
         exec(&spec)?;
     }

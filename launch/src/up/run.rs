@@ -71,11 +71,11 @@ pub fn run(
     for dir in
         plan.nodes.iter().filter(|it| it.hosts == [LOCAL]).filter_map(|it| it.recording.as_ref())
     {
-        std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     }
     if !quiet && !plan.hosts.is_empty() {
         output::say(&format!(
-            "calling {}",
+            "connecting to {}",
             plan.hosts.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", ")
         ));
     }
@@ -153,7 +153,7 @@ fn show_places(supervisor: &Supervisor, quiet: bool) {
         if let Some(page) = node.page() {
             let of =
                 if several { format!("  ({})", plain(&node.plan.name)) } else { String::new() };
-            print(&format!("look at it: {page}/{of}"));
+            print(&format!("dashboard: {page}/{of}"));
         }
     }
     for node in supervisor.nodes.iter().filter(|node| node.plan.phase == Phase::Viewer) {

@@ -107,7 +107,7 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
 
 fn host(host: &Host) -> String {
     let Some(load) = host.reading.as_ref().map(|it| it.load) else {
-        return format!("{}: not there\n", host.name);
+        return format!("{}: unreachable\n", host.name);
     };
     format!(
         "{}: {:.1} of {} CPUs free, {} available\n",
@@ -152,7 +152,7 @@ fn disk(nodes: &[Node]) -> u64 {
 fn clock(begun: Instant, limit: Duration) -> String {
     let now = begun.elapsed().as_secs_f64();
     if limit.is_zero() {
-        format!("{now:.0} s, Ctrl-C ends")
+        format!("{now:.0} s, Ctrl-C stops")
     } else {
         format!("{now:.0} of {:.0} s", limit.as_secs_f64())
     }

@@ -13,7 +13,7 @@ pub enum ViewError {
     )]
     NoViewer { wanted: &'static str, found: String },
     #[error(
-        "{url:?} is no address of a viewer ({detail}); write it as rerun+http://127.0.0.1:9876/proxy"
+        "{url:?} is not a viewer address ({detail}); write it as rerun+http://127.0.0.1:9876/proxy"
     )]
     Url { url: String, detail: String },
     #[error("cannot start a thread of the viewer: {0}")]

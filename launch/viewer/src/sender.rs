@@ -129,7 +129,7 @@ impl Shared {
             if self.state.lock().ended {
                 return;
             }
-            tracing::warn!("the viewer at {} has gone", self.uri);
+            tracing::warn!("the viewer at {} disconnected", self.uri);
         }
     }
 
@@ -162,8 +162,7 @@ impl Shared {
     fn warn(&self) {
         let Self { uri, limit, .. } = self;
         tracing::warn!(
-            "no viewer answers at {uri}: start one there with `rerun --port {}`, or check the address; it is \
-             tried again, and the last {} MiB are kept for it",
+            "no viewer responds at {uri}: start one there with `rerun --port {}`, or check the address; retrying, and buffering the last {} MiB",
             uri.origin.port,
             limit >> 20,
         );

@@ -73,7 +73,10 @@ fn under_load_the_viewer_is_throttled_first_and_restored_afterwards() {
     assert_eq!(frozen.end().0["steps"], 0);
 
     drop(load);
-    let back = ["detector waiting sleeps: all keep up", "viewer shows all samples: all keep up"];
+    let back = [
+        "detector waiting sleeps: no node is behind",
+        "viewer shows all samples: no node is behind",
+    ];
     assert!(back.map(|step| run.await_step(step)).is_sorted(), "{:?}", run.steps());
     let (summary, stderr, succeeded) = run.end();
     assert!(succeeded && summary["topics"].as_array().unwrap().len() >= 3, "{summary}\n{stderr}");

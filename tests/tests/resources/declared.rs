@@ -21,7 +21,7 @@ fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
     if !sandbox.allows(&[
         "real-time priority",
         "priorities",
-        "processor shares",
+        "CPU shares",
         "locked memory",
         "waking",
     ]) {
@@ -77,7 +77,7 @@ fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
 #[test]
 fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
     let sandbox = Sandbox::new();
-    if !sandbox.allows(&["real-time priority", "processor shares"]) {
+    if !sandbox.allows(&["real-time priority", "CPU shares"]) {
         return;
     }
     let file = "nodes:\n  \
@@ -132,7 +132,7 @@ fn without_root_the_permitted_settings_apply_and_the_rest_is_reported() {
         .stderr_contains(&["run.yaml:7:", "LimitRTPRIO=20"]);
     let doctor = sandbox.cli("doctor");
     assert!(
-        ["warn  real-time priority", "warn  processor shares", "Delegate=yes"]
+        ["warn  real-time priority", "warn  CPU shares", "Delegate=yes"]
             .iter()
             .all(|it| doctor.out.contains(it)),
         "{doctor}"
@@ -175,10 +175,10 @@ fn errors_are_reported_with_location_and_remedy() {
         ("edge: {agent: 'edge:99999', key: k}", "a port up to 65535"),
         ("edge: {agent: edge}", "launchers that hold its key"),
         ("edge: {agent: edge, key: none.key}", "cannot use the key none.key"),
-        ("edge: {agent: edge, key: a.yaml}", "is no key of an agent"),
+        ("edge: {agent: edge, key: a.yaml}", "is not an agent key"),
         ("edge: {ssh: -oProxyCommand=x}", "not an ssh destination"),
         ("edge: {ssh: edge, timeout: 1ms}", "from 2s"),
-        ("local: {ssh: edge}", "cannot name a host"),
+        ("local: {ssh: edge}", "is not a valid host name"),
     ] {
         sandbox.write("a.yaml", &format!("hosts:\n  {host}\nnodes: {{pump: {{kind: pump}}}}\n"));
         sandbox.cli("check a.yaml").fails_with(1, &["a.yaml:2:", message]);

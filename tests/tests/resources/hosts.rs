@@ -59,7 +59,7 @@ fn an_agent_requires_its_key_and_sample_counts_match_across_hosts() {
     let other = Child::spawn(&mut sandbox.on(&hosts.left, "agent --key other.key"));
     other.line_where(TIMEOUT, |line| line.contains("127.0.0.1:7350, for this host only"));
     CommandOutput::of(&mut sandbox.on(&hosts.left, "up run.yaml key:=other.key"))
-        .fails_with(1, &["nowhere to run", "has another key"]);
+        .fails_with(1, &["nowhere to run", "has a different key"]);
     let mut stranger = hosts.left.enter(|| std::net::TcpStream::connect((HOSTS[1], 7350))).unwrap();
     stranger.write_all(b"{\"start\":{}}\n").unwrap();
     assert!(!sandbox.path("edge/was-here").exists());

@@ -109,7 +109,7 @@ struct Run {
 impl Run {
     /// The address that the launcher prints for the dashboard, once it has.
     fn dashboard_url(&self) -> Option<String> {
-        read(&self.err).lines().find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
+        read(&self.err).lines().find_map(|line| Some(line.strip_prefix("dashboard: ")?.to_owned()))
     }
 
     /// Each as `node setting after: reason`.

@@ -112,7 +112,7 @@ impl Context<'_> {
     fn declaration(&mut self, key: &Key, node: &Node, scope: &Scope) -> Option<Declaration> {
         let name_fits = key.text.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
         if !name_fits || key.text.is_empty() || key.text == "launch_dir" {
-            let what = format!("`{}` cannot name an argument", key.text);
+            let what = format!("`{}` is not a valid argument name", key.text);
             self.problem(&key.span, what, "use letters, digits, `_` and `-`");
             return None;
         }
@@ -135,7 +135,7 @@ impl Context<'_> {
             && !choices.is_empty()
             && !choices.contains(&default.text)
         {
-            let what = format!("the default `{}` is none of the choices", default.text);
+            let what = format!("the default `{}` is not one of the choices", default.text);
             self.problem(&node.span, what, format!("choose one of {}", choices.join(", ")));
         }
         Some(Declaration { default, help, choices })
@@ -144,8 +144,10 @@ impl Context<'_> {
     /// A default may use arguments above it.
     fn default(&mut self, node: &Node, scope: &Scope) -> Option<ArgText> {
         let Value::Scalar(scalar) = &node.value else {
-            let what =
-                format!("an argument's default is one value, and here is {}", node.value.sort());
+            let what = format!(
+                "an argument's default must be a single value, found {}",
+                node.value.sort()
+            );
             self.problem(&node.span, what, "write `default: VALUE`");
             return None;
         };
@@ -168,7 +170,7 @@ impl Context<'_> {
             _ => return true,
         };
         if !fits {
-            let what = format!("`{name}` is {expected}, and `{}` is not", value.text);
+            let what = format!("`{name}` must be {expected}, not `{}`", value.text);
             let default = default.map_or("", |default| default.text.as_str());
             self.problem(value_span, what, format!("its default is `{default}`"));
         }

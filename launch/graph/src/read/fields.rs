@@ -50,7 +50,7 @@ impl Context<'_> {
         match text.text.parse::<T>() {
             Ok(value) if value >= min && value <= max => Some(value),
             _ => {
-                let what = format!("{what} is an integer, and `{}` is not one here", text.text);
+                let what = format!("{what} must be an integer in range, not `{}`", text.text);
                 self.problem(&text.span, what, format!("give a number from {min} to {max}"));
                 None
             }

@@ -55,7 +55,7 @@ impl Context<'_> {
         if let Some(node) = fields.get("version") {
             let text = self.string(node, "`version`", &scope);
             if let Some(text) = text.filter(|text| text != "1") {
-                let what = format!("version `{text}` of launch files is not known here");
+                let what = format!("unsupported launch file version `{text}`");
                 self.problem(&node.span, what, "write `version: 1`, or use a newer Tidewire");
             }
         }
@@ -136,7 +136,7 @@ impl Context<'_> {
             let domain = match fields.get("domain") {
                 Some(node) => self.domain(node, scope).map(|(domain, _)| domain),
                 None => {
-                    let remedy = "add `domain: N`; sites need different domains to be apart";
+                    let remedy = "add `domain: N`; sites need different domains to be isolated";
                     self.problem(&key.span, format!("{what} has no domain"), remedy);
                     None
                 }
@@ -156,7 +156,8 @@ impl Context<'_> {
                 // An included file may repeat its includer's site, as long as they agree.
                 Some((known, _)) if *known == site => {}
                 Some((_, first)) => {
-                    let what = format!("the site `{}` is another one at {first}", site.name);
+                    let what =
+                        format!("the site `{}` is defined differently at {first}", site.name);
                     self.problem(&key.span, what, "make them the same, or rename one of them");
                 }
                 None => self.sites.push((site, key.span.clone())),
@@ -268,7 +269,7 @@ impl Context<'_> {
             Err(Unreadable::Text(problem)) => self.problems.extend([*problem]),
             Err(Unreadable::System(error)) => {
                 let what = format!("cannot read {}: {error}", path.display());
-                let remedy = "give a path that starts at the folder of this file";
+                let remedy = "give a path relative to this file";
                 self.problem(&name.span, what, remedy);
             }
         }

@@ -129,7 +129,7 @@ impl Context<'_> {
                 continue;
             }
             if off {
-                let what = format!("needs `{}`, which its condition leaves out", need.name);
+                let what = format!("needs `{}`, which is disabled by its condition", need.name);
                 let remedy = format!(
                     "give `{}` the same condition, or write `{}?` to need it only when it runs",
                     node.node.name, need.name

@@ -25,8 +25,10 @@ impl Context<'_> {
                 // An included file may repeat its includer's host, as long as they agree.
                 Some(known) if known.reach == host.reach => {}
                 Some(known) => {
-                    let what =
-                        format!("the host `{}` is another one at {}", key.text, known.origin);
+                    let what = format!(
+                        "the host `{}` is defined differently at {}",
+                        key.text, known.origin
+                    );
                     self.problem(&key.span, what, "make them the same, or rename one of them");
                 }
                 None => self.hosts.push(host),
@@ -42,8 +44,8 @@ impl Context<'_> {
             || [LOCAL, ANY].contains(&&*name)
         {
             let remedy =
-                "use up to 63 letters, digits, `_`, `-` and `.`; `local` and `any` are taken";
-            self.problem(&key.span, format!("`{name}` cannot name a host"), remedy);
+                "use up to 63 letters, digits, `_`, `-` and `.`; `local` and `any` are reserved";
+            self.problem(&key.span, format!("`{name}` is not a valid host name"), remedy);
         }
         let fields = self.problems.fields(node, &format!("the host `{name}`"), &KEYS)?;
         let timeout = fields.get("timeout").and_then(|node| {
@@ -51,7 +53,7 @@ impl Context<'_> {
             if !(Duration::from_secs(2)..=Duration::from_secs(86_400)).contains(&timeout) {
                 self.problem(
                     &node.span,
-                    "a host's timeout is from 2s to 24h",
+                    "a host's timeout must be from 2s to 24h",
                     "write one such as 10s",
                 );
             }
@@ -82,7 +84,8 @@ impl Context<'_> {
         }
         let destination = self.string(node, "`ssh`", scope)?;
         if destination.is_empty() || destination.starts_with('-') || destination.contains(' ') {
-            let remedy = "write `user@host` or `ssh://user@host:2222`; more goes into `options`";
+            let remedy =
+                "write `user@host` or `ssh://user@host:2222`; put other arguments in `options`";
             self.problem(&node.span, format!("`{destination}` is not an ssh destination"), remedy);
         }
         let options = self.strings(fields, "options", "an option of ssh", scope);

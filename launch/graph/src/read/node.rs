@@ -61,7 +61,7 @@ impl Context<'_> {
     pub(super) fn node(&mut self, name: &str, span: &Span, fields: &Fields, scope: &Scope) {
         let fits = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
         if name.is_empty() || !name.chars().all(fits) {
-            let what = format!("`{name}` cannot name a node");
+            let what = format!("`{name}` is not a valid node name");
             self.problem(span, what, "use letters, digits, `_`, `-` and `.`");
         }
         let enabled = self.enabled(fields, scope);
@@ -194,7 +194,7 @@ impl Context<'_> {
         let kinds = self.options.kinds;
         let Some(kind) = kinds.iter().find(|kind| kind.name == text.text) else {
             let names: Vec<&str> = kinds.iter().map(|kind| kind.name).collect();
-            let what = format!("no kind of node is called `{}`", text.text);
+            let what = format!("unknown node kind `{}`", text.text);
             self.problem(&text.span, what, suggest::remedy(&text.text, &names));
             return (None, None);
         };
@@ -314,7 +314,7 @@ impl Context<'_> {
                 let message = error.to_string();
                 let last = message.lines().last().unwrap_or("").trim_start_matches("error: ");
                 let what = format!("`log` is not a regular expression: {last}");
-                self.problem(&text.span, what, "put `\\` before characters meant as they are");
+                self.problem(&text.span, what, "put `\\` before literal characters");
             }
             readiness.when = ReadyWhen::Log(text.text);
         }

@@ -62,7 +62,7 @@ impl Context<'_> {
             self.problem(
                 &text.span,
                 what,
-                "write a number and a unit, from 1MiB on, such as 256MiB or 2GB",
+                "write a number and a unit, at least 1MiB, such as 256MiB or 2GB",
             );
         }
         bytes
@@ -71,7 +71,7 @@ impl Context<'_> {
     fn deadline(&mut self, node: &Node, scope: &Scope) -> Option<Duration> {
         let deadline = self.duration(node, "`deadline`", scope)?;
         if !(Duration::from_micros(1)..=Duration::from_secs(3600)).contains(&deadline) {
-            self.problem(&node.span, "a deadline is from 1us to 1h", "write one such as 5ms");
+            self.problem(&node.span, "a deadline must be from 1us to 1h", "write one such as 5ms");
         }
         Some(deadline)
     }

@@ -38,9 +38,9 @@ pub(super) fn split(line: &str) -> Result<Vec<String>, &'static str> {
                 None => return Err("a `\\` at the end"),
             },
             // Office software substitutes these typographic characters.
-            '“' | '”' | '„' => return Err("a quote that is none to a shell: write `\"`"),
+            '“' | '”' | '„' => return Err("a typographic quote: write `\"`"),
             '‘' | '’' if word.is_none() => {
-                return Err("a quote that is none to a shell: write `'`");
+                return Err("a typographic quote: write `'`");
             }
             '–' | '—' if word.is_none() => return Err("a long dash: write `-` or `--`"),
             c => word.get_or_insert_default().push(c),

@@ -76,8 +76,7 @@ impl Reader {
                     let (topic, ty, error) =
                         (&self.topic, &self.ty.get().handle.name, error.value(py));
                     let warning = format!(
-                        "a sample of `{topic}` is no {ty} as it is known here: {error}. Use the writer's IDL; such samples are \
-                         left out, and `reader.undecodable` counts them"
+                        "a sample of `{topic}` does not match the local definition of {ty}: {error}. Use the writer's IDL; such samples are skipped, and `reader.undecodable` counts them"
                     );
                     py.import("tidewire._errors")?.call_method1("note", (warning,))?;
                 }

@@ -36,7 +36,7 @@ impl EncodeError {
 
 fn wanted(what: &str, found: &Bound<'_, PyAny>) -> EncodeError {
     let name = found.get_type().name().map(|name| name.to_string()).unwrap_or_default();
-    PyTypeError::new_err(format!("it takes {what}, not {name}")).into()
+    PyTypeError::new_err(format!("expected {what}, not {name}")).into()
 }
 
 pub fn value(shape: &Shape, it: &Bound<'_, PyAny>) -> Result<Value, EncodeError> {

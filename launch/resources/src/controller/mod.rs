@@ -151,7 +151,7 @@ impl Controller {
         // The next revert follows soon.
         (self.calm, self.since_revert) = (self.calm_needed - OVERLOAD_READINGS, Some(0));
         let Load { free, processors, .. } = reading.load;
-        let reason = format!("all keep up, and {free:.1} of {processors} CPUs are free");
+        let reason = format!("no node is behind, and {free:.1} of {processors} CPUs are free");
         Some(Decision { moves: rest.to_vec(), reason })
     }
 }
@@ -174,7 +174,7 @@ fn shortage(load: &Load) -> Option<String> {
             format!("no CPU is free, and threads wait {:.0} % of the time", share * 100.0)
         }),
         None => (f64::from(load.runnable) > load.processors)
-            .then(|| format!("{} threads want {} CPUs", load.runnable, load.processors)),
+            .then(|| format!("{} threads compete for {} CPUs", load.runnable, load.processors)),
     }
 }
 

@@ -119,5 +119,8 @@ fn without_psi_the_run_queue_is_used_and_irreversible_weights_stay() {
     assert!((0..10).all(|_| plant.controller.decide(&plant.reading).is_none()));
     plant.reading.weighs = true;
     let decision = plant.controller.decide(&plant.reading).unwrap();
-    assert_eq!((&*decision.reason, decision.moves), ("6 threads want 2 CPUs", vec![Move::Seen]));
+    assert_eq!(
+        (&*decision.reason, decision.moves),
+        ("6 threads compete for 2 CPUs", vec![Move::Seen])
+    );
 }

@@ -112,7 +112,7 @@ impl Means {
         match self {
             Self::Realtime => "real-time priority",
             Self::Nice => "priorities",
-            Self::Shares => "processor shares",
+            Self::Shares => "CPU shares",
             Self::Limits => "memory limits",
             Self::Locks => "locked memory",
             Self::Awake => "waking",
@@ -240,7 +240,7 @@ impl Abilities {
                 fine("the kernel reports pressure stalls (PSI)".to_owned())
             }
             (Means::Pressure, ..) => lacks(
-                "the kernel has no PSI; run queues stand in for it".to_owned(),
+                "the kernel has no PSI; run queues are used instead".to_owned(),
                 "start Linux with `psi=1`",
             ),
         }
@@ -272,27 +272,31 @@ impl Abilities {
             add(
                 "pin",
                 format!("there is no CPU {cpu} to run on"),
-                "`taskset -cp $$` lists those that there are",
+                "`taskset -cp $$` lists the available CPUs",
             );
         }
         let cpu_count = if demand.pin.is_empty() { self.cpus.len() } else { demand.pin.len() };
         if let Some(cpu) = requested.cpu.filter(|cpu| *cpu > cpu_count as f64) {
             add(
                 "cpu",
-                format!("{cpu} CPUs are no limit where it has {cpu_count}"),
+                format!("a limit of {cpu} CPUs has no effect with {cpu_count} available"),
                 "ask for fewer",
             );
         }
         if let Some(memory) = requested.memory.filter(|memory| *memory > self.memory) {
             add(
                 "memory",
-                format!("{} are no limit where there are {}", mib(memory), mib(self.memory)),
+                format!(
+                    "a limit of {} has no effect with {} in total",
+                    mib(memory),
+                    mib(self.memory)
+                ),
                 "ask for less",
             );
         }
         if requested.memory.is_some_and(|memory| memory < demand.least_memory) {
             let found = format!(
-                "with less than {} a node of its kind may be stopped again and again",
+                "with less than {} a node of its kind may be killed repeatedly",
                 mib(demand.least_memory)
             );
             add("memory", found, "give it more");

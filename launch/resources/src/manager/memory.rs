@@ -104,7 +104,7 @@ impl MemoryUsage {
         self.since_trim = self.since_trim.saturating_add(1);
         // Twice in a row: a child that has just been forked has all the pages of its parent.
         let reason = match limit.filter(|limit| self.bytes.min(self.before) > *limit) {
-            Some(limit) => format!("it holds more than its {}", mib(limit)),
+            Some(limit) => format!("it exceeds its memory limit of {}", mib(limit)),
             None if is_culprit => format!(
                 "it has grown to {}, and the host has only {} left",
                 mib(self.bytes),
@@ -133,7 +133,7 @@ impl MemoryUsage {
             _ if !may || self.since_trim < IDLE_CHECKS || !is_worth => return None,
             Some(limit) if self.bytes > limit / 4 * 3 => "it is near its limit",
             _ if is_short => "the host is short of memory",
-            _ if self.idle_checks >= IDLE_CHECKS => "it rests",
+            _ if self.idle_checks >= IDLE_CHECKS => "it is idle",
             _ => return None,
         };
         (self.trimming, self.since_trim) = (Some((self.bytes, reason)), 0);
@@ -193,7 +193,7 @@ mod tests {
         it.record(101 * MIB);
         assert_eq!(it.check(&demand, AMPLE, false, false), None);
         it.record(101 * MIB);
-        let stop = MemoryAction::Stop("it holds more than its 100 MiB".into());
+        let stop = MemoryAction::Stop("it exceeds its memory limit of 100 MiB".into());
         assert_eq!(it.check(&demand, AMPLE, false, false), Some(stop));
         assert_eq!(it.check(&demand, AMPLE, false, false), None);
         it.record(150 * MIB);
@@ -237,7 +237,7 @@ mod tests {
         let mut demand = demand(Class::Record, None);
         assert_eq!(
             run(&demand, true),
-            [MemoryAction::Tidy, MemoryAction::Freed(90 * MIB, "it rests")]
+            [MemoryAction::Tidy, MemoryAction::Freed(90 * MIB, "it is idle")]
         );
         assert_eq!(run(&demand, false), []);
         demand.resources.deadline = Some(std::time::Duration::from_millis(5));

@@ -179,10 +179,10 @@ impl Manager {
         }
         node.share.begin(&node.demand, &self.process_trees.of(node.pid));
         let reason = match node.demand.resources.class {
-            _ if node.demand.nice != 0 => "its launch file says so".to_owned(),
+            _ if node.demand.nice != 0 => "set in its launch file".to_owned(),
             Some(class) if self.moves.is_empty() => format!("its class is {}", class.name()),
             Some(class) => {
-                format!("its class is {}, and the controller's moves hold", class.name())
+                format!("its class is {}, and the controller's adjustments apply", class.name())
             }
             None => return,
         };
@@ -210,7 +210,8 @@ impl Manager {
             .resources
             .memory
             .filter(|_| node.memory.as_ref().is_some_and(Cgroup::was_oom_killed))?;
-        let reason = format!("it took more than its {}, and the kernel ended it", mib(limit));
+        let reason =
+            format!("it exceeded its memory limit of {}, and the kernel killed it", mib(limit));
         self.steps.push(Step::now(
             name,
             "memory",
@@ -345,7 +346,7 @@ impl Manager {
             both,
             "nodes keep the last good setting until another one runs",
         ));
-        self.hold(self.good.clone(), "the controller has ended: back to the last good setting");
+        self.hold(self.good.clone(), "the controller exited: reverting to the last good setting");
     }
 
     /// The pending actions, each with the name of its node.

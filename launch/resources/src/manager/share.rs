@@ -182,7 +182,7 @@ impl Share {
             return None;
         }
         self.wait -= 1;
-        Some(format!("it uses {used:.2} CPUs, which is little enough for real time"))
+        Some(format!("it uses {used:.2} CPUs, which is within the real-time budget"))
     }
 
     /// Applies the priority. `nice` is added to the launcher's. A thread that `spins` is never
@@ -195,7 +195,7 @@ impl Share {
         let weight = self
             .weight
             .filter(|it| *it != self.nice)
-            .map(|it| format!(", weighs as {it}"))
+            .map(|it| format!(", weighted as nice {it}"))
             .unwrap_or_default();
         self.description = format!("{realtime}nice {}{weight}", self.nice);
     }

@@ -92,7 +92,7 @@ pub(super) fn page(report: &Report, title: &str) -> String {
         }
     }
     put(format_args!(
-        "</table><p>A red line is a deadline. A dash stands where there are too few samples for a percentile.</p></html>\n"
+        "</table><p>A red line is a deadline. A dash means too few samples for a percentile.</p></html>\n"
     ));
     page
 }

@@ -182,7 +182,7 @@ pub fn pair(
         what.push(format!("no member for column(s) {}", left.join(", ")));
     }
     Err(wrong(format!(
-        "{}; names match without case and punctuation; list columns that are no sensor values under `labels`",
+        "{}; names match without case and punctuation; list columns that are not sensor values under `labels`",
         what.join("; ")
     )))
 }

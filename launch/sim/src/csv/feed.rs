@@ -28,7 +28,7 @@ impl Feed {
         for column in labels.iter().map(|at| &table.columns()[*at]) {
             if column.kind == Kind::Text {
                 tracing::warn!(
-                    "label `{}` holds text: it goes out as NaN, labels are numbers",
+                    "label `{}` holds text: it is published as NaN, since labels are numeric",
                     column.name
                 );
             }

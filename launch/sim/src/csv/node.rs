@@ -22,7 +22,7 @@ pub fn run(
     stats: &Stats,
 ) -> Result<(), SimError> {
     if !(options.speed >= 0.0 && options.speed.is_finite()) {
-        let remedy = "give how many times faster than recorded, 0 for as fast as can be".to_owned();
+        let remedy = "give a playback speed factor, or 0 for maximum speed".to_owned();
         return Err(SimError::Option { option: "speed", value: options.speed.to_string(), remedy });
     }
     let feed = Feed::open(options, registry)?;

@@ -64,7 +64,7 @@ fn check(options: &Options) -> Result<(), SimError> {
         return Err(SimError::Option { option: "rate", value: options.rate.to_string(), remedy });
     }
     if !(0.0..=1.0).contains(&options.trades) {
-        let remedy = "give a share between 0 and 1".to_owned();
+        let remedy = "give a fraction between 0 and 1".to_owned();
         return Err(SimError::Option {
             option: "trades",
             value: options.trades.to_string(),

@@ -99,7 +99,7 @@ fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let charts = || fields.iter().zip(&all).map(|(field, next)| chart(&table, *field, next));
     if let Some(path) = &args.html {
         let about = Page {
-            title: format!("What comes next in {}", file.display()),
+            title: format!("Forecast for {}", file.display()),
             notes: table.notes.clone(),
             charts: charts().zip(&all).map(|(chart, next)| (chart, about(next))).collect(),
             table: (
@@ -141,7 +141,7 @@ fn forecast_table(
         let missing = rows.iter().rev().take_while(|(_, value)| !value.is_finite()).count();
         if missing > steps.min(rows.len() - 1) {
             table.notes.push(format!(
-                "{} is left out: its last {} have no value",
+                "{} is skipped: its last {} have no value",
                 table.name(field),
                 output::number(missing as u64, "row")
             ));
@@ -222,7 +222,7 @@ fn train(
         });
     })?;
     if network.is_none() {
-        table.notes.push("there are too few rows for a network to learn from".into());
+        table.notes.push("too few rows to train a network".into());
     }
     Ok(network)
 }
@@ -266,7 +266,7 @@ fn time_of(next: &Forecast, at: usize) -> i64 {
 }
 
 const HEADERS: [&str; 8] =
-    ["FIELD", "FROM", ">NEXT", ">IN THE MIDDLE", ">LAST", "UNTIL", "BY", ">ERROR"];
+    ["FIELD", "FROM", ">NEXT", ">MIDPOINT", ">LAST", "UNTIL", "METHOD", ">ERROR"];
 
 fn row(next: &Forecast) -> Vec<String> {
     let digits = digits(next);
@@ -313,7 +313,7 @@ fn digits(next: &Forecast) -> usize {
 fn about(next: &Forecast) -> String {
     let error = match next.beside_last {
         error if error.is_finite() => {
-            format!("; mean error lately {error:.2} of that of the last value")
+            format!("; recent mean error {error:.2} relative to repeating the last value")
         }
         _ => String::new(),
     };
@@ -334,7 +334,7 @@ fn show(all: &[Forecast]) {
         output::print(&output::table(&["TIME", ">VALUE", ">LOW", ">HIGH"], rows));
     }
     if all.iter().any(|next| next.low.is_empty()) {
-        output::note("some fields have no band: too little is known of them yet");
+        output::note("some fields have no prediction interval: too little history");
     }
 }
 
@@ -360,7 +360,7 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
         .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
         anyhow::bail!(
-            "{} has too little data for a forecast: record for longer, or take a shorter --every",
+            "{} has too little data for a forecast: record for longer, or use a shorter --every",
             dir.display()
         );
     }

@@ -60,7 +60,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         Command::Back { model } => {
             let before = previous(model);
             let old = Model::load(&before)
-                .with_context(|| format!("{} has had no other model", model.display()))?;
+                .with_context(|| format!("{} has no previous model", model.display()))?;
             // Renaming also works for a model that cannot be read.
             let (aside, failed) = (model.with_extension("twm.aside"), |error| {
                 format!("cannot move {}: {error}", model.display())

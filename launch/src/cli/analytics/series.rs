@@ -95,7 +95,7 @@ pub fn read(
             at.copied().with_context(|| {
                 let names = all.iter().map(|at| &*columns[*at].name).collect::<Vec<_>>();
                 format!(
-                    "{} has no column of numbers `{name}`; choose from: {}",
+                    "{} has no numeric column `{name}`; choose from: {}",
                     file.display(),
                     names.join(", ")
                 )
@@ -105,7 +105,7 @@ pub fn read(
         fields.sort_unstable();
         fields.dedup();
     }
-    anyhow::ensure!(!fields.is_empty(), "{} has no column of numbers", file.display());
+    anyhow::ensure!(!fields.is_empty(), "{} has no numeric column", file.display());
     let (mut points, mut known): (Vec<String>, HashMap<String, usize>) = Default::default();
     let (mut rows, mut others, mut wrong) = (Vec::new(), BTreeSet::new(), Imported::default());
     let below = source.each(&mut |line| {
@@ -159,7 +159,7 @@ pub fn read(
     let texts = texts.filter(|(_, column)| column.kind == Kind::Text);
     let texts: Vec<&str> = texts.map(|(_, column)| &*column.name).collect();
     if !texts.is_empty() {
-        notes.push(format!("text is not looked at: {}", texts.join(", ")));
+        notes.push(format!("text columns are ignored: {}", texts.join(", ")));
     }
     let empty = rows.iter().flat_map(|row| &row.values).filter(|value| !value.is_finite()).count();
     if empty > 0 {

@@ -117,10 +117,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let (error, own) = (start.error, start.own_error);
         output::say(&match start.from_other {
             true => format!(
-                "begun with the other model: error {error:.4} on rows held back, {own:.4} without it"
+                "fine-tuned from the other model: error {error:.4} on held-out rows, {own:.4} from scratch"
             ),
             false => format!(
-                "begun from nothing: error {own:.4} on rows held back, {error:.4} with the other model"
+                "trained from scratch: error {own:.4} on held-out rows, {error:.4} with the other model"
             ),
         });
     }

@@ -41,7 +41,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.rate.is_nan() || args.rate <= 0.0 {
         return Err(Usage(format!(
-            "--rate {} is not valid: give how many times faster than recorded",
+            "--rate {} is not valid: give a playback speed factor",
             args.rate
         ))
         .into());

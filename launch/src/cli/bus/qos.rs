@@ -109,11 +109,9 @@ fn support(args: &SupportOf, json: bool) -> anyhow::Result<()> {
     let found: Vec<_> =
         support::table().iter().filter(|e| e.policy.name().contains(&wanted)).collect();
     if found.is_empty() {
-        return Err(Usage(format!(
-            "no policy is called `{}`: see `tidewire qos support`",
-            args.policy
-        ))
-        .into());
+        return Err(
+            Usage(format!("unknown policy `{}`: see `tidewire qos support`", args.policy)).into()
+        );
     }
     if json {
         return output::json(&found);

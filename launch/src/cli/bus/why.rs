@@ -40,7 +40,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Some(topic) = topics.iter().find(|t| t.name == name) else {
         let mut advice = discovery::others(&topics, &name);
         if let Some(other) = lookalikes.first() {
-            advice = format!("but there is `{}`: names must be equal to the letter", other.name);
+            advice = format!("but there is `{}`: names must match exactly", other.name);
         }
         bail!(
             "no writer or reader for topic `{name}` in domain {}; {advice}{}",
@@ -78,7 +78,7 @@ fn missing(topic: &TopicInfo, lookalikes: &[&TopicInfo]) -> Option<String> {
     };
     Some(match other {
         Some(other) => format!(
-            "{side}, but there is `{}`: names must be equal to the letter, and ROS 2 puts `rt/` \
+            "{side}, but there is `{}`: names must match exactly, and ROS 2 puts `rt/` \
              before its topics",
             other.name
         ),

@@ -53,7 +53,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     } else {
         if is_new {
             output::say(&format!(
-                "made the key {}: copy it to where `tidewire up` runs",
+                "created the key {}: copy it to where `tidewire up` runs",
                 shell_word(&file.display().to_string())
             ));
         }

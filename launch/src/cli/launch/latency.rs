@@ -115,7 +115,7 @@ pub fn table(report: &Report) -> String {
         0 => text,
         early => {
             format!(
-                "{text}{} came before they were written, and count as 0: the clocks of the hosts disagree\n",
+                "{text}{} arrived before their source time, and count as 0: the clocks of the hosts disagree\n",
                 output::number(early, "sample")
             )
         }

@@ -155,7 +155,7 @@ fn notes(outcome: &Outcome) -> Vec<String> {
     for line in outcome.latencies.lines() {
         let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
         let what = if line.topic.is_empty() {
-            "turns".to_owned()
+            "cycles".to_owned()
         } else {
             format!("samples of {}", line.topic)
         };
@@ -216,7 +216,7 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
         ));
     }
     if !outcome.latencies.lines().is_empty() {
-        output::say(&format!("how long samples took: {}", folder.join(latency::PAGE).display()));
+        output::say(&format!("latency report: {}", folder.join(latency::PAGE).display()));
     }
     let off = outcome.mismatched().count();
     if summary.topics.is_empty() {

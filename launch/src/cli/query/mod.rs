@@ -71,7 +71,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 json,
             );
         }
-        return Err(Usage("the statement is missing: write it behind the options, or `-` to read it from standard input".into()).into());
+        return Err(Usage("the statement is missing: give it after the options, or `-` to read it from standard input".into()).into());
     };
     if text == "-" {
         text.clear();

@@ -96,10 +96,10 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
     let why = match client.flush() {
         Ok(()) => return Ok(None),
         Err(error) if error.to_string().contains("unknown variant") => {
-            "its recorder is of an earlier release".to_owned()
+            "its recorder runs an earlier release".to_owned()
         }
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            "its recorder does not run".to_owned()
+            "its recorder is not running".to_owned()
         }
         Err(error) if error.kind() == ErrorKind::ResourceBusy => error.to_string(),
         Err(error) => {
@@ -134,7 +134,7 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
         output::json(&report)?;
     } else {
         let place =
-            dir.map_or_else(|| "whole".to_owned(), |dir| format!("restored in {}", dir.display()));
+            dir.map_or_else(|| "intact".to_owned(), |dir| format!("restored in {}", dir.display()));
         output::say(&format!("backup {} is {place}: {}", backup.id, bytes(backup.bytes())));
         problems.iter().for_each(|problem| output::note(&problem.to_string()));
         if problems.is_empty() {

@@ -50,7 +50,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { dir, table: name, .. } = args;
     if !args.all && args.r#where.is_none() && args.before.is_none() && args.after.is_none() {
         let what = format!(
-            "this would delete all of `{name}`: say --all, or which part with --where, --before or --after"
+            "this would delete all of `{name}`: pass --all, or select a part with --where, --before or --after"
         );
         return Err(Usage(what).into());
     }
@@ -59,7 +59,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         args.before.as_deref().map(instant).transpose()?.map(|before| before.saturating_sub(1));
     let times = first..=last.unwrap_or(i64::MAX);
     if times.is_empty() {
-        return Err(Usage("no time is from --after on and before --before".into()).into());
+        return Err(
+            Usage("the time range is empty: --after must be earlier than --before".into()).into()
+        );
     }
     let failed = || format!("cannot delete from {}", dir.display());
     let engine = Engine::open(dir).with_context(failed)?;
@@ -91,7 +93,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             &json!({"dir": dir, "table": name, key: count, "rollup_windows": windows, "dry_run": args.dry_run}),
         );
     }
-    let done = if args.dry_run { "would go from" } else { "deleted from" };
+    let done = if args.dry_run { "would be deleted from" } else { "deleted from" };
     let more = match windows {
         0 => String::new(),
         _ => format!(", and {} of its rollups", number(windows, "window")),

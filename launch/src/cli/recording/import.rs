@@ -234,7 +234,7 @@ pub fn rejected_notes(taken: &rows::Imported) -> Vec<String> {
 fn known(known: u64) -> String {
     match known {
         0 => String::new(),
-        known => format!(", {} were there already", count(known)),
+        known => format!(", {} already imported", count(known)),
     }
 }
 

@@ -53,7 +53,7 @@ pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
     let (recording, notes) = (own.join("recording"), own.join("notes"));
     let is_new = !own.exists();
     if is_new {
-        fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
+        fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
         clean(&cache, &own);
         let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
         let notes_text = make(path, &part.path().join("recording"), progress)?;

@@ -152,7 +152,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     });
     let mut head = vec!["TOPIC", ">RECEIVED", ">RECORDED", ">LOST", ">PAYLOAD"];
     if filtered {
-        head.push(">KEPT BACK");
+        head.push(">FILTERED");
     }
     if refused {
         head.push(">REFUSED");

@@ -32,7 +32,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if !args.dry_run {
         ensure_standalone(
             &args.dir,
-            "start this recorder with an empty folder: the others have all of it",
+            "start this recorder with an empty folder: the other replicas hold all its data",
         )?;
     }
     let registry = registry(&args.types)?;
@@ -64,14 +64,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             output::say(&paint(style, &output::plain(&describe(damage))));
         }
         for problem in &repaired.left {
-            output::say(&paint("31", &output::plain(&format!("still there: {problem}"))));
+            output::say(&paint("31", &output::plain(&format!("not repaired: {problem}"))));
         }
         output::say(&match (&repaired.aside, repaired.damage.len()) {
             (_, 0) if is_whole => paint("32", "no damage"),
             (_, 0) => "nothing else is damaged".to_owned(),
             (None, _) => format!("nothing was written: `tidewire repair {dir}` repairs it"),
             (Some(aside), _) => {
-                format!("the damaged files are in {}, as they were", aside.display())
+                format!("the damaged files are preserved in {}", aside.display())
             }
         });
     }

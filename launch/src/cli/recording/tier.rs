@@ -91,14 +91,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             store.close().with_context(failed)?;
             if let Some(own) = stuck {
                 output::note(&format!(
-                    "what is here from before {} was put together for an earlier move, and goes only as a whole: say a shorter --older",
+                    "the local data before {} was grouped into one volume by an earlier move, and can only move as a whole: use a shorter --older",
                     output::time(own.volume.until)
                 ));
             }
             (moved, Some(place.address().to_owned()))
         }
         _ if *back => {
-            let failed = || format!("cannot bring all back to {}", dir.display());
+            let failed = || format!("cannot restore all data to {}", dir.display());
             let store = open(dir).with_context(failed)?;
             let moved = recall(&store, progress).with_context(failed)?;
             store.close().with_context(failed)?;
@@ -117,9 +117,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let objects = number(moved.objects, "object");
     output::say(&match (&place, moved.objects) {
         (Some(place), 0) => format!("nothing was left to move to {place}"),
-        (None, 0) => format!("{} has everything already", dir.display()),
+        (None, 0) => format!("{} already holds all its data locally", dir.display()),
         (Some(place), _) => format!("{what} moved to {place}: {objects}, {size}"),
-        (None, _) => format!("{what} brought back to {}", dir.display()),
+        (None, _) => format!("{what} restored to {}", dir.display()),
     });
     Ok(())
 }
@@ -130,7 +130,7 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
         line.show(|| format!("{} read", number(read, "object")))
     });
     line.clear();
-    let lost = lost.context("nothing is given up while its place does not answer for it")?;
+    let lost = lost.context("nothing is abandoned while the object store is unreachable")?;
     store.close()?;
     if json {
         let each = lost
@@ -140,16 +140,16 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
     }
     for object in &lost {
         let what = number(object.item.rows, if object.item.samples { "sample" } else { "row" });
-        output::say(&format!("given up: {what} in {}", output::plain(&object.name)));
+        output::say(&format!("abandoned: {what} in {}", output::plain(&object.name)));
     }
     if lost.is_empty() {
-        output::say("every object is as it was written");
+        output::say("all objects are intact");
     }
     Ok(())
 }
 
 fn open(dir: &Path) -> anyhow::Result<Store> {
-    ensure_standalone(dir, "its recorders keep old rows and samples for each other")?;
+    ensure_standalone(dir, "its recorders store old data as replicated volumes")?;
     // Do not create a recording in a folder that has none.
     tidewire_store::Manifest::read(dir)?;
     Ok(Store::open(dir, StoreOptions::default())?)
@@ -202,7 +202,7 @@ fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
         return output::json(&json!({ "dir": dir, "places": held }));
     }
     if held.is_empty() {
-        output::say(&format!("{} has everything itself", dir.display()));
+        output::say(&format!("{} holds all its data locally", dir.display()));
         return Ok(());
     }
     output::print(&of_places(&held));

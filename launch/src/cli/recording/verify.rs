@@ -72,7 +72,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
     let wrong = tidewire_tiers::verify(dir, &mut |done, total| {
         line.show(|| {
-            format!("{} of {} read that was moved", output::bytes(done), output::bytes(total))
+            format!("{} of {} of tiered data read", output::bytes(done), output::bytes(total))
         });
     });
     line.clear();

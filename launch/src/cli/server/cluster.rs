@@ -154,7 +154,7 @@ impl Server {
         }
         output::say(done);
         output::note(&format!(
-            "the files follow in the background: tidewire cluster status{}",
+            "files are transferred in the background: tidewire cluster status{}",
             self.option()
         ));
         Ok(())
@@ -180,27 +180,36 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             let mut parameters = vec![("copies", copies.as_str())];
             parameters.extend(after.as_deref().map(|after| ("after", after)));
             let done = match &*copies {
-                "1" => "one recorder keeps each part of what is old: if its disk dies, that part is lost".into(),
-                _ => format!("{copies} recorders keep what is old, or all if there are no more"),
+                "1" => {
+                    "the replication factor of old data is 1: if a disk fails, its volumes are lost"
+                        .into()
+                }
+                _ => format!(
+                    "the replication factor of old data is {copies}, with at most one replica per recorder"
+                ),
             };
             server.arrange(&parameters, &done, json)
         }
         Command::Drain { address, stop: false, server } => server.arrange(
             &[("drain", address)],
-            &format!("others take over what {address} keeps"),
+            &format!("draining {address}: its volumes move to other recorders"),
             json,
         ),
         Command::Drain { address, stop: true, server } => {
-            server.arrange(&[("stay", address)], &format!("{address} stays"), json)
+            server.arrange(&[("stay", address)], &format!("cancelled the drain of {address}"), json)
         }
         Command::Move { volume, from, to, server } => {
             let number = volume.to_string();
             let parameters = [("volume", number.as_str()), ("from", from), ("to", to)];
-            server.arrange(&parameters, &format!("{to} takes volume {volume} from {from}"), json)
+            server.arrange(
+                &parameters,
+                &format!("moving volume {volume} from {from} to {to}"),
+                json,
+            )
         }
         Command::GiveUp { volume, server } => {
             let number = volume.to_string();
-            server.arrange(&[("lost", &number)], &format!("volume {volume} is given up"), json)
+            server.arrange(&[("lost", &number)], &format!("abandoned volume {volume}"), json)
         }
         Command::Remove { address, server } => {
             let shares = server.fetch()?.shares.unwrap_or_default();
@@ -211,7 +220,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             if lone > 0 {
                 let lone = output::number(lone, "volume");
                 output::note(&format!(
-                    "it alone has {lone}: unless its disk is lost, start it again before you forget it"
+                    "it holds the only replica of {lone}: unless its disk is lost, restart it before you discard its data"
                 ));
             }
             if json {
@@ -230,9 +239,9 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
     if json {
         output::json(&json!({ "recorders": cluster.recorders }))?;
     } else if recorders.is_empty() {
-        output::say("this server is in no cluster");
+        output::say("this server is not in a cluster");
     } else {
-        let mut titles = vec!["RECORDER", "STATE", "BEHIND", "ON DISK", "PROGRAMS ASK"];
+        let mut titles = vec!["RECORDER", "STATE", "BEHIND", "ON DISK", "HTTP"];
         if has_volumes {
             titles.push("VOLUMES");
         }
@@ -247,23 +256,24 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
     }
     let voters = || recorders.iter().filter(|member| member.votes);
     let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
-    if 2 * here <= all && all > 0 {
+    let has_quorum = 2 * here > all;
+    if !has_quorum && all > 0 {
         output::note(&format!(
-            "{here} of {all} answer: no quorum, so nothing can be written until more do"
+            "{here} of {all} recorders are reachable: no quorum, so writes fail"
         ));
     }
     let at = server.option();
-    for member in recorders.iter().filter(|member| !member.answers) {
+    for member in recorders.iter().filter(|member| has_quorum && !member.answers) {
         let address = output::plain(&member.address);
         output::note(&format!(
-            "if {address} is gone for good: tidewire cluster remove {address}{at}"
+            "if {address} is permanently lost: tidewire cluster remove {address}{at}"
         ));
     }
     let is_free = |it: &&Member| it.leaves && it.answers && it.moving == 0 && it.volumes == Some(0);
     for member in recorders.iter().filter(is_free) {
         let address = output::plain(&member.address);
         output::note(&format!(
-            "others have all that {address} has: stop it, then tidewire cluster remove {address}{at}; if it is to stay: \
+            "{address} is drained: stop it, then run tidewire cluster remove {address}{at}; to keep it: \
              tidewire cluster drain {address} --stop{at}"
         ));
     }
@@ -285,14 +295,14 @@ fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
     let there: Vec<&str> =
         recorders.iter().filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
     if there.is_empty() {
-        let what = "this server is in no cluster: start it again with --cluster ADDRESS, and others join it there";
+        let what = "this server is not in a cluster: restart it with --cluster ADDRESS, so that others can join at that address";
         return Err(anyhow::anyhow!(what));
     }
     let voters = || recorders.iter().filter(|member| member.votes);
     let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
     if 2 * here <= all {
         output::note(&format!(
-            "{here} of {all} answer: no quorum, so no recorder can join until more do"
+            "{here} of {all} recorders are reachable: no quorum, so no recorder can join"
         ));
     }
     let command = ["tidewire", "serve", "-d", dir, "--join", &there.join(",")];
@@ -307,9 +317,9 @@ fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
         host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     };
     output::note(match there.iter().all(is_local) {
-        true => "run it on this machine: others do not reach these addresses",
+        true => "run it on this machine: other machines cannot reach these addresses",
         false => {
-            "run it where it is to be, with --cluster and its own address, and the TIDEWIRE_CLUSTER_SECRET of the others"
+            "run it on the new machine, with --cluster set to its own address and the same TIDEWIRE_CLUSTER_SECRET"
         }
     });
     Ok(())
@@ -319,13 +329,11 @@ fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
 fn kept(member: &Member) -> String {
     match member {
         Member { answers: false, .. } => String::new(),
-        Member { leaves: true, moving: 0, volumes: Some(0), .. } => {
-            "none left: it may go".to_owned()
-        }
+        Member { leaves: true, moving: 0, volumes: Some(0), .. } => "0, drained".to_owned(),
         Member { volumes, moving: 0, .. } => output::count(volumes.unwrap_or_default()),
         Member { volumes, moving, .. } => {
             let volumes = output::count(volumes.unwrap_or_default());
-            format!("{volumes}, {} on their way", output::count(*moving))
+            format!("{volumes}, {} in transfer", output::count(*moving))
         }
     }
 }
@@ -342,12 +350,12 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
         other => output::number(other, "second"),
     };
     match (recorders.len(), volumes.is_empty()) {
-        (0, _) => output::say("this server is in no cluster"),
+        (0, _) => output::say("this server is not in a cluster"),
         (all, true) if all <= copies => output::say(&format!(
-            "all recorders keep everything: there are no more than {copies}, which is how many copies are wanted"
+            "every recorder holds all data: the cluster is not larger than the replication factor of {copies}"
         )),
         (_, true) => output::say(&format!(
-            "hardly anything is older than {age} yet: all recorders keep everything"
+            "too little data is older than {age} to form a volume: every recorder holds all data"
         )),
         (..) => {
             let row = |share: &VolumePlacement| {
@@ -364,9 +372,9 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
                     keepers.join(" "),
                 ]
             };
-            let titles = ["VOLUME", "FROM", "TO", "ROWS", "ON DISK", "KEPT BY"];
+            let titles = ["VOLUME", "FROM", "TO", "ROWS", "ON DISK", "REPLICAS"];
             output::print(&output::table(&titles, volumes.iter().map(row)));
-            output::note(&format!("all recorders keep what is newer than {age}"));
+            output::note(&format!("every recorder holds the data newer than {age}"));
         }
     }
     Ok(())
@@ -377,10 +385,8 @@ pub fn ensure_standalone(dir: &Path, instead: &str) -> anyhow::Result<()> {
     if !dir.join("cluster/node.json").exists() {
         return Ok(());
     }
-    let what = format!(
-        "{} is the copy of one recorder of a cluster, and would differ from the others",
-        dir.display()
-    );
+    let what =
+        format!("{} is one replica of a cluster, and would diverge from the others", dir.display());
     Err(anyhow!(what)).remedy(instead)
 }
 
@@ -397,13 +403,13 @@ fn row(member: &Member) -> Vec<String> {
 
 fn state(member: &Member) -> &'static str {
     match member {
-        Member { answers: false, .. } => "does not answer",
-        Member { full: true, .. } => "has a full disk",
-        Member { leaves: true, leads: true, .. } => "leads, is to leave",
-        Member { leaves: true, .. } => "is to leave",
+        Member { answers: false, .. } => "unreachable",
+        Member { full: true, .. } => "disk full",
+        Member { leaves: true, leads: true, .. } => "leads, draining",
+        Member { leaves: true, .. } => "draining",
         Member { leads: true, .. } => "leads",
-        Member { votes: false, here: true, .. } => "is joining",
-        Member { votes: false, .. } => "catches up",
+        Member { votes: false, here: true, .. } => "joining",
+        Member { votes: false, .. } => "catching up",
         _ => "follows",
     }
 }

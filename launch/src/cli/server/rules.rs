@@ -110,7 +110,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     output::print(&output::table(&["RULE", ">CHANGED", ">FAILED"], counts.iter().map(row)));
     let same = report.taken - touched as u64;
     output::say(&format!(
-        "{} read, {} as they were",
+        "{} read, {} unchanged",
         number(report.taken, "row"),
         output::count(same)
     ));
@@ -191,7 +191,7 @@ fn read_recording(
     }
     anyhow::ensure!(
         is_meant,
-        "no rule looks at a topic of {}: write `topic:` with one of {}",
+        "no rule applies to a topic of {}: write `topic:` with one of {}",
         dir.display(),
         names.join(", ")
     );

@@ -54,7 +54,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         if details["refusing"] != refusal {
             refusal = details["refusing"].clone();
             progress.clear();
-            output::note(&format!("note: {}", refusal.as_str().unwrap_or("rows are taken again")));
+            output::note(&format!(
+                "note: {}",
+                refusal.as_str().unwrap_or("writes are accepted again")
+            ));
         }
         report_cluster(details, &mut cluster, &mut progress);
         progress.show(|| {
@@ -64,7 +67,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 output::number(details["rows"].as_u64().unwrap_or(0), "row"),
                 details["rows_per_s"].as_f64().unwrap_or(0.0),
                 output::bytes(report.bytes_on_disk),
-                if refusal.is_null() { "" } else { ", new ones are refused" },
+                if refusal.is_null() { "" } else { ", writes are refused" },
             )
         });
     });

@@ -86,7 +86,7 @@ fn of(folder: &Folder) -> anyhow::Result<Tokens> {
         output::note(&format!("note: {} is a new recording", folder.dir.display()));
         Store::open(&folder.dir, StoreOptions::default())
             .and_then(Store::close)
-            .with_context(|| format!("cannot make a recording in {}", folder.dir.display()))?;
+            .with_context(|| format!("cannot create a recording in {}", folder.dir.display()))?;
     }
     Ok(Tokens::of(&folder.dir))
 }
@@ -94,13 +94,15 @@ fn of(folder: &Folder) -> anyhow::Result<Tokens> {
 fn add(args: &Add, json: bool) -> anyhow::Result<()> {
     let scope = Scope { read: args.read.clone(), write: args.write.clone(), admin: args.admin };
     if scope == Scope::default() {
-        return Err(
-            Usage("say what the token may do: --read, --write, both, or --admin".into()).into()
-        );
+        return Err(Usage(
+            "specify the token's permissions: --read, --write, both, or --admin".into(),
+        )
+        .into());
     }
     for pattern in args.read.iter().chain(&args.write) {
         if pattern.is_empty() || pattern.contains(',') {
-            let remedy = "one name or pattern stands behind each --read and --write: `--read cpu --read 'disk*'`";
+            let remedy =
+                "each --read and --write takes one name or pattern: `--read cpu --read 'disk*'`";
             return Err(Usage(format!("{pattern:?} is not a table name; {remedy}")).into());
         }
     }

@@ -166,7 +166,7 @@ fn print(figures: &[Figure], json: bool) -> anyhow::Result<()> {
             f.ratio_range.map(|ratio| measured(ratio, 2)).join(" to "),
         ]
     });
-    let columns = ["WHAT", "UNIT", ">OURS", "PEER", ">THEIRS", ">RATIO", "HALF OF THE RUNS"];
+    let columns = ["WHAT", "UNIT", ">OURS", "PEER", ">THEIRS", ">RATIO", "INTERQUARTILE RANGE"];
     output::print(&output::table(&columns, rows));
     Ok(())
 }

@@ -119,7 +119,7 @@ fn table(found: &[Comparison]) -> String {
     let upper: Vec<String> = peers.iter().map(|peer| format!(">{}", peer.to_uppercase())).collect();
     let mut head = vec!["WHAT", "UNIT", ">TIDEWIRE"];
     head.extend(upper.iter().map(String::as_str));
-    head.extend([">RATIO TO THE BETTER", "ANSWERS"]);
+    head.extend([">RATIO TO BEST", "ANSWERS"]);
     let rows = found.iter().map(|comparison| {
         let figure = &comparison.figure;
         let digits = if figure.unit == "1/s" { 0 } else { 2 };

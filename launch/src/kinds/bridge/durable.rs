@@ -214,7 +214,8 @@ impl Durable {
             let one = |(topic, value): &(String, Value)| {
                 Ok((
                     topic.clone(),
-                    read(value).ok_or_else(|| format!("{value} is no {what} for `{topic}`"))?,
+                    read(value)
+                        .ok_or_else(|| format!("{value} is not a valid {what} for `{topic}`"))?,
                 ))
             };
             all.iter().map(one).collect()
@@ -299,7 +300,7 @@ fn report(status: &Status) -> Report {
         report.topics.entry(flow.topic.clone()).or_default().written += flow.written;
     }
     let sites = status.sites.iter().map(|site| match &site.why {
-        None => format!("joined with {}", site.site),
+        None => format!("connected to {}", site.site),
         Some(why) => {
             format!("{} lacks {}: {why}", site.site, output::number(site.behind.samples, "sample"))
         }

@@ -151,22 +151,22 @@ fn note(stats: &BridgeStats) -> String {
     let mut notes = Vec::new();
     let sites = stats.sites.lock().keys().cloned().collect::<Vec<_>>();
     if !sites.is_empty() {
-        notes.push(format!("joined with {}", sites.join(", ")));
+        notes.push(format!("connected to {}", sites.join(", ")));
     }
     if refused > 0 {
-        let why = format!(", {other} of another type than their topic has here");
+        let why = format!(", {other} with a type that differs from the local topic's");
         let why = if other > 0 { &why } else { "" };
         notes.push(format!("{refused} samples of other sites refused{why}"));
     }
     if missed > 0 {
-        notes.push(format!("{missed} samples of other sites did not come"));
+        notes.push(format!("{missed} samples of other sites did not arrive"));
     }
     if unsent > 0 {
         notes.push(format!("{unsent} samples did not reach another site"));
     }
     let held = stats.held.lock();
     if !held.is_empty() {
-        notes.push(format!("waiting for a reader here that takes nothing: {}", held.join(", ")));
+        notes.push(format!("waiting for a stalled local reader: {}", held.join(", ")));
     }
     notes.join("; ")
 }
@@ -184,14 +184,14 @@ mod tests {
         assert_eq!(note(&stats), "");
         stats.sites.lock().insert("yard".into(), "1f".into());
         stats.refused.store(3, Ordering::Relaxed);
-        assert_eq!(note(&stats), "joined with yard; 3 samples of other sites refused");
+        assert_eq!(note(&stats), "connected to yard; 3 samples of other sites refused");
         stats.other_type.store(2, Ordering::Relaxed);
         stats.unsent.store(7, Ordering::Relaxed);
         stats.held.lock().push("pump1/health".into());
         assert_eq!(
             note(&stats),
-            "joined with yard; 3 samples of other sites refused, 2 of another type than their topic has here; 7 samples did \
-             not reach another site; waiting for a reader here that takes nothing: pump1/health"
+            "connected to yard; 3 samples of other sites refused, 2 with a type that differs from the local topic's; 7 samples did \
+             not reach another site; waiting for a stalled local reader: pump1/health"
         );
     }
 

@@ -29,7 +29,7 @@ params::declare! {
     /// How lines are sent to a server.
     #[derive(Default, PartialEq, Eq, Deserialize)]
     #[serde(default)]
-    #[command(next_help_heading = "Lines to a server")]
+    #[command(next_help_heading = "Store and forward")]
     pub struct Sending {
         /// Store and forward: buffer lines in this folder until the server has them
         #[arg(long, value_name = "DIR")]

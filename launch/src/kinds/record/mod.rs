@@ -125,7 +125,7 @@ impl Params {
                 "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
             }
             (false, _, true) => {
-                "the recorders of a cluster cannot wait with what they record: take snapshots with another recorder"
+                "the recorders of a cluster cannot buffer samples for snapshots: take snapshots with another recorder"
             }
             (_, true, true) => {
                 "a durability service must write every sample: take snapshots with another recorder"

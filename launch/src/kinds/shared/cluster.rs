@@ -75,16 +75,23 @@ impl Address {
                 Ok(Some(address)) => match UdpSocket::bind((address.ip(), 0)) {
                     // Many systems resolve their own name to loopback.
                     Ok(_) if address.ip().is_loopback() && !self.0.starts_with("localhost:") => {
-                        anyhow!("here it is {}, where no other machine finds it", address.ip())
+                        anyhow!(
+                            "it resolves to {}, which other machines cannot reach",
+                            address.ip()
+                        )
                     }
                     Ok(_) => return Ok((address, Some(self.0))),
-                    Err(_) => anyhow!("it is at {}, and this machine is not", address.ip()),
+                    Err(_) => anyhow!(
+                        "it resolves to {}, which is not an address of this machine",
+                        address.ip()
+                    ),
                 },
                 Ok(None) => anyhow!("it has no address"),
                 Err(error) => error.into(),
             };
             if begun.elapsed() >= RESOLVE_TIMEOUT {
-                let what = "which is to be this machine: give an address instead, or fix the name";
+                let what =
+                    "which must resolve to this machine: give an address instead, or fix the name";
                 return Err(error.context(format!("cannot use {}, {what}", self.0)));
             }
             if !std::mem::replace(&mut warned, true) {
@@ -221,9 +228,9 @@ pub fn describe(view: &View) -> Option<String> {
     let own = place(own).map(|own| format!(", this one is {own}")).unwrap_or_default();
     Some(match leader.and_then(place) {
         Some(address) => format!("{recorders}, {address} leads{own}"),
-        None => format!(
-            "{recorders}, and none leads: there is no quorum, or a leader election is under way"
-        ),
+        None => {
+            format!("{recorders}, no leader: there is no quorum, or a leader election is under way")
+        }
     })
 }
 

@@ -79,7 +79,10 @@ fn options(access: Access) -> anyhow::Result<ServerOptions> {
     // Report an invalid file before the recording's folder is created.
     tls.as_ref().map(TlsFiles::check).transpose()?;
     if let Some(folder) = access.boards.as_ref().filter(|folder| !folder.is_dir()) {
-        bail!("there is no folder {} with boards: make it, or name another one", folder.display());
+        bail!(
+            "there is no folder {} with boards: create it, or name another one",
+            folder.display()
+        );
     }
     Ok(ServerOptions {
         open: access.open,

@@ -79,7 +79,7 @@ impl TryFrom<Vec<Value>> for Rollups {
         };
         if let Some(one) = all.iter().find(differs) {
             return Err(format!(
-                "rollups with windows of {:?} have to be kept equally long: they share a retention policy",
+                "rollups with windows of {:?} must have the same retention: they share a retention policy",
                 one.every
             ));
         }
@@ -113,7 +113,7 @@ fn wanted(tables: String, every: &str, keep: Option<&str>) -> Result<Spec, Strin
     let unknown = || format!("`{}` is not a duration: write 10s, 1m, 1h or 1d", every.trim());
     let every = parse_duration(every).ok_or_else(unknown)?;
     if every < Duration::from_secs(1) {
-        return Err(format!("a rollup has windows of a second or more: {example}"));
+        return Err(format!("a rollup's window must be at least one second: {example}"));
     }
     let keep = keep.map(retention::age).transpose()?;
     if keep.is_some_and(|keep| keep < every) {
@@ -138,7 +138,7 @@ mod tests {
         for (wrong, words) in [
             (json!("cpu=5"), "`5` is not a duration"),
             (json!("1x"), "`1x` is not a duration"),
-            (json!("cpu=5ms"), "a second or more"),
+            (json!("cpu=5ms"), "at least one second"),
             (json!("=1m"), "names no table"),
             (json!("cpu=1h:1min"), "less than one"),
             (json!({"tabel": "cpu", "every": "1m"}), "tabel"),

@@ -143,7 +143,7 @@ impl Settings {
         let file = dir.join("cluster").join("settings.json");
         let unreadable = || {
             format!(
-                "cannot read {}; without it this recorder takes the settings of the others",
+                "cannot read {}; without it this recorder adopts the cluster's settings",
                 file.display()
             )
         };
@@ -160,7 +160,7 @@ impl Settings {
             stored.options.iter().filter(|(name, own)| !own.is_null() && running[*name] != **own)
         {
             tracing::warn!(
-                "--{name} does not count: the cluster has another; to change that of all, restart one recorder with a changed --{name}"
+                "--{name} is ignored: the cluster has a different value; to change it cluster-wide, restart one recorder with a changed --{name}"
             );
         }
         let rules = match running[RULES] == stored.options[RULES] {
@@ -219,7 +219,7 @@ impl Gossip for Shared {
             .is_some_and(|(theirs, own)| own.version == 0 && theirs != *own)
         {
             tracing::warn!(
-                "the recorders differ in --keep: restart one with a changed --keep, which then counts for all"
+                "the recorders differ in --keep: restart one with a changed --keep, which then applies to all"
             );
         }
         if merged != *stored {

@@ -29,11 +29,11 @@ const EXAMPLE: &str = "write s3://plant/line1=30d or /mnt/archive=30d";
 pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<()> {
     ensure!(
         is_alone || tier.is_none(),
-        "the recorders of a cluster keep old rows and samples for each other: leave out --tier"
+        "the recorders of a cluster store old data as replicated volumes: leave out --tier"
     );
     ensure!(
         is_alone || Manifest::all(dir)?.is_empty(),
-        "{0} has moved old rows or samples: bring them back with `tidewire tier -d {0} --back` before it joins a cluster",
+        "{0} has moved old rows or samples: restore them with `tidewire tier -d {0} --back` before it joins a cluster",
         dir.display()
     );
     Ok(())
@@ -76,7 +76,7 @@ impl TryFrom<Value> for Tier {
 fn wanted(to: &str, after: &str) -> Result<Tier, String> {
     let to = to.trim();
     if to.is_empty() {
-        return Err(format!("the tier does not name where old rows are to go: {EXAMPLE}"));
+        return Err(format!("the tier has no destination: {EXAMPLE}"));
     }
     Ok(Tier(TieringPolicy { to: to.to_owned(), after: retention::age(after)? }))
 }
@@ -95,7 +95,7 @@ mod tests {
         assert_eq!(map.unwrap().0.after.as_secs(), 30 * 86_400);
         for (wrong, words) in [
             (json!("s3://plant"), "has no age"),
-            (json!("=30d"), "where old rows are to go"),
+            (json!("=30d"), "has no destination"),
             (json!("/mnt/archive=30"), "write 30d"),
             (json!({"to": "/mnt", "age": "30d"}), "age"),
         ] {

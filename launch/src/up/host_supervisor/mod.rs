@@ -83,7 +83,8 @@ impl HostSupervisor {
         emit: impl Fn(HostEvent) + Send + 'static,
     ) -> anyhow::Result<Self> {
         let logs = &config.logs;
-        std::fs::create_dir_all(logs).with_context(|| format!("cannot make {}", logs.display()))?;
+        std::fs::create_dir_all(logs)
+            .with_context(|| format!("cannot create {}", logs.display()))?;
         let (send, events) = unbounded();
         let socket = Socket::open(send.clone())?;
         let controller =

@@ -19,8 +19,8 @@ pub fn run() -> anyhow::Result<()> {
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
     let config: HostConfig = serde_json::from_str(&line)
-        .context("no launcher speaks here: this is for `tidewire up` alone")?;
-    let timeout = config.timeout.context("the launcher has named no timeout")?;
+        .context("no launcher is connected: only `tidewire up` uses this mode")?;
+    let timeout = config.timeout.context("the launcher sent no timeout")?;
     let stop = Stop::on_signals()?;
     let (emit, event) = unbounded();
     let local_supervisor = HostSupervisor::new(config, move |event| drop(emit.send(event)))?;

@@ -23,7 +23,7 @@ pub(super) struct Socket {
 impl Socket {
     pub fn open(events: Sender<Event>) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("tidewire-up-").tempdir_in(run_base());
-        let dir = dir.context("cannot make a folder for the control socket")?;
+        let dir = dir.context("cannot create a folder for the control socket")?;
         let path = dir.path().join("control.sock");
         let listener = UnixListener::bind(&path)
             .with_context(|| format!("cannot listen on {}", path.display()))?;
@@ -71,7 +71,7 @@ fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> 
     answer.set_write_timeout(Some(WRITE_TIMEOUT)).ok()?;
     let mut messages = control::messages::<FromNode>(stream);
     let Some(Ok(FromNode::Hello { node, pid })) = messages.next() else {
-        tracing::warn!("a process on the control socket did not say hello");
+        tracing::warn!("a process on the control socket sent no handshake");
         return None;
     };
     events.send(Event::Connected { node: node.clone(), pid, stream: answer }).ok()?;
@@ -80,7 +80,7 @@ fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> 
             Ok(message) => events.send(Event::Message { node: node.clone(), pid, message }).ok()?,
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => break,
             Err(error) => {
-                tracing::warn!(node, %error, "not understood on the control socket");
+                tracing::warn!(node, %error, "invalid message on the control socket");
                 break;
             }
         }

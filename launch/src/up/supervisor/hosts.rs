@@ -36,7 +36,7 @@ pub struct Host {
 impl Host {
     pub(super) fn open(&mut self, requests: Sender<Request>) {
         if self.lost.take().is_some() {
-            tracing::warn!(host = self.name, "is there again");
+            tracing::warn!(host = self.name, "reconnected");
         }
         self.requests = Some(requests);
     }

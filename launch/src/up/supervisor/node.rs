@@ -163,7 +163,7 @@ impl Node {
         if end.is_forced {
             self.forced =
                 Some((how.clone(), self.forced.as_ref().map_or(1, |(_, times)| times + 1)));
-            super::append(log, format!("the launcher says: {how}\n").as_bytes());
+            super::append(log, format!("launcher: {how}\n").as_bytes());
         }
         // A node that worked for a while restarts its back-off.
         if self.started.is_some_and(|it| it.elapsed() > self.plan.respawn.max_backoff) {
@@ -182,7 +182,7 @@ impl Node {
             // Each restart logs the same lines, so only the first failure prints them.
             let words = if self.errors == 1 { last_lines(log, 3) } else { Vec::new() };
             let words = words.iter().map(|line| format!("\n    | {line}")).collect::<String>();
-            tracing::warn!(node = self.plan.name, how, ?pause, "ended; comes back{words}");
+            tracing::warn!(node = self.plan.name, how, ?pause, "exited; restarting{words}");
             self.rest(pause);
         } else if failed {
             tracing::error!(node = self.plan.name, how, "failed");

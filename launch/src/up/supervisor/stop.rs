@@ -134,7 +134,7 @@ impl Supervisor {
         {
             let Ok(event) = self.events.recv_deadline(deadline) else {
                 self.living(phase).for_each(|node| {
-                    tracing::error!(node = node.plan.name, "does not stop; killed")
+                    tracing::error!(node = node.plan.name, "did not stop in time; killed")
                 });
                 kill(self);
                 return self.settle(Duration::from_millis(300));

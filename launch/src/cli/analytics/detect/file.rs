@@ -67,16 +67,16 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     );
     output::say(&paint("2", &looked));
     if found.len() < all {
-        output::note(&format!(
-            "these are the {MAX_SHOWN} most unusual: --all shows the others, too"
-        ));
+        output::note(&format!("showing the {MAX_SHOWN} highest scores: --all shows all"));
     }
     if let Some(path) = &args.html {
         output::note(&format!("open {} in a browser", path.display()));
     }
     let start = FieldOptions::default().start;
     if (table.rows.len() as u64) <= start {
-        output::note(&format!("the first {start} rows are only learned: this file has no more"));
+        output::note(&format!(
+            "the first {start} rows are used for warm-up, and this file has no more"
+        ));
     }
     Ok(())
 }
@@ -181,7 +181,7 @@ fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
     let about = match &it.like {
         Some(like) => {
             let then = output::time(like.time);
-            format!("{}; dashed: what was most like it, at {then}", word(it.kind))
+            format!("{}; dashed: nearest match, at {then}", word(it.kind))
         }
         None => word(it.kind).to_owned(),
     };
@@ -202,9 +202,9 @@ fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
     let whole = fields.into_iter().map(|field| (overview(table, field, found), String::new()));
     let near = found.iter().take(MAX_SHOWN).map(|it| closeup(table, it));
     let mut notes = table.notes.clone();
-    notes.push(format!("{} found, the most unusual first", count(found.len() as u64)));
+    notes.push(format!("{} found, highest score first", count(found.len() as u64)));
     Page {
-        title: format!("What is unusual in {}", file.display()),
+        title: format!("Anomalies in {}", file.display()),
         notes,
         charts: whole.chain(near).collect(),
         table: (

@@ -150,7 +150,7 @@ fn say(Detection { phase, anomaly, .. }: &Detection, near: Option<&Near>, json: 
         let (now, then) = sparks(&like.now, &like.then);
         let last = |values: &[f64]| values.last().map(|value| short(*value)).unwrap_or_default();
         output::say(&format!(
-            "  {now}  {} to {}\n  {then}  to {}: most like it, at {}",
+            "  {now}  {} to {}\n  {then}  to {}: nearest match, at {}",
             output::plain(field),
             last(&like.now),
             last(&like.then),
@@ -225,7 +225,7 @@ fn scan_recording(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Res
     ));
     if found.len() < all {
         let max = file::MAX_SHOWN;
-        output::note(&format!("these are the {max} most unusual: --all shows the others, too"));
+        output::note(&format!("showing the {max} highest scores: --all shows all"));
     }
     error::left_out(s.damaged, dir)
 }
@@ -286,7 +286,8 @@ fn beside<'a>(likes: impl Iterator<Item = (i64, String, &'a Likeness)>) -> Strin
     match rows.is_empty() {
         true => String::new(),
         false => {
-            let headers = ["START", "FIELD", "IT DID", ">TO", "MOST LIKE IT", ">TO", "AT"];
+            let headers =
+                ["START", "FIELD", "VALUES", ">LAST", "NEAREST MATCH", ">LAST", "MATCH TIME"];
             format!("\n{}", output::table(&headers, rows))
         }
     }

@@ -47,7 +47,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
                 return output::json(&serde_json::json!({"forgotten": site}));
             }
             output::say(&format!(
-                "nothing more is kept for {site}; if it comes back, it is a new site"
+                "nothing more is kept for {site}; if it reconnects, it is treated as a new site"
             ));
         }
     }
@@ -66,7 +66,7 @@ fn folder(named: Option<&Path>) -> anyhow::Result<PathBuf> {
     match &all[..] {
         [one] => Ok(one.clone()),
         [] => bail!(
-            "there is no log of a bridge in {}: name the folder that `--durable` was given",
+            "there is no bridge log in {}: name the folder that `--durable` was given",
             usual.display()
         ),
         _ => {

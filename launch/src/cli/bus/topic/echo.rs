@@ -98,7 +98,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                     match reader.filtered() {
                         0 => bail!("no sample on `{topic}` for {s:.1} s"),
                         n => bail!(
-                            "no sample on `{topic}` passes the filter for {s:.1} s; it kept {n} back"
+                            "no sample on `{topic}` passes the filter for {s:.1} s; {n} filtered out"
                         ),
                     }
                 }

@@ -181,7 +181,7 @@ impl<'a> Topics<'a> {
         }
         let names: Vec<&str> = self.measured.iter().map(|m| m.name.as_str()).collect();
         if names.is_empty() {
-            bail!("none of the topics that are there can be measured");
+            bail!("none of the discovered topics can be measured");
         }
         bail!("no sample on `{}` for {:.1} s", names.join("`, `"), waited.as_secs_f64());
     }

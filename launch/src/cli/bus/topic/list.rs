@@ -64,7 +64,7 @@ fn lines(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> anyhow::
 fn text(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> String {
     if topics.is_empty() {
         return format!(
-            "no topics in domain {}; `--domain N` looks at another one\n",
+            "no topics in domain {}; `--domain N` selects another one\n",
             args.bus.domain
         );
     }

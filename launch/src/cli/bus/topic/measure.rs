@@ -86,7 +86,7 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
         let silent = begun.is_none() && topics.have_come() && !args.for_.is_zero();
         if silent && last_sample.elapsed() >= args.for_ {
             if topics.measured.is_empty() {
-                bail!("none of the topics that are there can be measured");
+                bail!("none of the discovered topics can be measured");
             }
             break;
         }

@@ -48,7 +48,7 @@ pub fn wait(
                     discovery::readable(participant, &name)
                 ),
                 _ => format!(
-                    "{there} of {wanted} readers of topic `{name}` match in domain {domain}, {readers} are there; `tidewire why \
+                    "{there} of {wanted} readers of topic `{name}` match in domain {domain}, {readers} discovered; `tidewire why \
                      {name}` shows why"
                 ),
             }

@@ -78,7 +78,7 @@ impl PayloadEncoder {
     }
 
     fn no_key(&self, error: &CdrError) -> ValueError {
-        ValueError::Key(format!("the key of `{}` cannot be made: {error}", self.type_name))
+        ValueError::Key(format!("the key of `{}` cannot be computed: {error}", self.type_name))
     }
 
     fn encode(&self, name: &str, line: usize, text: &str) -> Result<Vec<u8>, ValueError> {

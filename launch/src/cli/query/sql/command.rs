@@ -8,7 +8,7 @@ pub const NAMES: [(&str, &str); 13] = [
     ("d", "list topics and tables"),
     ("d TABLE", "describe a table"),
     ("x", "toggle expanded output: one value per line"),
-    ("chart [COLUMN]", "draw a column of numbers over time"),
+    ("chart [COLUMN]", "plot a numeric column over time"),
     ("watch [SECONDS]", "repeat the query until Ctrl-C, by default every 2 seconds"),
     ("g", "run the query, as ; does"),
     ("timing", "toggle the timing of queries"),
@@ -16,7 +16,7 @@ pub const NAMES: [(&str, &str); 13] = [
     ("sql", "switch to SQL"),
     ("help", "show this"),
     ("?", "show this"),
-    ("quit", "leave; so does Ctrl-D"),
+    ("quit", "quit (also Ctrl-D)"),
     ("q", "leave"),
 ];
 
@@ -46,7 +46,7 @@ pub fn read(words: &str) -> Result<Command, Usage> {
         "chart" => Command::Chart(rest),
         "watch" if rest.is_empty() => Command::Watch(Duration::from_secs(2)),
         "watch" => match time::duration(&rest).map_err(Usage)? {
-            Duration::ZERO => return Err(Usage("\\watch needs a time to wait, such as 2".into())),
+            Duration::ZERO => return Err(Usage("\\watch needs an interval, such as 2".into())),
             pause => Command::Watch(pause),
         },
         "g" => Command::Go,
@@ -66,6 +66,6 @@ pub fn read(words: &str) -> Result<Command, Usage> {
 
 pub fn help() -> String {
     let rows = NAMES.iter().map(|(name, does)| vec![format!("\\{name}"), (*does).to_owned()]);
-    let table = output::table(&["COMMAND", "WHAT IT DOES"], rows);
+    let table = output::table(&["COMMAND", "DESCRIPTION"], rows);
     format!("A statement ends with ; and may take several lines. Tab completes names.\n\n{table}")
 }

@@ -78,7 +78,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     // The last one may do without its semicolon.
     if shell.take(";").is_continue() && !shell.typed.is_empty() {
-        let error = Usage("the last statement breaks off within quotes or a comment".into());
+        let error = Usage("the last statement has an unterminated quote or comment".into());
         shell.fail(&error.into());
     }
     shell.end()
@@ -109,7 +109,7 @@ impl Shell {
             // There is none at first.
             let _ = editor.load_history(file);
         }
-        output::say("\\? lists the commands, ; ends a statement, \\q leaves.");
+        output::say("\\? lists the commands, ; ends a statement, \\q quits.");
         let mut whole = String::new();
         loop {
             let language = if self.influxql { " influxql" } else { "" };
@@ -197,7 +197,7 @@ impl Shell {
             }
             Command::Expand => {
                 self.expanded = !self.expanded;
-                report_setting("one value in a line", self.expanded);
+                report_setting("expanded output", self.expanded);
             }
             Command::Timing => {
                 self.timing = !self.timing;
@@ -231,7 +231,9 @@ impl Shell {
     }
 
     fn latest(&self) -> anyhow::Result<&(String, Option<Table>)> {
-        let none = || Usage("there is no statement yet: write one in front, or before".into());
+        let none = || {
+            Usage("there is no statement yet: type one before the command, or run one first".into())
+        };
         self.latest.as_ref().ok_or_else(|| none().into())
     }
 
@@ -258,7 +260,7 @@ impl Shell {
         output::print(&self.text(&table));
         if table.len() < count {
             let rollups = output::number((count - table.len()) as u64, "rollup");
-            output::note(&format!("{rollups} left out: SHOW TABLES; has all"));
+            output::note(&format!("{rollups} not shown: SHOW TABLES; lists all"));
         }
         Ok(())
     }

@@ -52,9 +52,9 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
         let numbers = (0..kinds.len()).filter(|at| kinds[*at].is_numeric());
         let numbers: Vec<&str> = numbers.map(|at| &*table.columns()[at]).collect();
         Usage(match &numbers[..] {
-            [] => "a chart needs a column of numbers".into(),
+            [] => "a chart needs a numeric column".into(),
             names => {
-                format!("there is no column {column:?} of numbers; there are {}", names.join(", "))
+                format!("there is no numeric column {column:?}; there are {}", names.join(", "))
             }
         })
     })?;
@@ -78,7 +78,7 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
         out += &terminal(&Chart { title, points, times, ..Chart::default() }, width.min(160), 8);
     }
     if all > MAX_CHARTS {
-        let _ = writeln!(out, "({MAX_CHARTS} of {all} charts shown: choose in WHERE)");
+        let _ = writeln!(out, "({MAX_CHARTS} of {all} charts shown: filter with WHERE)");
     }
     Ok(out)
 }

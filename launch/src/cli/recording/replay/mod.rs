@@ -45,7 +45,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.params.rate.is_nan() || args.params.rate <= 0.0 {
         return Err(Usage(format!(
-            "--rate {} is not valid: give how many times faster than recorded",
+            "--rate {} is not valid: give a playback speed factor",
             args.params.rate
         ))
         .into());
@@ -67,8 +67,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         false => Keyboard::new(&controls, &paused)?,
     };
     if args.params.start_paused && keyboard.is_none() && args.params.control.is_none() {
-        let text =
-            "--start-paused: nothing could end the pause, as no keys are read; add --control TOPIC";
+        let text = "--start-paused: playback could never resume, as there is no keyboard input; add --control TOPIC";
         return Err(Usage(text.to_owned()).into());
     }
     if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
@@ -170,7 +169,7 @@ fn timing(summary: &Summary) -> String {
     let all = (summary.timing_us_p50, summary.timing_us_p99, summary.timing_us_max);
     let (Some(p50), Some(p99), Some(max)) = all else { return String::new() };
     let [p50, p99, max] = [p50, p99, max].map(output::micros);
-    format!(", each within {p50} of its time in the median, {p99} at 99 %, {max} at most")
+    format!(", timing error p50 {p50}, p99 {p99}, max {max}")
 }
 
 fn left_out(summary: &Summary, args: &Args) -> anyhow::Result<()> {

@@ -100,7 +100,7 @@ fn at_once(
     let (mut outcome, mut reported) = (Outcome::default(), 0);
     while let Some(text) = input.next()? {
         let written = client.write(&text.bytes).remedy(format!(
-            "{} were stored before; with --buffer DIR the others wait until the server takes them",
+            "{} were stored before; with --buffer DIR the others wait until the server accepts them",
             output::number(outcome.stored, "line")
         ))?;
         for error in written.mistakes.iter().take(MAX_REPORTED_ERRORS - reported) {

@@ -71,7 +71,7 @@ pub fn resources() -> [Check; Means::ALL.len()] {
 }
 
 pub fn clock() -> Check {
-    let remedy = "latency between hosts and the order of samples rest on synchronised clocks: run chrony or \
+    let remedy = "latency between hosts and the order of samples depend on synchronised clocks: run chrony or \
                   systemd-timesyncd";
     let synchronised = Path::new("/run/systemd/timesync/synchronized").exists();
     let chrony = Path::new("/run/chrony").exists() || Path::new("/var/run/chronyd.pid").exists();

@@ -13,13 +13,15 @@ const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
 pub fn multicast() -> Check {
     let remedy = "discovery between hosts needs multicast: `ip link set <interface> multicast on`, a route \
                   (`ip route add 239.255.0.0/16 dev <interface>`) and a firewall that lets UDP 7400-7500 pass; \
-                  nodes on this host find each other all the same";
+                  nodes on this host still discover each other";
     match heard_own_multicast() {
-        Ok(true) => Check::new("multicast", Verdict::Ok, "a datagram to 239.255.0.1 came back", ""),
+        Ok(true) => {
+            Check::new("multicast", Verdict::Ok, "a datagram to 239.255.0.1 was received", "")
+        }
         Ok(false) => Check::new(
             "multicast",
             Verdict::Warn,
-            "a datagram to 239.255.0.1 did not come back",
+            "a datagram to 239.255.0.1 was not received",
             remedy,
         ),
         Err(error) => Check::new("multicast", Verdict::Warn, error.to_string(), remedy),
@@ -62,7 +64,7 @@ pub fn buffers() -> Check {
         }
         Ok(got) => {
             let found =
-                format!("{} granted of {} asked for", bytes(got as u64), bytes(WANTED as u64));
+                format!("{} granted of {} requested", bytes(got as u64), bytes(WANTED as u64));
             Check::new("socket buffers", Verdict::Warn, found, remedy)
         }
         Err(error) => Check::new("socket buffers", Verdict::Warn, error.to_string(), remedy),

@@ -57,7 +57,7 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
             name,
             Verdict::Warn,
             found,
-            "late readers get at most what writers that live still have: run `tidewire record --durable`",
+            "late readers get at most the history of live writers: run `tidewire record --durable`",
         )
     } else {
         let found = format!("domain {domain} has a durability service for {names}");
