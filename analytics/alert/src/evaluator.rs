@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::Map;
 use tidewire_query::{Engine, QueryError, Table};
+use tidewire_text::duration::saturating_nanos;
 
 use crate::alert::{Alert, Labels, NAME, SUMMARY};
 use crate::alert_state::{ActiveAlerts, Origin, Timing};
@@ -65,7 +66,7 @@ impl Evaluator {
                     (rule.every, self.recording.execute(*language, text))
                 }
             };
-            self.states[at].next = now.saturating_add(ns(every));
+            self.states[at].next = now.saturating_add(saturating_nanos(every));
             self.step(at, rule, result, now, out);
             any = true;
         }
@@ -114,14 +115,15 @@ impl Evaluator {
         let origin = |failure| Origin { rule: rule.name.clone(), failure };
         let (error, failure) = match found {
             Ok(found) => {
-                let timing = Timing { pending_for: ns(rule.pending_for), keep: ns(rule.keep) };
+                let timing =
+                    Timing { pending_for: saturating_nanos(rule.pending_for), keep: ns(rule.keep) };
                 self.alert_state.step(&origin(false), timing, found, now, out);
                 (None, Vec::new())
             }
             // The rule's alerts keep firing, since their state is unknown.
             Err(why) => (Some(why.clone()), vec![failure(rule, &why)]),
         };
-        let timing = Timing { pending_for: ns(FAILURE_PENDING_PERIOD), keep: 0 };
+        let timing = Timing { pending_for: saturating_nanos(FAILURE_PENDING_PERIOD), keep: 0 };
         self.alert_state.step(&origin(true), timing, failure, now, out);
         let before = std::mem::replace(&mut self.states[at].error, error.clone());
         match (before, error) {
@@ -177,10 +179,6 @@ impl Recording {
             Language::InfluxQl => engine.influxql_past_damage(query),
         }
     }
-}
-
-fn ns(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

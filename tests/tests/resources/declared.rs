@@ -21,7 +21,7 @@ fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
     if !sandbox.allows(&[
         "real-time priority",
         "priorities",
-        "CPU shares",
+        "processor shares",
         "locked memory",
         "waking",
     ]) {
@@ -77,7 +77,7 @@ fn nodes_get_the_resources_of_their_class_and_cgroups_are_removed() {
 #[test]
 fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
     let sandbox = Sandbox::new();
-    if !sandbox.allows(&["real-time priority", "CPU shares"]) {
+    if !sandbox.allows(&["real-time priority", "processor shares"]) {
         return;
     }
     let file = "nodes:\n  \
@@ -132,7 +132,7 @@ fn without_root_the_permitted_settings_apply_and_the_rest_is_reported() {
         .stderr_contains(&["run.yaml:7:", "LimitRTPRIO=20"]);
     let doctor = sandbox.cli("doctor");
     assert!(
-        ["warn  real-time priority", "warn  CPU shares", "Delegate=yes"]
+        ["warn  real-time priority", "warn  processor shares", "Delegate=yes"]
             .iter()
             .all(|it| doctor.out.contains(it)),
         "{doctor}"

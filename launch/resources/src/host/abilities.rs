@@ -112,7 +112,7 @@ impl Means {
         match self {
             Self::Realtime => "real-time priority",
             Self::Nice => "priorities",
-            Self::Shares => "CPU shares",
+            Self::Shares => "processor shares",
             Self::Limits => "memory limits",
             Self::Locks => "locked memory",
             Self::Awake => "waking",

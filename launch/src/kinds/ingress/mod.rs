@@ -91,7 +91,7 @@ params::declare! {
         #[arg(long = "source", value_name = "NETWORK", help_heading = "UDP")]
         pub sources: Vec<String> => optional(List(&Text)),
         /// Send lines to this server instead of the bus; requires a buffer
-        #[arg(long, value_name = "URL", help_heading = "Lines to a server")]
+        #[arg(long, value_name = "URL", help_heading = "Store and forward")]
         pub server: Option<String> => optional(Text),
         #[command(flatten)]
         #[serde(flatten)]
