@@ -62,9 +62,9 @@ function promptForToken(error: RequestError): void {
     "form",
     { class: "enter", onsubmit: submit },
     ...(token.get() || isForbidden ? [el("p", { role: "alert", class: "problem" }, error.message)] : []),
-    el("p", {}, "This server wants a token. Whoever runs it makes one: ", el("code", {}, "tidewire token add NAME -d FOLDER --read")),
+    el("p", {}, "This server requires a token. Its administrator can create one: ", el("code", {}, "tidewire token add NAME -d FOLDER --read")),
     el("label", {}, "Token ", input),
-    el("button", {}, "Go on"),
+    el("button", {}, "Continue"),
   );
   if (isForbidden) {
     root.prepend(form);
@@ -76,7 +76,7 @@ function promptForToken(error: RequestError): void {
 }
 
 serverEvents.addEventListener("token", (event) => { promptForToken((event as CustomEvent<RequestError>).detail); });
-serverEvents.addEventListener("away", () => { connectionStatus?.replaceChildren("The server is away. This page goes on when it is back."); });
+serverEvents.addEventListener("away", () => { connectionStatus?.replaceChildren("The server is unreachable. Reconnecting …"); });
 serverEvents.addEventListener("there", () => { connectionStatus?.replaceChildren(); });
 const embedded = embeddedSnapshot();
 if (embedded) {

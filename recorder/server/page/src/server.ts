@@ -93,12 +93,12 @@ export async function request(path: string, body?: Record<string, string> | stri
       throw error;
     }
     setReachable(false);
-    throw new RequestError("the server is away", 0);
+    throw new RequestError("the server is unreachable", 0);
   }
   setReachable(true);
   updateClockOffset(response.headers.get("date"));
   if (!response.ok) {
-    const failure = new RequestError(parseError(await response.text()) ?? `the server answers ${String(response.status)}`, response.status);
+    const failure = new RequestError(parseError(await response.text()) ?? `the server returned HTTP ${String(response.status)}`, response.status);
     if ([401, 403].includes(response.status)) {
       serverEvents.dispatchEvent(new CustomEvent("token", { detail: failure }));
     }

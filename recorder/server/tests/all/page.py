@@ -26,7 +26,7 @@ async def main(port, page, axe):
     await here.click("pump1")
     label = "(document.querySelector('.chart')?.getAttribute('aria-label') ?? '')"
     assert "plant/vibration x, pump1. Newest values: x 3" == await here.until(f"/values: x/.test({label}) && {label}")
-    await here.until("/Found in this time/.test(document.body.innerText)")
+    await here.until("/Events in this range/.test(document.body.innerText)")
     await check(here, axe)
 
     # Tables of other databases are there, too. What rollups have of a table is no chart of it.
@@ -36,7 +36,7 @@ async def main(port, page, axe):
     assert await here.js("document.querySelectorAll('.chart').length") == 1
 
     # A table whose rows are old is shown where they are, and its names are words, too.
-    await here.click("Look")
+    await here.click("Explore")
     await here.click("<b>")
     await here.until(f"/<b> quote.*Newest values: quote. 7/.test({label})")
     assert await here.js("document.querySelectorAll('#page b').length") == 0
@@ -49,13 +49,13 @@ async def main(port, page, axe):
     board = await here.until("window.saved")
     read = "fetch('api/v1/boards', {method: 'POST', body: window.saved}).then(it => it.text())"
     assert json.loads(await here.js(read))["charts"] == [[{"table": "<b>", "field": 'quote"', "tags": {}}]], board
-    await here.click("Look")
+    await here.click("Explore")
     await here.click("Vibration of all")
     await here.until(f"/vibration x/.test({label})")
 
     # By keyboard alone: a name is completed, an error is pointed at.
     await here.call("Page.bringToFront")
-    await here.click("Ask")
+    await here.click("Query")
     await here.until("!!document.querySelector('textarea')")
     await here.js("document.querySelector('textarea').select()")
     await here.call("Input.insertText", text="SELECT max(x) AS top FROM plant/vib")
@@ -82,7 +82,7 @@ async def main(port, page, axe):
     await here.click("Now")
     await here.until("!!document.querySelector('.cards div')")
     print("stop", flush=True)
-    await here.until("/away/.test(document.querySelector('#link').innerText)")
+    await here.until("/unreachable/.test(document.querySelector('#link').innerText)")
     print("start", flush=True)
     await here.until("document.querySelector('#link').innerText === ''")
     print("done", flush=True)

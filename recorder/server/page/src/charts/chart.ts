@@ -10,7 +10,7 @@ export class Chart {
   readonly element: HTMLElement;
   private readonly numbers: Plot;
   private readonly states: Plot;
-  private readonly notice = el("p", { class: "quiet", hidden: true }, `More than ${String(MAX_SERIES)} different words: too many to draw`);
+  private readonly notice = el("p", { class: "quiet", hidden: true }, `More than ${String(MAX_SERIES)} distinct values: too many to draw`);
   private readonly resized = new ResizeObserver(() => {
     this.numbers.resize(this.width);
     this.states.resize(this.width);

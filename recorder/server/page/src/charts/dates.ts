@@ -18,7 +18,7 @@ export function dateInputs(view: View, navigate: (change: Partial<View>) => void
     if (time.from < time.to) {
       navigate({ time });
     } else {
-      to.setCustomValidity("The end comes after the beginning");
+      to.setCustomValidity("The end must be after the start");
       to.reportValidity();
     }
   };

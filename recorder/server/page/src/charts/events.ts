@@ -61,13 +61,13 @@ export function eventSection(marks: Mark[], range: Range): HTMLElement[] {
     `WHERE ${when(anomalies)}\n  AND ${among("topic", (mark) => mark.topic)} AND ${among("point", (mark) => mark.point)}\nORDER BY time`;
   const alertQuery = `SELECT * FROM alert\nWHERE ${when(alerts)}\nORDER BY time`;
   return [
-    el("h2", {}, "Found in this time"),
+    el("h2", {}, "Events in this range"),
     el("ol", { class: "events" }, ...eventList(marks, MAX_LISTED_EVENTS)),
     el(
       "p",
       {},
-      ...(anomalies.length > 0 ? [queryLink("Ask why", anomalyQuery), " "] : []),
-      ...(alerts.length > 0 ? [queryLink(anomalies.length > 0 ? "Ask about alerts" : "Ask why", alertQuery)] : []),
+      ...(anomalies.length > 0 ? [queryLink("Show details", anomalyQuery), " "] : []),
+      ...(alerts.length > 0 ? [queryLink(anomalies.length > 0 ? "Show alert details" : "Show details", alertQuery)] : []),
     ),
   ];
 }

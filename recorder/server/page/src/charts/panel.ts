@@ -59,7 +59,7 @@ export class Panel {
     const jumpToData = (): void => void this.jumpToData().catch((error: unknown) => { this.fail(error); });
     this.toolbar.replaceChildren(
       ...(isEmpty
-        ? ["nothing in this time ", el("button", { type: "button", onclick: jumpToData }, "Go to where there is something")]
+        ? ["no data in this range ", el("button", { type: "button", onclick: jumpToData }, "Jump to data")]
         : tagFilter(this.picks, more ? await this.tags(range) : undefined, this.actions.choose)),
     );
     this.state = state;
@@ -81,7 +81,7 @@ export class Panel {
     if (time) {
       this.actions.zoom(time);
     } else {
-      this.errorBox.textContent = `${chartTitle(this.picks)} has no values at all`;
+      this.errorBox.textContent = `${chartTitle(this.picks)} has no data`;
     }
   }
 

@@ -19,7 +19,7 @@ export function showSnapshot(root: HTMLElement, snapshot: Snapshot): void {
       chart.show(snapshot.lines[at] ?? [], range, snapshot.marks.filter((mark) => belongs(mark, picks)));
     });
   };
-  const back = el("button", { type: "button", onclick: () => { draw(whole); } }, "All of it");
+  const back = el("button", { type: "button", onclick: () => { draw(whole); } }, "Reset zoom");
   root.replaceChildren(
     ...(snapshot.view.title ? [el("h1", { class: "title" }, snapshot.view.title)] : []),
     el("div", { class: "controls" }, el("strong", {}, `${formatRange(whole)}, taken ${formatLocalTime(Date.parse(snapshot.taken))}`), back),

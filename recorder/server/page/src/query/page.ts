@@ -17,7 +17,7 @@ const DOWNLOAD_FORMATS = ["csv", "parquet", "arrow"];
 export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal): void {
   const language = el("select", {}, el("option", { value: "sql" }, "SQL"), el("option", { value: "influxql" }, "InfluxQL"));
   language.value = parameters.get("in") === "influxql" ? "influxql" : "sql";
-  const editor = el("textarea", { rows: "5", spellcheck: false, autocapitalize: "off", "aria-label": "Question", "aria-describedby": "keys" });
+  const editor = el("textarea", { rows: "5", spellcheck: false, autocapitalize: "off", "aria-label": "Query", "aria-describedby": "keys" });
   editor.value = parameters.get("q") ?? "SHOW TABLES";
   const errorBox = el("p", { role: "alert", class: "problem" });
   const count = el("p", { role: "status", class: "quiet" });
@@ -39,7 +39,7 @@ export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal
     history.replaceState(null, "", `#/ask?${new URLSearchParams({ in: queryLanguage, q: query }).toString()}`);
     errorBox.textContent = "";
     count.textContent = "";
-    resultView.replace(el("p", { class: "quiet" }, "It is on its way …"));
+    resultView.replace(el("p", { class: "quiet" }, "Running …"));
     const startedAt = performance.now();
     try {
       const result = await runQuery(queryLanguage, query, MAX_RESULT_ROWS, isUserAction, controller.signal);
@@ -59,7 +59,7 @@ export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal
   const save = async (format: string): Promise<void> => {
     try {
       const response = await request(`api/v1/sql?format=${format}`, { q: editor.value }, signal);
-      download(`answer.${format}`, await response.blob(), response.headers.get("content-type") ?? "");
+      download(`result.${format}`, await response.blob(), response.headers.get("content-type") ?? "");
     } catch (error) {
       errorBox.textContent = describeError(error);
     }
@@ -81,8 +81,8 @@ export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal
       "form",
       { class: "ask", onsubmit: submit },
       el("div", { class: "editor" }, editor, autocomplete(editor, signal)),
-      el("div", { class: "controls" }, el("label", {}, "Language ", language), el("button", {}, "Ask"), files, savedQueries(editor, language)),
-      el("p", { id: "keys", class: "quiet" }, "Ctrl+Enter asks. Ctrl+Space completes names: arrows choose one, Tab or Enter takes it."),
+      el("div", { class: "controls" }, el("label", {}, "Language ", language), el("button", {}, "Run"), files, savedQueries(editor, language)),
+      el("p", { id: "keys", class: "quiet" }, "Ctrl+Enter runs the query. Ctrl+Space completes names: arrow keys select one, Tab or Enter accepts it."),
     ),
     errorBox,
     count,
@@ -95,7 +95,7 @@ export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal
 
 function describeError(error: unknown): string {
   if (error instanceof RequestError && error.status === METHOD_NOT_ALLOWED) {
-    return "This question changes data. It runs only when you press Ask.";
+    return "This query modifies data. It runs only when you press Run.";
   }
   return error instanceof RequestError ? error.message : String(error);
 }

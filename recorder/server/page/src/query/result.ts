@@ -20,10 +20,10 @@ export class ResultView {
   }
 
   show(result: Rows): void {
-    this.replace(table("The answer", result.columns, result.rows.slice(0, MAX_TABLE_ROWS).map((row) => row.map(cell))));
+    this.replace(table("Query result", result.columns, result.rows.slice(0, MAX_TABLE_ROWS).map((row) => row.map(cell))));
     const drawn = resultLines(result);
     if (drawn.length > 0) {
-      this.chart = new Chart("The answer", () => undefined);
+      this.chart = new Chart("Query result", () => undefined);
       this.element.prepend(this.chart.element);
       const times = drawn.flatMap((line) => [line.times[0] ?? 0, line.times.at(-1) ?? 0]);
       this.chart.show(drawn, { from: Math.min(...times) * 1e6, to: Math.max(...times) * 1e6 }, []);

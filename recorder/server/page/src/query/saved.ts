@@ -7,9 +7,9 @@ const STORAGE_KEY = "tidewire-questions";
 /** A button that saves the query, and the list of saved queries. */
 export function savedQueries(editor: HTMLTextAreaElement, language: HTMLSelectElement): HTMLElement {
   const all = (): [string, string][] => JSON.parse(localStorage.getItem(STORAGE_KEY) ?? "[]") as [string, string][];
-  const list = el("select", { "aria-label": "Saved questions" });
+  const list = el("select", { "aria-label": "Saved queries" });
   const fill = (): void => {
-    list.replaceChildren(el("option", { value: "" }, "Saved questions"), ...all().map(([, text], at) => el("option", { value: String(at) }, text.slice(0, 60))));
+    list.replaceChildren(el("option", { value: "" }, "Saved queries"), ...all().map(([, text], at) => el("option", { value: String(at) }, text.slice(0, 60))));
   };
   list.addEventListener("change", () => {
     const chosen = list.value === "" ? undefined : all()[Number(list.value)];

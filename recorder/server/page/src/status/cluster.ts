@@ -23,15 +23,15 @@ const isUnhealthy = (it: Recorder): boolean => !it.answers || it.full;
 
 function state({ answers, full, leads, votes, leaves }: Recorder): string {
   if (!answers) {
-    return "does not answer";
+    return "unreachable";
   }
   if (full) {
-    return "has a full disk";
+    return "disk full";
   }
   if (leaves) {
-    return "is to leave";
+    return "leaving";
   }
-  return leads ? "leads" : votes ? "follows" : "catches up";
+  return leads ? "leader" : votes ? "follower" : "catching up";
 }
 
 /** Shows the members if there is a cluster, and returns their problems. */
@@ -43,7 +43,7 @@ export async function cluster(section: HTMLElement, signal: AbortSignal): Promis
     return [];
   }
   const hasVolumes = recorders.some((it) => (it.volumes ?? 0) + it.moving > 0);
-  const volumeCount = (it: Recorder): string => formatSi(it.volumes ?? 0) + (it.moving > 0 ? `, ${formatSi(it.moving)} on their way` : "");
+  const volumeCount = (it: Recorder): string => formatSi(it.volumes ?? 0) + (it.moving > 0 ? `, ${formatSi(it.moving)} moving` : "");
   const rows = recorders.map((it) => {
     const counts = it.answers ? [formatSi(it.behind), formatSi(it.bytes_on_disk, "B"), it.http] : ["", "", ""];
     if (hasVolumes) {
@@ -51,7 +51,7 @@ export async function cluster(section: HTMLElement, signal: AbortSignal): Promis
     }
     return [it.address, !isUnhealthy(it) ? state(it) : el("strong", { class: "bad" }, state(it)), ...counts];
   });
-  const titles = ["recorder", "state", "behind", "on disk", "programs ask", ...(hasVolumes ? ["volumes of old data"] : [])];
-  patch(section, el("h2", {}, "Cluster"), el("div", { class: "wide" }, table("Recorders that keep the same rows", titles, rows)));
-  return recorders.filter(isUnhealthy).map((it) => `The recorder ${it.address} ${state(it)}`);
+  const titles = ["recorder", "state", "lag", "on disk", "HTTP address", ...(hasVolumes ? ["volumes"] : [])];
+  patch(section, el("h2", {}, "Cluster"), el("div", { class: "wide" }, table("Cluster members", titles, rows)));
+  return recorders.filter(isUnhealthy).map((it) => `Recorder ${it.address}: ${state(it)}`);
 }

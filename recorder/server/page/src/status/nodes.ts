@@ -24,15 +24,15 @@ function dashboardUrl(metrics: Metrics, node: Metric): string | undefined {
 }
 
 /** In the order in which they are shown. */
-const STATES = ["down", "works", "ended"];
+const STATES = ["down", "running", "exited"];
 
 function state(metrics: Metrics, node: Metric): string {
-  return metrics.get("node_ended", node.labels) === 1 ? "ended" : node.value === 0 ? "down" : "works";
+  return metrics.get("node_ended", node.labels) === 1 ? "exited" : node.value === 0 ? "down" : "running";
 }
 
 /** A message for each node that is down. */
 export function nodeProblems(metrics: Metrics): string[] {
-  return metrics.of("node_up").filter((node) => state(metrics, node) === "down").map((node) => `${title(node)} does not work`);
+  return metrics.of("node_up").filter((node) => state(metrics, node) === "down").map((node) => `${title(node)} is down`);
 }
 
 /** The table of nodes; empty if no launcher reports any. */
@@ -49,7 +49,7 @@ export function nodes(metrics: Metrics, before: Metrics | undefined): HTMLElemen
     const share = metrics.of("node_share").find((it) => title(it) === title(node))?.labels ?? {};
     return [
       labels["site"] ?? "",
-      href === undefined ? name : el("a", { href }, `${name}: its page`),
+      href === undefined ? name : el("a", { href }, `${name}: dashboard`),
       labels["kind"] ?? "program",
       is === "down" ? el("strong", { class: "bad" }, is) : is,
       `${formatSi(metrics.rate(before, "node_samples_total", labels))}/s`,
@@ -61,7 +61,7 @@ export function nodes(metrics: Metrics, before: Metrics | undefined): HTMLElemen
       formatSi(metrics.get("node_memory_held_bytes", labels) ?? 0, "B"),
     ];
   });
-  const head = ["site", "node", "kind", "state", "samples", "came back", "host", "class", "priority", "processors", "memory"];
+  const head = ["site", "node", "kind", "state", "samples", "restarts", "host", "class", "priority", "CPUs", "memory"];
   return [
     el("h2", {}, "Sites and nodes"),
     el("div", { class: "wide" }, table("Nodes of the launch file", head, rows)),
@@ -77,6 +77,6 @@ function resourceChanges(metrics: Metrics): HTMLElement[] {
     .map(({ labels, value }) => [formatLocalTime(value * 1000).slice(11), ...head.map((name) => labels[name] ?? "")]);
   return rows.length === 0 ? [] : [
     el("h2", {}, "Resources"),
-    el("div", { class: "wide" }, table("The last steps of the resource manager", ["time", ...head], rows)),
+    el("div", { class: "wide" }, table("Recent changes by the resource manager", ["time", ...head], rows)),
   ];
 }

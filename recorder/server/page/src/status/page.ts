@@ -43,7 +43,7 @@ export function statusPage(root: HTMLElement, _: URLSearchParams, signal: AbortS
   const show = (metrics: Metrics): void => {
     const free = metrics.get("disk_free_bytes") ?? Infinity;
     showProblems([
-      ...(metrics.get("refusing") ? ["The disk takes nothing: nothing new is recorded"] : []),
+      ...(metrics.get("refusing") ? ["Disk writes are failing: new data is not recorded"] : []),
       ...(free < LOW_DISK_BYTES ? [`The disk has ${formatSi(free, "B")} left`] : []),
       ...nodeProblems(metrics),
       ...topics(bus, metrics, before),
@@ -58,7 +58,7 @@ export function statusPage(root: HTMLElement, _: URLSearchParams, signal: AbortS
       card("Points over HTTP", `${formatSi(metrics.rate(before, "points_stored_total"))}/s`),
       card("Not on disk yet", formatSi(metrics.get("lag") ?? 0)),
       card("Recording", size("disk_bytes")),
-      card("Room left", size("disk_free_bytes")),
+      card("Free space", size("disk_free_bytes")),
       card("Memory", size("memory_bytes")),
     );
     patch(graph, ...nodes(metrics, before));

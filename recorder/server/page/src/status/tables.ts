@@ -25,5 +25,5 @@ export async function tables(section: HTMLElement, topics: Set<string>, signal: 
     `${formatSi((rows[at] ?? 0) / RATE_WINDOW_SECONDS)}/s`,
   ]);
   const more = all.length > MAX_COUNTED_TABLES ? `, the first ${String(MAX_COUNTED_TABLES)} of ${String(all.length)}` : "";
-  patch(section, el("h2", {}, "Tables"), el("div", { class: "wide" }, table(`Tables of rows${more}`, ["table", "rows"], list)));
+  patch(section, el("h2", {}, "Tables"), el("div", { class: "wide" }, table(`Write rate by table${more}`, ["table", "rows"], list)));
 }
