@@ -14,7 +14,7 @@ pub enum IdlError {
     #[error("cannot read {}: {source}; check the path and its permissions", path.display())]
     Read { path: PathBuf, source: std::io::Error },
     /// A file is not text.
-    #[error("{} is no text: {reason}; save it as UTF-8, or move it away if it holds no types", path.display())]
+    #[error("{} is not a text file: {reason}; save it as UTF-8, or move it away if it holds no types", path.display())]
     NoText { path: PathBuf, reason: String },
     /// The generated code could not be written.
     #[error("cannot write {}: {source}; check the path, its permissions and the disk", path.display())]

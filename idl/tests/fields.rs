@@ -188,8 +188,8 @@ fn invalid_paths_are_reported_with_position_and_reason() {
     for (field, step, message, help) in [
         ("nmae", 0, "`P` has no member `nmae`", "did you mean `name`?"),
         ("v.z1z", 1, "`V` has no member `z1z`", "its members are `x`, `y`"),
-        ("v", 1, "`v` is a struct `V`, no single value", "such as `v.x`"),
-        ("s", 1, "`s` is a sequence, no single value", "such as `s[0]`"),
+        ("v", 1, "`v` is a struct `V`, not a single value", "such as `v.x`"),
+        ("s", 1, "`s` is a sequence, not a single value", "such as `s[0]`"),
         ("name.x", 1, "`name` is a string: it has no members", ""),
         ("e[0]", 1, "`e` is an enumeration `E`: it has no elements", ""),
         ("list.x", 1, "`list` is an array: it has no members", "`list[0].x`"),

@@ -184,7 +184,7 @@ fn messages_have_defaults_arrays_and_constants() {
     let text = "# A comment\nuint8 KIND=3\nstring NAME = a # b\nfloat64[3] xyz\nint32[<=4] list\n\
                 string word \"x # y\"\nbool on true\nbyte raw -1\n";
     let error = types.add_str("pkg/msg/M.msg", text).unwrap_err().to_string();
-    assert!(error.starts_with("error: `-1` is no default for `byte`"), "{error}");
+    assert!(error.starts_with("error: `-1` is not a valid default for `byte`"), "{error}");
     let text = text.replace("byte raw -1\n", "uint16 hex 0xff\nwstring wide\n");
     types.add_str("pkg/msg/M.msg", &text).unwrap_or_else(|e| panic!("{e}"));
     types.add_str("pkg/msg/Empty.msg", "# nothing\n").unwrap();

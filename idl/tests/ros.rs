@@ -174,7 +174,7 @@ fn an_unusable_file_does_not_affect_the_others() {
         "silo/msg/Route.msg:3:1: message `road_msgs/Lane` is not here; add `road_msgs/msg/Lane.msg`",
         "silo/msg/Tour.msg:1:1: message `silo/Route` cannot be used",
         "silo/msg/Typo.msg:1:1: unknown type `flaot64`; did you mean `float64`?",
-        "silo/msg/mail.msg is no text",
+        "silo/msg/mail.msg is not a text file",
         "silo/srv/Plan.srv:1:1: message `road_msgs/Map` is not here",
         "type `Good` is already defined differently",
     ];

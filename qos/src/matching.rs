@@ -50,7 +50,7 @@ pub fn check(offered: &Qos, requested: &Qos) -> Vec<Mismatch> {
             Policy::Reliability,
             offered.reliability.to_string(),
             requested.reliability.to_string(),
-            "write RELIABLE, or read BEST_EFFORT where a lost sample does no harm".to_owned(),
+            "write RELIABLE, or read BEST_EFFORT if sample loss is acceptable".to_owned(),
         );
     }
     if offered.durability < requested.durability {
@@ -80,7 +80,7 @@ pub fn check(offered: &Qos, requested: &Qos) -> Vec<Mismatch> {
     if offered.ownership != requested.ownership {
         let remedy = match offered.ownership {
             Ownership::Shared => "read SHARED, or write EXCLUSIVE with an ownership_strength",
-            Ownership::Exclusive => "read EXCLUSIVE too: both sides must say the same",
+            Ownership::Exclusive => "read EXCLUSIVE too: both sides must use the same kind",
         };
         add(
             Policy::Ownership,

@@ -132,7 +132,7 @@ impl Profile {
                 what: format!("DDS Security without the property `{name}`"),
                 remedy: format!(
                     "add <element><name>{name}</name><value>file:PATH</value></element> to <property> \
-                     in its <domain_participant_qos>, or take all of them out"
+                     in its <domain_participant_qos>, or remove all of them"
                 ),
                 ..self.set.profiles[self.index].place.clone()
             };

@@ -212,7 +212,7 @@ fn properties_are_those_of_security() {
     let text = in_properties(
         "<element><name>dds.sec.auth.privat_key</name><value>file:a</value></element>",
     );
-    assert!(text.contains("p.xml:4:16: no property `dds.sec.auth.privat_key` is known"), "{text}");
+    assert!(text.contains("p.xml:4:16: unknown property `dds.sec.auth.privat_key`"), "{text}");
     assert!(text.contains("did you mean `dds.sec.auth.private_key`?"), "{text}");
     for (uri, shown) in
         [("pkcs11:object=k", "pkcs11"), ("/etc/key.pem", "etc"), ("file:", "<value>")]

@@ -262,7 +262,7 @@ fn a_typo_in_a_fast_dds_profile_is_reported_in_its_terms() {
         "{error}"
     );
     assert!(error.contains("unknown element <latencyBuget>"), "{error}");
-    assert!(error.contains("a second profile `r` of this sort"), "{error}");
+    assert!(error.contains("a second profile `r` of this kind"), "{error}");
     assert!(error.contains("did you mean `data_writer`?"), "{error}");
 }
 
@@ -297,7 +297,7 @@ fn security_is_found_in_the_words_of_fast_dds_and_never_weakened() {
         error.contains("does not support the property `dds.sec.auth.builtin.PKI-DH.identity_crl`"),
         "{error}"
     );
-    assert!(error.starts_with("v.xml:1:") && error.contains("= take it out"), "{error}");
+    assert!(error.starts_with("v.xml:1:") && error.contains("= remove it"), "{error}");
     // A plugin alone is security half switched on, not left out.
     let plugin = "<profiles><participant profile_name=\"p\"><rtps><propertiesPolicy><properties><property>\
                   <name>dds.sec.crypto.plugin</name><value>builtin.AES-GCM-GMAC</value></property></properties>\

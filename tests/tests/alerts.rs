@@ -64,7 +64,7 @@ send: {{alertmanager: "http://{address}"}}
     );
     let invalid = file(dir.path(), "rules.yaml", &rules);
     cli(&["check", text(&invalid)])
-        .fails_with(1, &["rules.yaml:7:30", "`über` cannot name a label"]);
+        .fails_with(1, &["rules.yaml:7:30", "`über` is not a valid label name"]);
     let rules = file(dir.path(), "rules.yaml", &rules.replace("über", "team"));
 
     server.write_lines(r#"pump,site=<b>oslo\ "1" celsius=95.5"#);

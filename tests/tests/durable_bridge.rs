@@ -481,7 +481,7 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_reports_it() {
     assert!(numbers(&readers[1], 5000 - dropped as usize).into_iter().eq(dropped..5000));
 
     let log = mine.path("log");
-    cli(&["bridge", "forget", "office", text(&log)]).fails_with(1, &["is joined"]);
+    cli(&["bridge", "forget", "office", text(&log)]).fails_with(1, &["is connected"]);
     cli(&["bridge", "forget", "boat", text(&log)]).fails_with(1, &["no site `boat`", "`ship`"]);
     cli(&["bridge", "forget", "ship", text(&log)]).succeeds();
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));

@@ -56,7 +56,7 @@ fn imports_of_every_format_are_idempotent() {
     let reasons = std::fs::read_to_string(&rejected).unwrap();
     assert_eq!(reasons.lines().count(), 5, "{reasons}");
     for part in [
-        "tank.csv,5,\"`zu hoch` in column `Level [m]` is no number",
+        "tank.csv,5,\"`zu hoch` in column `Level [m]` is not a number",
         "room.jsonl,2,",
         "wind.lp,2,",
         "it has no time",
@@ -199,7 +199,7 @@ fn a_bad_file_or_row_does_not_affect_the_others() {
     assert_eq!((&report[0]["rows"], &report[2]["rows"]), (&json!(60), &json!(59)), "{report}");
     assert!(report[1]["error"].as_str().unwrap().contains("the file is empty"), "{report}");
 
-    let wrong = "`high` in column `level` is no number";
+    let wrong = "`high` in column `level` is not a number";
     cli(&["detect", files[2]]).succeeds().stderr_contains(&["1 row rejected", wrong]);
     let next = cli(&["forecast", files[2], "--json"]).succeeds().stderr_contains(&[wrong]).json();
     assert_eq!(next.as_array().unwrap().len(), 1, "a label is not forecast: {next}");

@@ -166,7 +166,7 @@ const LAUNCH: [(&str, &str, &[&str]); 11] = [
     ("sites: {plant: {domain: 300}}\nnodes: {a: {kind: pump, site: plant}}\n", "1:25", &["300"]),
     ("nodes:\n  a: {kind: pump, qos: Telemetri}\n", "2:24", &["Telemetri", "Telemetry"]),
     ("nodes:\n  a: [unclosed\n", "3:1", &["]"]),
-    ("nodes:\n  a:\n    kind: pump\n    kind: arm\n", "4:5", &["`kind`", "second time"]),
+    ("nodes:\n  a:\n    kind: pump\n    kind: arm\n", "4:5", &["`kind`", "duplicate key"]),
     (
         "nodes:\n  p:\n    kind: pump\n    params: {faults: {kinds: [rust]}}\n",
         "2:3",

@@ -47,7 +47,7 @@ impl Anomalies {
                 }
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::warn!(topic = self.topic(), %error, "an anomaly cannot be read");
+                    tracing::warn!(topic = self.topic(), %error, "cannot decode an anomaly");
                     break;
                 }
             }

@@ -31,7 +31,7 @@ pub enum AlertError {
     #[error("the alert `{rule}` reads anomalies from the bus; join a domain")]
     NoBus { rule: String },
     /// The state file, which keeps alerts across restarts, is unusable.
-    #[error("cannot use {} to remember alerts: {reason}; name another file, or delete this one", path.display())]
+    #[error("cannot use {} to persist alert state: {reason}; name another file, or delete this one", path.display())]
     State { path: PathBuf, reason: String },
     /// The QoS profile cannot be loaded.
     #[error("cannot use QoS `{spec}`: {source}")]

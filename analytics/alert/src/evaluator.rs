@@ -105,7 +105,7 @@ impl Evaluator {
             {
                 let has = result.names();
                 tracing::warn!(
-                    "the alert {} has `{{{name}}}` in a text, which stands for nothing; there is {has}",
+                    "the alert {} has `{{{name}}}` in a template, which is undefined; available: {has}",
                     rule.name
                 );
             }
@@ -128,7 +128,7 @@ impl Evaluator {
             (before, Some(why)) if before.as_ref() != Some(&why) => {
                 tracing::warn!("the alert {} cannot be evaluated: {why}", rule.name);
             }
-            (Some(_), None) => tracing::warn!("the alert {} is evaluated again", rule.name),
+            (Some(_), None) => tracing::warn!("the alert {} is being evaluated again", rule.name),
             _ => {}
         }
     }

@@ -148,7 +148,7 @@ pub(crate) fn unknown<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str>
 fn no_data(rule: &Rule) -> Finding {
     let mut labels = rule.labels.clone();
     labels.insert(NAME.to_owned(), rule.name.clone());
-    let summary = format!("{}: its query finds no rows", rule.name);
+    let summary = format!("{}: its query returns no rows", rule.name);
     let annotations = Labels::from([(SUMMARY.to_owned(), summary)]);
     Finding { labels, annotations, values: Map::new() }
 }
@@ -234,7 +234,7 @@ mod tests {
     fn no_rows_are_an_alert_where_the_rule_says_so() {
         assert_eq!(found("missing: ignore", &result(&[])), Ok(vec![]));
         let missing = found("missing: fire, when: celsius > 3", &result(&[])).unwrap();
-        assert_eq!(missing[0].annotations[SUMMARY], "hot: its query finds no rows");
+        assert_eq!(missing[0].annotations[SUMMARY], "hot: its query returns no rows");
         assert_eq!(found("when: celsius > 3", &ResultSet::default()), Ok(vec![]));
     }
 }

@@ -47,7 +47,7 @@ impl StateFile {
             Err(error) => {
                 if !std::mem::replace(&mut self.failed, true) {
                     let path = self.path.display();
-                    tracing::warn!(%path, %error, "alerts will not be remembered after a restart");
+                    tracing::warn!(%path, %error, "alert state will not survive a restart");
                 }
             }
         }

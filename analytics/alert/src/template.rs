@@ -49,7 +49,7 @@ impl Template {
                 None if format.is_empty() => None,
                 Some(Ok(decimals)) if decimals <= 17 => Some(decimals.into()),
                 _ => {
-                    let what = format!("`:{format}` is no way to write a number");
+                    let what = format!("`:{format}` is not a valid number format");
                     return Err(malformed(what, "write `{name:.1}` for one decimal"));
                 }
             };

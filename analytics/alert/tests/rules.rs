@@ -112,12 +112,18 @@ fn errors_suggest_what_is_meant() {
         ("{expr: SELECT 1}", "no key `expr` (it is called `query` here)"),
         ("{query: SELECT 1, severity: page}", "write `labels: {severity: …}`"),
         ("{when: n > 3}", "has no query or topic (add `query:`"),
-        ("{query: SELECT 1, anomaly: x}", "has both `query` and `anomaly` (make two alerts of it)"),
-        ("{anomaly: x, every: 5s}", "`every` belongs to queries"),
-        ("{query: SELECT 1, for: 30}", "`for` is a duration, not `30` (add the unit: `30s`"),
+        (
+            "{query: SELECT 1, anomaly: x}",
+            "has both `query` and `anomaly` (split it into two alerts)",
+        ),
+        ("{anomaly: x, every: 5s}", "`every` applies only to queries"),
+        ("{query: SELECT 1, for: 30}", "`for` must be a duration, not `30` (add the unit: `30s`"),
         ("{query: SELECT 1, every: 0s}", "`every` is zero"),
         ("{query: SELECT 1, missing: fier}", "(did you mean `fire`?"),
-        ("{query: SELECT 1, labels: {team-a: b}}", "`team-a` cannot name a label (use letters"),
+        (
+            "{query: SELECT 1, labels: {team-a: b}}",
+            "`team-a` is not a valid label name (use letters",
+        ),
         ("{query: SELECT 1, labels: {alertname: b}}", "it has the name of the rule"),
         ("{query: SELECT 1, text: \"{n\"}", "`{` without its `}`"),
         ("{query: SELECT 1, annotations: {a: \"{}\"}}", "names no column"),
@@ -141,22 +147,19 @@ fn errors_suggest_what_is_meant() {
         ("alerts:", "there are no rules"),
         ("send: {}", "the file has no rules"),
         ("alerts: {a: {query: SELECT 1}}\nsned: {}", "no key `sned` (did you mean `send`?"),
-        ("alerts: [a]", "`alerts` is a map, and here is a list"),
+        ("alerts: [a]", "`alerts` must be a map, found a list"),
     ] {
         let message = one(file);
         assert!(message.contains(words), "{file}: {message}");
     }
     for (send, words) in [
         ("{webhok: x}", "did you mean `webhook`?"),
-        ("{webhook: 'localhost:9000/hook'}", "is no URL to send to (write it whole"),
-        ("{webhook: 'http://localhost:99999'}", "is no URL to send to (write it whole"),
-        ("{webhook: 'http://me:secret@host/'}", "no name and password"),
+        ("{webhook: 'localhost:9000/hook'}", "is not a valid receiver URL (write a full URL"),
+        ("{webhook: 'http://localhost:99999'}", "is not a valid receiver URL (write a full URL"),
+        ("{webhook: 'http://me:secret@host/'}", "must not contain a user name or password"),
         ("{webhook: {headers: {a: b}}}", "`webhook` has no URL"),
-        ("{webhook: {url: 'http://h', headers: {'a b': c}}}", "`a b` cannot name a header"),
-        (
-            "{webhook: {url: 'http://h', headers: {a: \"c\\nX: y\"}}}",
-            "this cannot stand in a header",
-        ),
+        ("{webhook: {url: 'http://h', headers: {'a b': c}}}", "`a b` is not a valid header name"),
+        ("{webhook: {url: 'http://h', headers: {a: \"c\\nX: y\"}}}", "invalid header value"),
         ("{alertmanager: '${env:NO_SUCH_VARIABLE}'}", "no variable `NO_SUCH_VARIABLE`"),
         ("{alertmanager: 'http://${host}'}", "write `${env:NAME}`"),
     ] {

@@ -37,7 +37,7 @@ pub enum DetectError {
     },
     /// Live lines may have any fields.
     #[error(
-        "topic {topic} carries lines, which may have any fields: name those to look at with --field"
+        "topic {topic} carries lines, which may have any fields: select the ones to monitor with --field"
     )]
     Lines { topic: String },
     /// Each series lacks a field in all of its rows.

@@ -94,7 +94,11 @@ pub fn learn(
         });
     }
     if extractor.is_sparse() && without > 0 {
-        tracing::warn!(table = topic, ?fields, "{without} series lack a field and are not learned");
+        tracing::warn!(
+            table = topic,
+            ?fields,
+            "{without} series lack a field and are excluded from training"
+        );
     }
 
     let other = options.from.as_deref().map(Model::load).transpose()?;

@@ -17,7 +17,7 @@ pub enum ModelError {
     #[error("window of {length} rows: an autoencoder needs a multiple of 8, at least 16")]
     BadLength { length: usize },
     /// A model cannot serve as a warm start.
-    #[error("nothing can begin with model {id}: {what}")]
+    #[error("cannot start training from model {id}: {what}")]
     NoStart { id: String, what: String },
     /// Training diverged: the loss is not finite.
     #[error("training the {kind} gave a loss of {loss}: check the recording for extreme values")]
@@ -40,7 +40,7 @@ pub enum ModelError {
         known: u32,
     },
     /// The file is truncated.
-    #[error("{place}: cut short: {found} of {expected} bytes; copy it again or train again")]
+    #[error("{place}: truncated: {found} of {expected} bytes; copy it again or train again")]
     Truncated { place: String, found: usize, expected: usize },
     /// The checksum does not match.
     #[error(

@@ -241,7 +241,7 @@ impl ColumnStats {
     ) -> Result<char, (u64, String)> {
         match (given, &self.point, &self.comma) {
             (Some('.'), _, Some((line, cell))) | (Some(','), Some((line, cell)), _) => {
-                return Err((*line, format!("`{cell}` has another decimal sign than you say")));
+                return Err((*line, format!("`{cell}` does not use the specified decimal sign")));
             }
             (Some(given), ..) => return Ok(given),
             (None, Some((line, point)), Some((other, comma))) => {

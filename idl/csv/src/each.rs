@@ -37,7 +37,7 @@ impl Reading {
     ///     Ok::<_, CsvError>(())
     /// })?;
     /// assert_eq!((rows, wrong), (2, vec![3]));
-    /// assert!(below.is_some_and(|note| note.starts_with("left out from line 5 on: 1 line")));
+    /// assert!(below.is_some_and(|note| note.starts_with("skipped from line 5 on: 1 line")));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -70,7 +70,7 @@ impl Reading {
         Ok(below.first().and_then(|first| {
             let Line::Wrong { line, what, .. } = first else { return None };
             let lines = if below.len() == 1 { "1 line" } else { &format!("{} lines", below.len()) };
-            Some(format!("left out from line {line} on: {lines} below the table ({what})"))
+            Some(format!("skipped from line {line} on: {lines} below the table ({what})"))
         }))
     }
 }

@@ -41,7 +41,7 @@ impl CsvError {
         let (line, what) = match error {
             TextError::Io(source) => return Self::File { path: path.to_owned(), source },
             TextError::UnknownEncoding { label } => {
-                let remedy = "take a name such as utf-8, utf-16le, windows-1252 or shift_jis";
+                let remedy = "use a name such as utf-8, utf-16le, windows-1252 or shift_jis";
                 return Self::Option { option: "encoding", value: label, remedy: remedy.into() };
             }
             TextError::NotUtf8 { line, column, byte } => (

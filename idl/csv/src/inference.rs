@@ -53,7 +53,7 @@ impl<'a> Inference<'a> {
                 }
                 let what = format!(
                     "no column holds a time such as `2020-03-09 12:14:36`, an RFC 3339 time, or a count under a header \
-                     called time; name it with `--time` and say how it is written with `--time-format`, or name the separator with `--separator` if these are not the \
+                     called time; name it with `--time` and give its format with `--time-format`, or name the separator with `--separator` if these are not the \
                      columns: `{}`",
                     column_list()
                 );
@@ -164,7 +164,7 @@ impl<'a> Inference<'a> {
                 _ => "",
             };
             guesses.push(format!(
-                "time goes back on line {line}: the rows are put in the order of their times{summer}"
+                "time goes back on line {line}: the rows are sorted by time{summer}"
             ));
         }
         for column in columns.iter().filter(|column| column.kind == Kind::Number) {
@@ -213,11 +213,10 @@ impl<'a> Inference<'a> {
             ));
         }
         if let Some((line, what)) = self.below.as_ref().filter(|_| !self.lenient) {
-            guesses
-                .push(format!("left out from line {line} on: {} ({what})", lines(self.left_out)));
+            guesses.push(format!("skipped from line {line} on: {} ({what})", lines(self.left_out)));
         }
         if self.headers > 0 {
-            guesses.push(format!("left out: {} that repeat the header", lines(self.headers)));
+            guesses.push(format!("skipped: {} that repeat the header", lines(self.headers)));
         }
         let names = |place: TimeColumns| {
             let names =
@@ -318,7 +317,7 @@ impl<'a> Inference<'a> {
         for column in columns.iter_mut().filter(|column| column.kind == Kind::Number) {
             column.decimal = column_stats[column.at].decimal(given, others).map_err(|(line, what)| {
                 let what = format!(
-                    "{what} in column `{}`; say `--decimal ,` or `--decimal .`, or `--text '{}'` if it is no number",
+                    "{what} in column `{}`; pass `--decimal ,` or `--decimal .`, or `--text '{}'` if it is not a number",
                     column.name, column.name
                 );
                 CsvError::at(path, line, what)
@@ -336,7 +335,7 @@ fn named(names: &[String]) -> usize {
 /// The error message for a text among numbers.
 pub(crate) fn no_number(cell: &str, column: &str) -> String {
     format!(
-        "`{cell}` in column `{column}` is no number; say `--missing '{cell}'` if it stands for no value, or \
+        "`{cell}` in column `{column}` is not a number; pass `--missing '{cell}'` if it marks a missing value, or \
          `--text '{column}'` if the column holds text"
     )
 }

@@ -103,7 +103,7 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
         } else if rows.len() == 1 {
             "no rows below the header"
         } else {
-            "no row has a number or a time in a cell; if something else than `;`, `,`, tab or `|` separates the cells, \
+            "no row has a number or a time in a cell; if something other than `;`, `,`, tab or `|` separates the cells, \
              name it with `--separator`"
         };
         return Err(CsvError::at(path, line, what));

@@ -23,7 +23,7 @@ use crate::{Cell, Column, CsvError, Kind, Options, Row, Table, fast_path, number
 /// let row = reading.row(3, &["2026-05-01T12:00:10Z", "1.25"]).unwrap().expect("no header");
 /// assert_eq!(row.cells, [Cell::Number(1.25)]);
 /// let wrong = reading.row(4, &["2026-05-01T12:00:20Z", "low"]).unwrap_err();
-/// assert!(wrong.what.contains("`low` in column `level` is no number"), "{}", wrong.what);
+/// assert!(wrong.what.contains("`low` in column `level` is not a number"), "{}", wrong.what);
 /// # Ok::<(), tidewire_csv::CsvError>(())
 /// ```
 #[derive(Clone, Debug)]
@@ -323,7 +323,7 @@ impl Column {
                 if number::shape(text).is_some() && number::value(text, self.decimal).is_none() =>
             {
                 let what = format!(
-                    "`{}` in column `{}` has another decimal sign than the rows before; see `--decimal`",
+                    "`{}` in column `{}` has a different decimal sign from the preceding rows; see `--decimal`",
                     text.trim(),
                     self.name
                 );

@@ -23,10 +23,12 @@ pub(crate) type Text = Stream<Box<dyn Read + Send>>;
 pub fn no_text(first: &[u8]) -> Option<&'static str> {
     match first.get(..4)? {
         b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" => {
-            Some("this is a workbook or an archive, no text; save its sheet as CSV")
+            Some("this is a workbook or an archive, not text; save its sheet as CSV")
         }
-        [0x1f, 0x8b, ..] | b"\x28\xb5\x2f\xfd" => Some("the file is compressed; unpack it first"),
-        b"PAR1" => Some("this is a Parquet file, no text"),
+        [0x1f, 0x8b, ..] | b"\x28\xb5\x2f\xfd" => {
+            Some("the file is compressed; decompress it first")
+        }
+        b"PAR1" => Some("this is a Parquet file, not text"),
         _ => None,
     }
 }

@@ -239,7 +239,7 @@ fn cells_without_a_value_are_nan() {
     }
     let text = "time;a\n2023-05-17;1\n2023-05-18;OVL\n";
     let error = refused(text);
-    assert!(error.starts_with("a.csv:3: `OVL` in column `a` is no number"), "{error}");
+    assert!(error.starts_with("a.csv:3: `OVL` in column `a` is not a number"), "{error}");
     assert!(error.contains("--missing"), "{error}");
     assert!(rows(&read_with(text, &fact(|o| o.missing = vec!["OVL".into()])))[1].1[0].is_nan());
     let table = read_with(text, &fact(|o| o.text = vec!["a".into()]));
@@ -314,7 +314,7 @@ fn binary_files_are_reported() {
         Table::parse("a.csv".as_ref(), bytes, &Options::default()).unwrap_err().to_string()
     };
     assert!(error(b"PK\x03\x04\x14\0").contains("save its sheet as CSV"));
-    assert!(error(b"\x1f\x8b\x08\0").contains("unpack"));
+    assert!(error(b"\x1f\x8b\x08\0").contains("decompress"));
     assert!(error(b"").contains("empty"));
 }
 

@@ -279,7 +279,9 @@ impl<'a> Compiler<'a> {
                     Kind::Enum { .. } => {}
                     Kind::Primitive(p) if !matches!(p, Primitive::F32 | Primitive::F64) => {}
                     _ => {
-                        return Err(refuse(format!("the discriminator of `{name}` is no integer")));
+                        return Err(refuse(format!(
+                            "the discriminator of `{name}` is not an integer"
+                        )));
                     }
                 }
                 let mut plans = Vec::with_capacity(cases.len());

@@ -21,7 +21,7 @@ struct Inner {
 pub enum CdrErrorKind {
     /// The payload ends inside a value.
     #[error(
-        "{needed} bytes needed, {left} left: the payload is cut, or was written with another type"
+        "{needed} bytes needed, {left} left: the payload is truncated, or was written with another type"
     )]
     TooShort { needed: usize, left: usize },
     /// Bytes remain after the last member.

@@ -106,7 +106,7 @@ impl Parser<'_> {
         let annotations = self.annotations()?;
         let ty = self.type_spec()?;
         if let (true, Some(optional)) = (annotations.key, annotations.optional) {
-            let help = Some("a key member is always there: remove one of the two".to_owned());
+            let help = Some("a key member is always present: remove one of the two".to_owned());
             return self.fail(optional, "a key member cannot be optional", help);
         }
         let first = out.len();
@@ -221,7 +221,7 @@ impl Parser<'_> {
         if !self.is_discriminator(&discriminator) {
             let help = Some("use an integer, boolean, char, octet or an enum".to_owned());
             let whole = at.to(self.last_span());
-            return self.fail(whole, "this type cannot choose a union's member", help);
+            return self.fail(whole, "this type cannot be a union discriminator", help);
         }
         self.expect(")")?;
         self.expect("{")?;
@@ -285,7 +285,7 @@ impl Parser<'_> {
                     cases.iter().flat_map(|c| &c.labels).chain(&labels).any(|l| *l == label);
                 if taken {
                     let whole = at.to(self.last_span());
-                    return self.fail(whole, "this case is already there", None);
+                    return self.fail(whole, "duplicate case label", None);
                 }
                 labels.push(label);
             } else {

@@ -104,7 +104,7 @@ impl Parser<'_> {
                 let fits = u32::try_from(value).ok().filter(|id| *id <= 0x0fff_ffff);
                 match fits {
                     Some(id) => out.id = Some((id, span)),
-                    None => return self.fail(span, "a member id has 28 bits", None),
+                    None => return self.fail(span, "a member id must fit in 28 bits", None),
                 }
             }
             "hashid" => {
@@ -152,7 +152,7 @@ impl Parser<'_> {
                 let (value, span) = self.number_argument("bit_bound", start)?;
                 match u16::try_from(value).ok().filter(|b| (1..=64).contains(b)) {
                     Some(bits) => out.bit_bound = Some((bits, span)),
-                    None => return self.fail(span, "a bit bound is between 1 and 64", None),
+                    None => return self.fail(span, "a bit bound must be between 1 and 64", None),
                 }
             }
             "value" => out.value = Some(self.number_argument("value", start)?),
@@ -160,7 +160,9 @@ impl Parser<'_> {
                 let (value, span) = self.number_argument("position", start)?;
                 match u16::try_from(value).ok().filter(|p| *p < 64) {
                     Some(position) => out.position = Some((position, span)),
-                    None => return self.fail(span, "a bit's position is between 0 and 63", None),
+                    None => {
+                        return self.fail(span, "a bit position must be between 0 and 63", None);
+                    }
                 }
             }
             "non_serialized" => {
@@ -287,7 +289,7 @@ impl Parser<'_> {
                             None => {
                                 let names = literals.iter().map(|(n, _)| n.as_str());
                                 let help = Self::did_you_mean(&name, names);
-                                let message = format!("`{name}` is no literal of `{ty}`");
+                                let message = format!("`{name}` is not a literal of `{ty}`");
                                 return self.fail(span, message, help);
                             }
                         }
@@ -307,7 +309,11 @@ impl Parser<'_> {
                     Some(value) => Ok(Some(value)),
                     None => {
                         let help = Some("write it like \"(1, 2, 3)\"".to_owned());
-                        self.fail(span, format!("`{text}` is no list for this member"), help)
+                        self.fail(
+                            span,
+                            format!("`{text}` is not a valid list for this member"),
+                            help,
+                        )
                     }
                 };
             }

@@ -45,7 +45,7 @@ impl Parser<'_> {
                 place = from.to(self.last_span());
                 match value {
                     Constant::Int(value) => next = value,
-                    _ => return self.fail(place, "a literal's value is a number", None),
+                    _ => return self.fail(place, "a literal's value must be a number", None),
                 }
             }
             let value = self.literal_value(next, max_value, place)?;

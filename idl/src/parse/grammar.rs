@@ -128,7 +128,7 @@ impl Parser<'_> {
         let at = self.span();
         let ty = self.type_spec()?;
         if matches!(ty, TypeRef::Sequence { .. } | TypeRef::Array { .. }) {
-            return self.fail(at.to(self.last_span()), "a constant is a single value", None);
+            return self.fail(at.to(self.last_span()), "a constant must be a single value", None);
         }
         let (name, span) = self.identifier("the constant's name")?;
         self.expect("=")?;

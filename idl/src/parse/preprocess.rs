@@ -330,7 +330,7 @@ impl Preprocessor<'_, '_> {
                     Tok::Punct("...") => names.push(VARIADIC.into()),
                     Tok::Punct(",") => {}
                     _ => {
-                        self.problems.add(token.span, "a macro parameter is a name", None);
+                        self.problems.add(token.span, "a macro parameter must be a name", None);
                         return;
                     }
                 }

@@ -40,7 +40,7 @@ fn decode(bytes: &[u8]) -> Result<Text<'static>, String> {
         Err(error) => return Err(error.to_string()),
     };
     if text.contains('\0') {
-        return Err("it has zero bytes, as programs and documents have".to_owned());
+        return Err("it contains NUL bytes, like a binary file".to_owned());
     }
     // Some editors end a file with DOS's Ctrl-Z, and lines with a lone CR.
     let text = text.strip_suffix('\u{1a}').unwrap_or(&text);
@@ -62,6 +62,6 @@ mod tests {
         assert_eq!(of(b"a\rb\r"), Ok(("a\nb\n".into(), false)));
         assert_eq!(of(b"// 5 \xb0C"), Ok(("// 5 °C".into(), true)));
         assert_eq!(of("// 5 °C".as_bytes()), Ok(("// 5 °C".into(), false)));
-        assert!(of(b"\xd0\xcf\x11\xe0\0\0").unwrap_err().contains("zero bytes"));
+        assert!(of(b"\xd0\xcf\x11\xe0\0\0").unwrap_err().contains("NUL bytes"));
     }
 }

@@ -70,7 +70,7 @@ impl Problems {
                 Some(Fields { entries: Vec::new(), span: node.span.clone() })
             }
             other => {
-                let what = format!("{what} is a map, and here is {}", other.sort());
+                let what = format!("{what} must be a map, found {}", other.sort());
                 self.add(&node.span, what, "write it as `key: value` lines, indented");
                 None
             }
@@ -100,7 +100,7 @@ impl Problems {
             };
             for source in sources {
                 let Value::Map(more) = &source.value else {
-                    let what = format!("`<<` takes maps, and here is {}", source.value.sort());
+                    let what = format!("`<<` takes maps, found {}", source.value.sort());
                     self.add(&source.span, what, "give it an alias of a map: `<<: *name`");
                     continue;
                 };
@@ -119,7 +119,7 @@ impl Problems {
         match &node.value {
             Value::Scalar(scalar) if !is_null(scalar) => Some(scalar),
             other => {
-                let what = format!("{what} is one value, and here is {}", other.sort());
+                let what = format!("{what} must be a single value, found {}", other.sort());
                 self.add(&node.span, what, "write it on the same line: `key: value`");
                 None
             }
@@ -133,7 +133,7 @@ impl Problems {
                 Ok(_) => format!("add the unit: `{text}s` or `{text}ms`"),
                 Err(_) => "write a number and a unit: 500ms, 2s, 1m".to_owned(),
             };
-            self.add(span, format!("{what} is a duration, not `{text}`"), remedy);
+            self.add(span, format!("{what} must be a duration, not `{text}`"), remedy);
         }
         parsed
     }
@@ -149,7 +149,11 @@ impl Problems {
         let found = words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
         if found.is_none() {
             let names: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-            self.add(span, format!("`{text}` is no {what}"), suggest::remedy(text, &names));
+            self.add(
+                span,
+                format!("`{text}` is not a valid {what}"),
+                suggest::remedy(text, &names),
+            );
         }
         found
     }

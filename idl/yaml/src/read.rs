@@ -136,7 +136,7 @@ fn remedy(info: &str, span: &Span) -> &'static str {
     let before: String = span.text().chars().take(span.column).collect();
     let braces = before.ends_with('$') || before.ends_with("${");
     if braces || (info.contains("flow") && before.contains("${")) {
-        "put quotes around it: inside {…} and […] YAML wants them around `${…}`"
+        "put quotes around it: inside {…} and […] YAML requires them around `${…}`"
     } else if info.contains("tab") {
         "indent with spaces"
     } else if info.contains("unknown anchor") {
@@ -156,7 +156,7 @@ fn no_tags(tag: Option<&Tag>, span: &Span) -> Result<(), Problem> {
         None => Ok(()),
         Some(tag) => Err(Problem {
             span: span.clone(),
-            what: format!("tags such as `{tag}` mean nothing here"),
+            what: format!("tags such as `{tag}` are not supported"),
             remedy: "remove the tag; quote a value that starts with `!`".to_owned(),
         }),
     }
@@ -323,7 +323,7 @@ impl Reader<'_> {
                     self.problems.push(Problem {
                         span: key.span.clone(),
                         what: format!(
-                            "the key `{}` stands here a second time; the first is on line {}",
+                            "duplicate key `{}`; the first is on line {}",
                             key.text, first.span.line
                         ),
                         remedy: "keep one of them, or rename it".to_owned(),

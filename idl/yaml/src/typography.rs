@@ -14,9 +14,12 @@ const DASHES: [char; 3] = ['–', '—', '−'];
 fn blank(span: Span, blank: char) -> Problem {
     Problem {
         span,
-        what: format!("a blank that is no space (U+{:04X})", u32::from(blank)),
+        what: format!(
+            "a whitespace character that is not a plain space (U+{:04X})",
+            u32::from(blank)
+        ),
         remedy:
-            "delete it and type a space; editors and web pages put such blanks into copied text"
+            "delete it and type a space; editors and web pages put such characters into copied text"
                 .to_owned(),
     }
 }
@@ -24,8 +27,8 @@ fn blank(span: Span, blank: char) -> Problem {
 fn dash(span: Span, dash: char) -> Problem {
     Problem {
         span,
-        what: format!("`{dash}` begins no item of a list"),
-        remedy: "write `-`; word processors make such dashes of it".to_owned(),
+        what: format!("`{dash}` does not begin a list item"),
+        remedy: "write `-`; word processors substitute such dashes".to_owned(),
     }
 }
 
@@ -50,8 +53,8 @@ pub(super) fn in_scalar(text: &str, is_key: bool, span: &Span) -> Option<Problem
     if quoted {
         return Some(Problem {
             span: span.part(0, 1),
-            what: format!("`{first}` is no quote in YAML"),
-            remedy: "write `\"`; word processors make such quotes of it".to_owned(),
+            what: format!("`{first}` is not a quote character in YAML"),
+            remedy: "write `\"`; word processors substitute such quotes".to_owned(),
         });
     }
     let item = DASHES.contains(first) && chars.get(1) == Some(&' ');

@@ -93,17 +93,17 @@ nodes:
             "l.yaml:11:21: no site `plnat`",
             "l.yaml:11:39: needs `a1`, and there is no such node",
             "l.yaml:11:50: `nice` is an integer, and `50` is not one here",
-            "l.yaml:11:68: `stop_timeout` is a duration, not `5`",
+            "l.yaml:11:68: `stop_timeout` must be a duration, not `5`",
             "l.yaml:11:76: `0-x` is not a CPU",
             "l.yaml:12:26: `params` are for built-in kinds",
             "l.yaml:13:21: `cwd` is for programs that `run` starts",
-            "l.yaml:13:54: `soon` is no readiness",
-            "l.yaml:13:78: `sometimes` is no respawn policy",
+            "l.yaml:13:54: `soon` is not a valid readiness",
+            "l.yaml:13:78: `sometimes` is not a valid respawn policy",
             "l.yaml:13:115: max_backoff is shorter than backoff (5s)",
             "l.yaml:14:23: `ready` has both `after` and `log`",
             "l.yaml:14:28: `log` is not a regular expression: unclosed group",
-            "l.yaml:14:50: `env` is a map, and here is a list",
-            "l.yaml:14:66: `a` is one value, and here is a list",
+            "l.yaml:14:50: `env` must be a map, found a list",
+            "l.yaml:14:66: `a` must be a single value, found a list",
             "l.yaml:15:3: `j k` cannot name a node",
         ]
     );
@@ -226,7 +226,7 @@ l.yaml:2:1: a tab as indentation, which YAML forbids
     assert_eq!(heads("", &[]), ["l.yaml:1:1: the file is empty"]);
     assert_eq!(heads("# only a comment", &[]), ["l.yaml:1:1: the file is empty"]);
     assert_eq!(heads("--- {nodes: {}}\n--- {nodes: {}}", &[]).len(), 1);
-    assert_eq!(heads("[a, b]", &[]), ["l.yaml:1:1: a launch file is a map, and here is a list"]);
+    assert_eq!(heads("[a, b]", &[]), ["l.yaml:1:1: a launch file must be a map, found a list"]);
     assert_eq!(heads("version: 1", &[]), ["l.yaml:1:1: the file has no nodes"]);
     for text in ["nodes: {a: {run: !mine x}}", "nodes: !mine {a: {run: x}}", "nodes: !mine []"] {
         assert!(heads(text, &[])[0].contains("tags such as `!mine`"), "{text}");
@@ -254,13 +254,13 @@ fn keys_that_stand_twice() {
     assert_eq!(
         error("nodes:\n  a: {run: x}\n  b: {run: x, run: y}\n  a: {run: z}\n", &[]),
         "\
-l.yaml:3:15: the key `run` stands here a second time; the first is on line 3
+l.yaml:3:15: duplicate key `run`; the first is on line 3
   |
 3 |   b: {run: x, run: y}
   |               ^^^
   = keep one of them, or rename it
 
-l.yaml:4:3: the key `a` stands here a second time; the first is on line 2
+l.yaml:4:3: duplicate key `a`; the first is on line 2
   |
 4 |   a: {run: z}
   |   ^
@@ -445,19 +445,25 @@ fn characters_that_only_look_like_yaml_are_named() {
     for (text, place) in [
         (
             "nodes:\n  p:\n    kind:\u{a0}sim.pump\n",
-            "l.yaml:3:10: a blank that is no space (U+00A0)",
+            "l.yaml:3:10: a whitespace character that is not a plain space (U+00A0)",
         ),
         (
             "nodes:\n  p:\n  \u{a0} kind: sim.pump\n",
-            "l.yaml:3:3: a blank that is no space (U+00A0)",
+            "l.yaml:3:3: a whitespace character that is not a plain space (U+00A0)",
         ),
         (
             "nodes:\n  p:\n    kind: sim.pump\u{a0}\n",
-            "l.yaml:3:19: a blank that is no space (U+00A0)",
+            "l.yaml:3:19: a whitespace character that is not a plain space (U+00A0)",
         ),
-        ("nodes:\n  p:\n    kind: “sim.pump”\n", "l.yaml:3:11: `“` is no quote in YAML"),
-        ("nodes:\n  ‘p’:\n    kind: sim.pump\n", "l.yaml:2:3: `‘` is no quote in YAML"),
-        ("nodes:\n  p:\n    run:\n    – x\n", "l.yaml:4:5: `–` begins no item of a list"),
+        (
+            "nodes:\n  p:\n    kind: “sim.pump”\n",
+            "l.yaml:3:11: `“` is not a quote character in YAML",
+        ),
+        (
+            "nodes:\n  ‘p’:\n    kind: sim.pump\n",
+            "l.yaml:2:3: `‘` is not a quote character in YAML",
+        ),
+        ("nodes:\n  p:\n    run:\n    – x\n", "l.yaml:4:5: `–` does not begin a list item"),
         (
             "nodes:\n  p:\n    run: x —rate 5\n",
             "l.yaml:3:10: `run` has a long dash: write `-` or `--`",

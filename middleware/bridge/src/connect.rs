@@ -56,7 +56,7 @@ fn connect(
         }
         attempts += 1;
         if attempts == routers.len() {
-            tracing::warn!("no router answers; the bridge keeps trying");
+            tracing::warn!("no router is reachable; the bridge keeps retrying");
         }
         routers.rotate_left(1);
     }

@@ -47,7 +47,7 @@ impl Inbound {
         let Arrival { site, header, payload, .. } = arrival;
         let topic = &self.topic;
         if header.state() != InstanceState::Alive && payload.is_empty() {
-            tracing::debug!(%topic, site, "an instance has ended there whose key is not known");
+            tracing::debug!(%topic, site, "a remote instance with an unknown key has ended");
             return;
         }
         if !self.seen.is_new(header) {

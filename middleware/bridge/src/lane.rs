@@ -62,7 +62,7 @@ impl Lane {
             move || lane.work()
         };
         if let Err(error) = std::thread::Builder::new().name("bridge-write".into()).spawn(work) {
-            tracing::error!(topic, %error, "no thread for a topic of other sites: it is not written");
+            tracing::error!(topic, %error, "cannot start a thread for a topic of other sites: it is not written");
             lane.state.lock().closed = true;
         }
         lane

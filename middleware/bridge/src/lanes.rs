@@ -62,7 +62,7 @@ impl Shared {
         self.stats.missed.fetch_add(samples, Ordering::Relaxed);
         if self.should_warn(topic, site) {
             tracing::warn!(
-                "{samples} samples of topic {topic:?} of site {site:?} did not come: the link was broken for \
+                "{samples} samples of topic {topic:?} of site {site:?} did not arrive: the link was down for \
                  too long, or is too slow for a BEST_EFFORT topic; further ones are only counted"
             );
         }
@@ -101,8 +101,7 @@ impl Lanes {
         match Header::parse(&attachment) {
             Ok(header) => {
                 if !lane.put(site, header, sample.payload().to_bytes().into_owned()) {
-                    let why =
-                        "they come faster than readers here take them, and nothing holds them back";
+                    let why = "they arrive faster than local readers take them, and there is no backpressure";
                     self.shared.refuse(&topic, site, &why);
                 }
             }

@@ -60,8 +60,8 @@ impl Outlet {
         let there = kind(&header.type_name, header.keyed);
         tracing::warn!(
             "topic {:?} is written here as {here} of site {:?}; site {site:?} sends {there}: its \
-             samples are refused until no site has sent the other for ten seconds; let them agree, \
-             or deny the topic at one of them",
+             samples are refused until no site has sent the other for ten seconds; use the same type \
+             at both, or deny the topic at one of them",
             self.raw.name,
             self.site,
         );

@@ -203,7 +203,7 @@ pub fn run(
     let on_durable = |token: Token| {
         let Some(site) = new_site(&token) else { return };
         tracing::warn!(
-            "the bridge of site {site:?} is durable, so nothing crosses: say --durable at both sites"
+            "the bridge of site {site:?} is durable, so nothing is forwarded: pass --durable at both sites"
         );
     };
     let _durable = watch("tidewire/*/@log/*").callback(on_durable).wait()?;

@@ -123,7 +123,7 @@ impl FeedServer {
         let server = self.clone();
         let work = move || server.serve_site(&site, &queue);
         if let Err(error) = std::thread::Builder::new().name("bridge-serve".into()).spawn(work) {
-            tracing::error!(%error, "no thread for another site: it gets nothing");
+            tracing::error!(%error, "cannot start a thread for another site: nothing is sent to it");
         }
         sender
     }
@@ -204,7 +204,7 @@ impl FeedServer {
             self.count_unsent(samples as u64);
             tracing::warn!(
                 "{samples} samples of topic {topic:?} did not reach site {site:?}: the link to it broke, or \
-                 its bridge ended, before they were written there"
+                 its bridge stopped, before they were written there"
             );
         }
     }

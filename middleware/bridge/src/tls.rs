@@ -101,7 +101,7 @@ impl Tls {
             }
             rustls::Error::InvalidCertificate(why) => format!("the certificate of {host_port} is refused: {why}"),
             rustls::Error::AlertReceived(why) => {
-                format!("{host_port} refuses the certificate in {} ({why:?}): is it of the authority that is trusted there?", self.cert.display())
+                format!("{host_port} refuses the certificate in {} ({why:?}): was it issued by the CA that is trusted there?", self.cert.display())
             }
             error => format!("{host_port} does not speak TLS as expected: {error}"),
         }))

@@ -51,7 +51,7 @@ pub struct Header {
 /// An attachment that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum HeaderError {
-    #[error("the attachment is no sample header: {0}")]
+    #[error("the attachment is not a sample header: {0}")]
     Json(#[from] serde_json::Error),
     #[error(
         "attachment version {0}, this build knows {VERSION}: run the same release at all sites"

@@ -17,7 +17,7 @@ pub enum BusError {
     NoTransport(String),
     /// Shared memory was requested together with DDS Security.
     #[error(
-        "participant `{0}` is under DDS Security, which shared memory does not know: any process of this \
+        "participant `{0}` is under DDS Security, which shared memory does not support: any process of this \
          user could read and write there without a certificate; leave the transports at their default, \
          or ask for DDS alone"
     )]

@@ -157,7 +157,7 @@ pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> 
     }
     Some(format!(
         "DURABILITY {most}: no durability service is in the domain, so late readers get at most what \
-         writers that live still have; run `tidewire record --durable`"
+         live writers still hold; run `tidewire record --durable`"
     ))
 }
 

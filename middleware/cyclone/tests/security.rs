@@ -252,7 +252,7 @@ fn expired_permissions_end_the_participant_with_an_error() {
     other.event("got");
     until("the end", || us.bus.check().is_err());
     let error = us.bus.check().unwrap_err().to_string();
-    assert!(error.contains("have expired") && error.contains("issued anew"), "{error}");
+    assert!(error.contains("have expired") && error.contains("reissued"), "{error}");
     let error = us.writer.write(large(12), key(&large(12)), 1).unwrap_err().to_string();
     assert!(error.contains("have expired"), "{error}");
     let error = us.bus.writer(&spec("another")).map(drop).unwrap_err().to_string();

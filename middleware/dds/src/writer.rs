@@ -175,7 +175,7 @@ impl DdsWriter {
                 Port::Unkeyed(writer) => writer.write_with_options(data, options).is_ok(),
             };
             if !written || !self.wait_for_acknowledgments(ack_timeout) {
-                tracing::debug!(topic = self.topic, "a Cyclone DDS reader has not answered yet");
+                tracing::debug!(topic = self.topic, "a Cyclone DDS reader has not responded yet");
             }
         }
         self.handshake.synced.store(true, Ordering::Release);

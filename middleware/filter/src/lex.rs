@@ -155,7 +155,7 @@ impl<'a> Lexer<'a> {
         Err(match first {
             '"' => problem.help("strings need single quotes: 'text'"),
             '!' => problem.help("write `NOT`"),
-            ';' => problem.help("an expression has no end mark: leave it out"),
+            ';' => problem.help("an expression has no terminator: remove it"),
             _ => problem.help("see the grammar of DDS 1.4, annex B"),
         })
     }

@@ -51,7 +51,7 @@ pub(crate) fn value(text: &str) -> Result<Term, Problem> {
     let term = parser.term()?;
     match (&term.kind, parser.peek()) {
         (TermKind::Parameter(_), _) => {
-            Err(Problem::new(term.span, "a parameter cannot stand for another"))
+            Err(Problem::new(term.span, "a parameter cannot refer to another parameter"))
         }
         (_, Token::End) => Ok(term),
         _ => Err(parser.expected("the end")),
@@ -120,7 +120,7 @@ impl Parser {
     fn not(&mut self, depth: usize) -> Result<Expr, Problem> {
         if depth >= MAX_DEPTH {
             let message = format!("conditions nest deeper than {MAX_DEPTH}");
-            return Err(Problem::new(self.span(), message).help("take parentheses and NOTs away"));
+            return Err(Problem::new(self.span(), message).help("remove some parentheses and NOTs"));
         }
         if self.accept(&Token::Not) {
             return Ok(Expr::Not(Box::new(self.not(depth + 1)?)));
@@ -156,7 +156,7 @@ impl Parser {
             _ => {
                 let problem = self.expected("a comparison (= <> < <= > >= LIKE BETWEEN)");
                 return Err(match &left.kind {
-                    TermKind::Path(_) => problem.help("of a boolean write `field = TRUE`"),
+                    TermKind::Path(_) => problem.help("for a boolean, write `field = TRUE`"),
                     _ => problem,
                 });
             }

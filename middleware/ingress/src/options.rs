@@ -191,7 +191,7 @@ impl IngressOptions {
         }
         if self.max_rate != 0.0 && !(MIN_RATE..=f64::MAX).contains(&self.max_rate) {
             let value = format!("{:?}", self.max_rate);
-            let remedy = "give frames a second, at least 0.000001, or 0 for no limit";
+            let remedy = "give frames per second, at least 0.000001, or 0 for no limit";
             return wrong("max_rate", &value, remedy);
         }
         for (option, value) in

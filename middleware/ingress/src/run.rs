@@ -52,7 +52,7 @@ pub fn run(
     let stopped = || stop.load(Ordering::Relaxed) || failed.load(Ordering::Relaxed);
     let publisher = to.bus.map(|bus| Publisher::new(bus, types, profile, options, stats));
     let on_bus = || {
-        let text = "this ingress is on no bus, it takes lines alone";
+        let text = "this ingress is not on a bus and accepts only line protocol";
         publisher.as_ref().ok_or_else(|| Reject::new(Reason::Bus, text))
     };
     let (lines, sink) = (Arc::new(LineMap::new(options, types)?), to.lines);

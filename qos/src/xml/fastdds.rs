@@ -55,7 +55,7 @@ impl Reader<'_> {
     ) {
         match find(profiles, &name) {
             Some(profile) if profile.entities.iter().any(|e| e.kind == entity.kind) => {
-                let what = format!("a second profile `{name}` of this sort");
+                let what = format!("a second profile `{name}` of this kind");
                 self.problem(entity.place, what, "rename one of them".to_owned());
             }
             Some(profile) => {

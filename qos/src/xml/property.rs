@@ -64,13 +64,12 @@ impl Reader<'_> {
         let place = self.at_text(*name_node);
         if !PROPERTIES.contains(&name.as_str()) && !PLUGINS.contains(&name.as_str()) {
             if name != REVOKED && suggest::misspelt(&name, &PROPERTIES).is_some() {
-                let what = format!("no property `{written}` is known");
+                let what = format!("unknown property `{written}`");
                 self.problem(place, what, suggest::remedy(&name, &PROPERTIES));
             } else if name.starts_with("dds.sec.") || is_rti_file(&name) {
                 let what =
                     format!("Tidewire does not support the property `{written}` of DDS Security");
-                let remedy =
-                    "take it out if the participant is secure enough without it".to_owned();
+                let remedy = "remove it if the participant is secure enough without it".to_owned();
                 properties.refused.push(Problem { what, remedy, ..place });
             } else {
                 self.foreign

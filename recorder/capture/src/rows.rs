@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(fill(&mut batch, &samples, |_| &name, &mut note), 4);
         assert_eq!(batch.len(), 1);
         assert!(errors[0].contains("not a `tidewire::line::Row`"), "{errors:?}");
-        assert!(errors[1].contains("`host` is no tag"), "{errors:?}");
+        assert!(errors[1].contains("`host` is not a valid tag"), "{errors:?}");
     }
 
     #[test]

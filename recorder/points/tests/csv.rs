@@ -100,8 +100,8 @@ fn what_sim_csv_plays_is_taken_in() {
 fn an_ambiguous_table_needs_a_parameter() {
     for (text, words) in [
         ("time,a\n05/06/2022 06:30,1\n", "`time-format=day-first` or `time-format=month-first`"),
-        ("t_ms,a\n1684311600,5\n", "say `time-format=s`"),
-        ("time;a\n2026-05-01 12:00;1,234\n", "say `decimal=,` or `decimal=.`"),
+        ("t_ms,a\n1684311600,5\n", "pass `time-format=s`"),
+        ("time;a\n2026-05-01 12:00;1,234\n", "pass `decimal=,` or `decimal=.`"),
         ("when,a\nnoon,1\n", "name it with `time`"),
         ("time,a\n", "no rows below the header"),
     ] {
@@ -132,8 +132,8 @@ fn a_bad_row_does_not_affect_the_others() {
     assert_eq!(taken, 3, "{message}");
     let lines: Vec<&str> = message.lines().collect();
     let expected = [
-        "line 3, column 22, `level`: `OVL` in column `level` is no number; say `missing=OVL` if it stands for no value, or `text=level` if the column holds text",
-        "line 4, column 1: `noon` is no time",
+        "line 3, column 22, `level`: `OVL` in column `level` is not a number; pass `missing=OVL` if it marks a missing value, or `text=level` if the column holds text",
+        "line 4, column 1: `noon` is not a valid time",
         "line 5, column 22, `level`: 2 cells, where the table has 3",
         "line 10, column 26: 4 cells, where the table has 3",
     ];

@@ -72,8 +72,7 @@ impl Post {
         }
         let detail: String =
             detail.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
-        let why =
-            format!("it answers {status}{}{detail}", if detail.is_empty() { "" } else { ": " });
+        let why = format!("HTTP {status}{}{detail}", if detail.is_empty() { "" } else { ": " });
         match status.as_u16() {
             408 | 425 | 429 | 500.. => Reply::Retry(why),
             _ => Reply::Rejected(why),

@@ -150,9 +150,11 @@ impl<O: Outbox> Shared<O> {
         let (to, (waiting, dropped)) = (&self.receiver, state.outbox.counts());
         match (&state.trouble, &trouble) {
             (None, Some(why)) => {
-                tracing::warn!(waiting, dropped, "{to} takes no alerts: {why}")
+                tracing::warn!(waiting, dropped, "cannot deliver alerts to {to}: {why}")
             }
-            (Some(_), None) => tracing::warn!(waiting, dropped, "{to} takes alerts again"),
+            (Some(_), None) => {
+                tracing::warn!(waiting, dropped, "alert delivery to {to} has resumed")
+            }
             _ => {}
         }
         state.trouble = trouble;

@@ -41,7 +41,7 @@ pub(super) fn sql(node: &Node, text: &str, problems: &mut Problems) -> Option<Ve
     match check_sql(text) {
         Ok(columns) => columns,
         Err(error) => {
-            let remedy = "`tidewire query -d DIR 'SELECT …'` tries a statement";
+            let remedy = "`tidewire query -d DIR 'SELECT …'` tests a statement";
             report(node, text, &error, remedy, problems);
             None
         }
@@ -61,7 +61,7 @@ pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems
 /// Checks the syntax of an InfluxQL statement.
 pub(super) fn influxql(node: &Node, text: &str, problems: &mut Problems) {
     if let Err(error) = check_influxql(text) {
-        let remedy = "`tidewire query -d DIR --influxql 'SELECT …'` tries a statement";
+        let remedy = "`tidewire query -d DIR --influxql 'SELECT …'` tests a statement";
         report(node, text, &error, remedy, problems);
     }
 }

@@ -98,7 +98,7 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     let name = &key.text;
     if name.is_empty() || name.len() > NAME_BYTES {
         let remedy = format!("give it a name of 1 to {NAME_BYTES} bytes");
-        problems.add(&key.span, format!("`{name}` cannot name an alert"), remedy);
+        problems.add(&key.span, format!("`{name}` is not a valid alert name"), remedy);
     }
     let what = format!("the alert `{name}`");
     let fields = problems.map(node, &what)?;
@@ -110,8 +110,8 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
         for (key, _) in
             fields.entries.iter().filter(|(key, _)| QUERY_ONLY_KEYS.contains(&key.text.as_str()))
         {
-            let what = format!("`{}` belongs to queries", key.text);
-            problems.add(&key.span, what, "leave it out: anomalies are read as they come");
+            let what = format!("`{}` applies only to queries", key.text);
+            problems.add(&key.span, what, "remove it: anomalies are processed as they arrive");
         }
     }
     let when = fields.get("when").and_then(|node| {
@@ -195,7 +195,7 @@ fn rule_source(
     };
     if let Some((second, _)) = given.next() {
         let what = format!("{what} has both `{}` and `{}`", first.text, second.text);
-        problems.add(&second.span, what, "make two alerts of it");
+        problems.add(&second.span, what, "split it into two alerts");
     }
     let text = problems.scalar(node, &format!("`{}`", first.text))?.text.clone();
     Some(match first.text.as_str() {
@@ -220,7 +220,7 @@ fn labels(fields: &Fields, problems: &mut Problems) -> Labels {
         let is_name = key.text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
             && key.text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         if !is_name || key.text == NAME {
-            let what = format!("`{}` cannot name a label", key.text);
+            let what = format!("`{}` is not a valid label name", key.text);
             let remedy = match is_name {
                 true => "leave it out: it has the name of the rule",
                 false => "use letters, digits and `_`, as Prometheus does",

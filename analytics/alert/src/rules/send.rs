@@ -49,11 +49,11 @@ fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint
         match (HeaderName::try_from(&key.text), HeaderValue::try_from(text)) {
             (Ok(name), Ok(value)) => read.push((name, value)),
             (Err(_), _) => {
-                let what = format!("`{}` cannot name a header", key.text);
+                let what = format!("`{}` is not a valid header name", key.text);
                 problems.add(&key.span, what, "write it as in `Authorization: Bearer …`");
             }
             (_, Err(_)) => {
-                problems.add(&node.span, "this cannot stand in a header", "write it on one line");
+                problems.add(&node.span, "invalid header value", "write it on one line");
             }
         }
     }
@@ -75,12 +75,12 @@ fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
     let url = url.filter(is_http);
     match &url {
         None => {
-            let what = format!("`{text}` is no URL to send to");
-            problems.add(&node.span, what, "write it whole: http://127.0.0.1:9000/hook");
+            let what = format!("`{text}` is not a valid receiver URL");
+            problems.add(&node.span, what, "write a full URL: http://127.0.0.1:9000/hook");
         }
         Some(url) if url.authority().is_some_and(|authority| authority.as_str().contains('@')) => {
             let remedy = "write `{url: …, headers: {Authorization: Basic …}}`";
-            problems.add(&node.span, "a URL here has no name and password", remedy);
+            problems.add(&node.span, "the URL must not contain a user name or password", remedy);
         }
         Some(_) => {}
     }
@@ -105,7 +105,7 @@ fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
 
 fn variable(name: &str, span: &Span, problems: &mut Problems) -> Option<String> {
     let Some(variable) = name.strip_prefix("env:") else {
-        problems.add(span, format!("nothing stands for `${{{name}}}` here"), "write `${env:NAME}`");
+        problems.add(span, format!("`${{{name}}}` is undefined here"), "write `${env:NAME}`");
         return None;
     };
     let (variable, usual) = match variable.split_once(":-") {

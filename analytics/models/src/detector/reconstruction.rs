@@ -131,7 +131,7 @@ impl Statistic for Autoencoder {
             .map_err(|e| corrupt(Kind::Autoencoder, format!("shape: {e}")))?;
         // Hidden sizes follow from the others: a header with different ones is corrupt.
         if Shape::new(shape.length, shape.channels)? != shape {
-            return Err(corrupt(Kind::Autoencoder, "its layer sizes do not belong together"));
+            return Err(corrupt(Kind::Autoencoder, "its layer sizes are inconsistent"));
         }
         let start = serde_json::from_value(params["start"].clone()).ok();
         Ok(Self { network: Some(Network::from_weights(shape, weights.to_vec())?), start })

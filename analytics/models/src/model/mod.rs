@@ -168,7 +168,7 @@ impl Model {
         let own = (self.header.fields.len(), self.header.window.length);
         if own != (fields, length) {
             return Err(other(format!(
-                "it looks at windows of {} rows of {} fields, not of {length} of {fields}",
+                "it takes windows of {} rows of {} fields, not of {length} of {fields}",
                 own.1, own.0
             )));
         }

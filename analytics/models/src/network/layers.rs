@@ -45,7 +45,7 @@ impl Network {
         if weights.len() != shape.size() {
             return Err(ModelError::Corrupt {
                 place: "autoencoder".into(),
-                what: format!("{} weights where {} belong", weights.len(), shape.size()),
+                what: format!("found {} weights, expected {}", weights.len(), shape.size()),
             });
         }
         let mut rest = weights.as_slice();

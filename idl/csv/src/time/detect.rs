@@ -125,7 +125,7 @@ impl FormatDetector {
             );
         }
         if read.iter().all(Result::is_err) {
-            return Err(read.into_iter().find_map(Result::err).unwrap_or("is no time"));
+            return Err(read.into_iter().find_map(Result::err).unwrap_or("is not a valid time"));
         }
         let mut read = read.into_iter();
         self.candidates.retain_mut(|candidate| {
@@ -163,7 +163,7 @@ impl FormatDetector {
                     return Err((
                         *line,
                         format!(
-                            "`{cell}` in column `{}` can be read {}, and no row shows which; say `--time-format {}`",
+                            "`{cell}` in column `{}` can be read {}, and no row shows which; pass `--time-format {}`",
                             self.name,
                             formats.join(" or "),
                             formats.join("` or `--time-format ").replace(" first", "-first"),
@@ -225,7 +225,7 @@ impl FormatDetector {
             .iter()
             .position(|candidate| matches!(candidate.format, Format::Since(_)));
         let fits = fits.unwrap_or_default();
-        let options = "say `--time-format s`, `ms`, `us` or `ns`";
+        let options = "pass `--time-format s`, `ms`, `us` or `ns`";
         if raw.0 >= MIN_EPOCH_SECONDS {
             return match named_unit {
                 Some(named_unit) if named_unit != fits => Err(format!(
@@ -244,8 +244,8 @@ impl FormatDetector {
                 let excel =
                     if (20_000..80_000).contains(&raw.0) { " (`excel` for days)" } else { "" };
                 guesses.push(format!(
-                    "column `{}` starts at {}: it counts as {}, so the rows lie in 1970; `--time-format` says \
-                     otherwise{excel}",
+                    "column `{}` starts at {}: it counts as {}, so the rows fall in 1970; `--time-format` \
+                     overrides this{excel}",
                     self.name,
                     raw.0,
                     self.candidates[at].format.name()
@@ -253,7 +253,7 @@ impl FormatDetector {
                 Ok(at)
             }
             _ => Err(format!(
-                "column `{}` holds times from {} to {}, whose unit does not show; {options}",
+                "column `{}` holds times from {} to {}, whose unit cannot be inferred; {options}",
                 self.name, raw.0, raw.1
             )),
         }

@@ -151,7 +151,7 @@ impl TimeParser {
         decimal: char,
         zone: &TimeZone,
     ) -> Result<i64, &'static str> {
-        let (instant, zoneless) = match format.read(cell, decimal).ok_or("is no time")? {
+        let (instant, zoneless) = match format.read(cell, decimal).ok_or("is not a valid time")? {
             Reading::Instant(instant) => (instant, false),
             Reading::Civil(civil) => (self.place(civil, zone)?, true),
         };

@@ -146,7 +146,7 @@ impl Resolver<'_> {
             Some(name) => format!("name one of its members, such as `{whole}{dot}{name}`"),
             None => format!("name one of its elements, such as `{whole}[0]`"),
         };
-        self.error(format!("`{whole}` is {what}, no single value"), Some(help))
+        self.error(format!("`{whole}` is {what}, not a single value"), Some(help))
     }
 
     fn error(&self, message: String, help: Option<String>) -> FieldError {

@@ -80,7 +80,11 @@ impl Reader<'_> {
             text => match literal::value(text, &ty) {
                 Some(value) => Some(value),
                 None => {
-                    self.wrong(text, format!("`{text}` is no default for `{ty_text}`"), None);
+                    self.wrong(
+                        text,
+                        format!("`{text}` is not a valid default for `{ty_text}`"),
+                        None,
+                    );
                     None
                 }
             },
@@ -115,7 +119,7 @@ impl Reader<'_> {
             Some((base, bound)) => match bound.parse::<u32>() {
                 Ok(bound) if bound > 0 => (base, Some(bound)),
                 _ => {
-                    self.wrong(bound, "a bound is a positive number", None);
+                    self.wrong(bound, "a bound must be a positive number", None);
                     return None;
                 }
             },

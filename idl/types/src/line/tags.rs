@@ -9,7 +9,7 @@ const ESCAPED: [char; 3] = [',', '=', ' '];
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagsError {
     /// The text is no list of tags.
-    #[error("`{0}` is no tag: write name=value, with commas between tags")]
+    #[error("`{0}` is not a valid tag: write name=value, with commas between tags")]
     NoTag(String),
     /// Two tags have one name.
     #[error("the tag `{0}` is given twice")]

@@ -93,7 +93,10 @@ mod tests {
     #[test]
     fn a_bad_field_is_named_with_its_line() {
         let error = parse("time;a\n2020-01-01 00:00:01;1\n2020-01-01 00:00:02;x\n").unwrap_err();
-        assert!(error.to_string().contains("a.csv:3: `x` in column `a` is no number"), "{error}");
+        assert!(
+            error.to_string().contains("a.csv:3: `x` in column `a` is not a number"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -345,7 +345,7 @@ mod tests {
         for (params, words) in [
             (json!({"rate": {"a": 2}}), "`rate` is for durable"),
             (json!({"durable": false, "compress": ["a"]}), "`compress` is for durable"),
-            (json!({"durable": true, "rate": {"a": 0}}), "no rate for `a`"),
+            (json!({"durable": true, "rate": {"a": 0}}), "not a valid rate for `a`"),
             (json!({"durable": true, "keep": ["30d"]}), "`record`"),
             (json!({"durable": "log", "record": "run", "fill_from": "run"}), "bridge's own"),
             (json!({"durable": 5}), "folder of the log"),

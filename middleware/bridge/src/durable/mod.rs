@@ -59,7 +59,7 @@ pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Reasons for dropped samples that several modules report.
 const DAMAGED: &str = "the log is damaged";
-const NOT_LIVE: &str = "the topic crosses live only, and the link was down or too slow";
+const NOT_LIVE: &str = "the topic is forwarded live only, and the link was down or too slow";
 
 fn spawn(
     name: &str,

@@ -60,14 +60,14 @@ impl Options {
         }
         if let Some((topic, rate)) = self.rate.iter().find(|(_, it)| !(1e-6..=1e9).contains(it)) {
             return wrong(format!(
-                "{rate} is no rate for `{topic}`: give samples a second, such as 10 or 0.5"
+                "{rate} is not a valid rate for `{topic}`: give samples per second, such as 10 or 0.5"
             ));
         }
         if self.bandwidth.is_some_and(|bytes| bytes < 1000) {
-            return wrong("a bridge needs a bandwidth of 8kbit at least".to_owned());
+            return wrong("a bridge needs a bandwidth of at least 8kbit".to_owned());
         }
         if self.max_size.is_some_and(|bytes| bytes < 1_000_000) {
-            return wrong("a bridge's log needs a size of 1MB at least".to_owned());
+            return wrong("a bridge's log needs a size of at least 1MB".to_owned());
         }
         Ok(())
     }

@@ -53,7 +53,7 @@ pub fn run(
     bridge.check()?;
     options.check()?;
     if options.sites.contains(&bridge.site) {
-        let what = format!("`sites` names the others: leave out `{}`", bridge.site);
+        let what = format!("`sites` lists the other sites: remove `{}`", bridge.site);
         return Err(Error::Option(what));
     }
     let mut config = bridge.zenoh()?;

@@ -85,7 +85,7 @@ impl Shared {
     /// Syncs all logs. Only one thread may call it at a time.
     pub fn sync(&self) -> Result<(), Error> {
         if !self.store.path(MANIFEST).exists() {
-            let what = "the bridge's log has gone while it ran: start the bridge again";
+            let what = "the bridge's log was removed while it ran: restart the bridge";
             return Err(Error::folder(&self.store.options.dir, what));
         }
         let own = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;

@@ -125,7 +125,7 @@ impl Status {
     /// It is no folder of a bridge, or cannot be read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         if !dir.join(MANIFEST).exists() {
-            let what = "this is no log of a bridge: name the folder that `--durable` was given";
+            let what = "this is not a bridge log: name the folder that `--durable` was given";
             return Err(Error::folder(dir, what));
         }
         // After a power cut it may be empty.
@@ -164,7 +164,7 @@ pub fn forget(dir: &Path, site: &str) -> Result<(), Error> {
     let status = Status::read(dir)?;
     match status.sites.iter().find(|known| known.site == site) {
         Some(known) if known.joined => {
-            Err(Error::folder(dir, format!("site `{site}` is joined: stop its bridge first")))
+            Err(Error::folder(dir, format!("site `{site}` is connected: stop its bridge first")))
         }
         Some(_) => {
             let marks = dir.join(FORGET);
@@ -251,7 +251,7 @@ impl Watch {
             let (index, indexes) = (outlet.index.load(Ordering::Relaxed), feed.log.indexes());
             flow.written = outlet.written.load(Ordering::Relaxed);
             flow.waiting = self.behind("", feed, index, indexes.end - index.max(indexes.start));
-            let slow = "a RELIABLE reader here is slower than the samples come, or takes nothing";
+            let slow = "a RELIABLE reader here cannot keep up, or is not taking samples";
             let lag = flow.waiting.is_late(now).then(|| slow.to_owned());
             flow.why = outlet.trouble.lock().clone().or(lag);
         }
@@ -293,9 +293,9 @@ fn why(site: &Site, link: &LinkState, now: i64) -> Option<String> {
         Some(trouble) => trouble,
         None if site.heard.is_none() => "it has never been reached",
         None if !link.is_joined => "the link is down, or its bridge is not running",
-        None if is_silent => "it does not answer: the link may be down",
+        None if is_silent => "it does not respond: the link may be down",
         None if !site.behind.is_late(now) => return None,
-        None if link.is_at_limit => "it is catching up, at the limit on bandwidth",
+        None if link.is_at_limit => "it is catching up, at the bandwidth limit",
         None => "it is catching up, as fast as the link allows",
     };
     Some(why.to_owned())

@@ -10,7 +10,7 @@ use super::shared::Shared;
 /// Bytes that stay free on the disk, or a tenth of a small one.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
-const FULL: &str = "the log has reached its size, or the disk is nearly full";
+const FULL: &str = "the log has reached its size limit, or the disk is nearly full";
 
 /// An error in one feed does not keep the others from being trimmed.
 pub fn trim(shared: &Shared, is_recording: bool) -> Result<(), Error> {

@@ -171,7 +171,7 @@ impl Builder {
                 Err(error) if dds.is_some() => {
                     tracing::warn!(
                         participant = &*name, %error,
-                        "shared memory does not start here: DDS carries everything"
+                        "cannot start shared memory: all traffic uses DDS"
                     );
                     None
                 }

@@ -101,7 +101,7 @@ impl Listener {
             slot.call = Some(call);
         } else {
             self.set.store(false, Ordering::Release);
-            tracing::error!("a listener has panicked: it is called no more");
+            tracing::error!("a listener has panicked: it is no longer called");
         }
     }
 }

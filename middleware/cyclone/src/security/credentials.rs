@@ -95,7 +95,7 @@ pub(super) fn check(security: &Security) -> Result<(), Fault> {
     if verdict != X509VerifyResult::OK {
         let remedy = match verdict.as_raw() {
             HAS_EXPIRED => "have the identity CA issue a new certificate",
-            NOT_YET_VALID => "set the clock, or have the certificate issued anew",
+            NOT_YET_VALID => "set the clock, or have the certificate reissued",
             _ => "use a certificate that the CA in dds.sec.auth.identity_ca has issued",
         };
         let what = format!("is not accepted by the identity CA: {}", verdict.error_string());

@@ -33,7 +33,7 @@ const PLUGINS: [(&str, &str); 9] = [
 
 /// Why Cyclone DDS deletes a secured participant by itself.
 pub(crate) const EXPIRED: &str =
-    "the certificate or the permissions of this participant have expired: have them issued anew";
+    "the certificate or the permissions of this participant have expired: have them reissued";
 
 pub(crate) struct Fault {
     pub reason: String,
@@ -53,7 +53,7 @@ pub(crate) fn apply(mut qos: CQos, security: &Security) -> Result<CQos, Fault> {
         // Not the original error, which shows the value: it may be a key.
         qos = qos.property(name, value).map_err(|_| Fault {
             reason: format!("the value of {name} has a NUL in it"),
-            remedy: "take it out",
+            remedy: "remove it",
         })?;
     }
     Ok(qos)
@@ -63,7 +63,7 @@ pub(crate) fn apply(mut qos: CQos, security: &Security) -> Result<CQos, Fault> {
 pub(crate) fn access_denied(refusal: &Refusal) -> Fault {
     Fault {
         reason: refusal.reason(),
-        remedy: "see that governance and permissions follow the schema and name this domain, and that the \
+        remedy: "check that governance and permissions follow the schema and name this domain, and that the \
                  permissions have a grant for the subject of the certificate that is valid now",
     }
 }
@@ -87,7 +87,7 @@ pub(crate) fn elsewhere(uri: &str) -> Option<Fault> {
     };
     (mentions(uri) || uri.split(',').any(in_file)).then(|| Fault {
         reason: "CYCLONEDDS_URI configures it, where shared memory would not know of it".to_owned(),
-        remedy: "say it in the <domain_participant_qos> of a QoS profile instead",
+        remedy: "set it in the <domain_participant_qos> of a QoS profile instead",
     })
 }
 

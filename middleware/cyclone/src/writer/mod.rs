@@ -260,7 +260,9 @@ impl DdsWriter {
                     let inner = inner.clone();
                     let thread = std::thread::Builder::new().name("tidewire-late".into());
                     thread.spawn(move || drain(&inner)).map_err(|error| {
-                        DdsWriteError::Backend(format!("no thread to write later: {error}"))
+                        DdsWriteError::Backend(format!(
+                            "cannot start the thread for deferred writes: {error}"
+                        ))
                     })?;
                 }
                 // Its number is not known yet.

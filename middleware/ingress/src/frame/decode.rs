@@ -21,7 +21,7 @@ pub fn length(bytes: &[u8], max: usize) -> Result<Option<usize>, Reject> {
     if length > max {
         return Err(Reject::new(
             Reason::TooLarge,
-            format!("a frame of {length} bytes; at most {max} are taken (max_frame)"),
+            format!("a frame of {length} bytes; at most {max} are accepted (max_frame)"),
         ));
     }
     Ok(Some(length))

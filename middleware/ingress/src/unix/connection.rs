@@ -153,8 +153,9 @@ impl Connection {
                 // An empty packet cannot be distinguished from the end of the stream.
                 Ok((_, 0)) => return,
                 Ok((_, length)) if length > buffer.len() => {
-                    let text =
-                        format!("a packet of {length} bytes; at most {MAX_PACKET_BYTES} are taken");
+                    let text = format!(
+                        "a packet of {length} bytes; at most {MAX_PACKET_BYTES} are accepted"
+                    );
                     self.refuse(0, &Reject::new(Reason::TooLarge, text), false, stats);
                 }
                 Ok((count, _)) => {

@@ -106,6 +106,6 @@ fn remove_stale(
         Ok(()) | Err(rustix::io::Errno::PROTOTYPE | rustix::io::Errno::AGAIN) => {
             occupied("another program listens there; stop it or choose another path".into())
         }
-        Err(error) => occupied(format!("a socket is there that cannot be tried: {error}")),
+        Err(error) => occupied(format!("a socket is there that cannot be probed: {error}")),
     }
 }

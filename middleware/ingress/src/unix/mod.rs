@@ -54,7 +54,7 @@ pub(crate) fn serve(
                 Ok(fd) => fd,
                 // Out of descriptors or memory. Queued clients may be accepted later.
                 Err(error) => {
-                    let text = format!("a client could not be let in: {error}");
+                    let text = format!("cannot accept a client: {error}");
                     stats.reject(&Reject::new(Reason::Peer, text), &"accept");
                     std::thread::sleep(POLL_TIMEOUT);
                     continue;
@@ -81,7 +81,7 @@ pub(crate) fn serve(
                 connection.serve(intake, stats, stopped);
             };
             if let Err(error) = thread.spawn_scoped(scope, serve) {
-                let text = format!("no thread for a client: {error}");
+                let text = format!("cannot start a thread for a client: {error}");
                 stats.reject(&Reject::new(Reason::Peer, text), &"accept");
             }
         }

@@ -27,7 +27,7 @@ impl Allowed {
         let refuse = |text| Err(Reject::new(Reason::Peer, text));
         let libc::ucred { uid, gid, .. } = match credentials(fd) {
             Ok(peer) => peer,
-            Err(error) => return refuse(format!("the kernel does not say who this is: {error}")),
+            Err(error) => return refuse(format!("cannot read the peer's credentials: {error}")),
         };
         if self.uids.contains(&uid) || self.gids.contains(&gid) {
             return Ok(());

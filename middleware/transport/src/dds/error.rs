@@ -42,7 +42,7 @@ pub enum DdsError {
     /// The permissions of a participant do not allow an endpoint.
     #[error(
         "the permissions of this participant allow no {role} on topic `{topic}` ({reason}); have the \
-         topic added to <{rule}> in the document that dds.sec.access.permissions names, and signed anew"
+         topic added to <{rule}> in the document that dds.sec.access.permissions names, and the document signed again"
     )]
     Denied {
         /// `reader` or `writer`.

@@ -15,7 +15,7 @@
 //! let store = Store::open(dir.path().join("run1"), Default::default())?;
 //! let taken = import(&file, &store, &Options::default(), None, &mut |_| {})?;
 //! assert_eq!((taken.rows, &*taken.tables[0].name), (2, "tank"));
-//! assert!(taken.rejections[0].reason.starts_with("`high` in column `Level [m]` is no number"));
+//! assert!(taken.rejections[0].reason.starts_with("`high` in column `Level [m]` is not a number"));
 //! // Again, nothing is new.
 //! let again = import(&file, &store, &Options::default(), None, &mut |_| {})?;
 //! assert_eq!((again.rows, again.known), (0, 2));

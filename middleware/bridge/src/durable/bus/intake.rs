@@ -27,9 +27,9 @@ const TYPE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How far a sample's source time may lie before the last time that the bridge is known to have read the bus.
 const BACKFILL_MARGIN_NS: i64 = 60_000_000_000;
 
-const LOG: &str = "samples of this site cannot be kept, and their writers wait";
+const LOG: &str = "samples of this site cannot be stored, so their writers are blocked";
 const LOST: &str = "they were lost on the bus before the bridge got them";
-const NOT_APPENDED: &str = "the log could not take them before the bridge ended";
+const NOT_APPENDED: &str = "the log could not store them before the bridge stopped";
 
 /// A feed of this site, and what is on its way into it.
 struct Inlet {
@@ -207,7 +207,7 @@ impl Source {
         if stays && serving < topic.writers.len() && !std::mem::replace(&mut self.is_warned, true) {
             let name = &topic.name;
             tracing::warn!(
-                "some writers of topic {name:?} have another type or QoS, and their samples do not cross: `tidewire why {name}` explains"
+                "some writers of topic {name:?} have another type or QoS, and their samples are not forwarded: `tidewire why {name}` explains"
             );
         }
         stays
@@ -293,12 +293,12 @@ impl Inlet {
             && !std::mem::replace(&mut self.is_warned, true)
         {
             let what = if self.throttle.is_some() {
-                "it is not thinned"
+                "it is not downsampled"
             } else {
                 "late readers at other sites get its last 1,024 samples"
             };
             tracing::warn!(
-                "the instances of topic {:?} cannot be told apart, so {what}: name its type's file with --types",
+                "the instances of topic {:?} cannot be distinguished, so {what}: name its type's file with --types",
                 topic.name
             );
         }

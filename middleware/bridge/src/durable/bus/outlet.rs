@@ -20,7 +20,7 @@ use crate::run::Bus;
 /// How long readers on other hosts get to acknowledge everything.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-const REFUSED: &str = "the bus of this site refuses them";
+const REFUSED: &str = "the bus of this site rejects them";
 
 pub struct Outlet {
     shared: Arc<Shared>,

@@ -88,7 +88,7 @@ impl Log {
                 continue;
             }
             if rest > 0 {
-                tracing::warn!(%path, "cut off {rest} bytes that are no complete batch");
+                tracing::warn!(%path, "cut off {rest} bytes of an incomplete batch");
             }
             tidewire_log::truncate(&segment.path, whole)
                 .map_err(Error::io("write", &segment.path))?;

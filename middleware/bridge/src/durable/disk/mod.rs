@@ -50,7 +50,7 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
         return Ok(None);
     };
     serde_json::from_slice(&bytes).map_err(|error| {
-        let what = format!("it is damaged ({error}): remove it to continue without it, and some samples may come twice");
+        let what = format!("it is damaged ({error}): remove it to continue without it, and some samples may be delivered twice");
         Error::folder(path, what)
     })
 }

@@ -128,7 +128,7 @@ impl Session {
         let Fragment { lane, is_last, bytes } = fragment;
         self.parts += bytes.len();
         if self.lanes.len() > MAX_LANES || self.parts > MAX_PARTIAL_BYTES {
-            return Err("more than 1 GiB of samples is on its way at once".to_owned());
+            return Err("more than 1 GiB of samples is in flight".to_owned());
         }
         let lane = self.lanes.entry(lane).or_default();
         if !is_last || !lane.part.is_empty() {
@@ -154,7 +154,10 @@ impl Session {
         }
         if let Some(feed) = &lane.feed {
             let taken = feed.take(entries).map_err(|error| error.to_string());
-            shared.note("samples of other sites cannot be kept, and wait there", taken.as_ref());
+            shared.note(
+                "samples of other sites cannot be stored, and stay queued there",
+                taken.as_ref(),
+            );
             taken?;
             if shared.store.options.relay {
                 shared.store.events.raise();

@@ -103,7 +103,7 @@ impl LinkSender {
         };
         match (response, &mut self.open) {
             (Response::Refusal(why), _) if why.is_empty() => self.begin(0.0, None),
-            (Response::Refusal(why), _) => self.begin(RETRY_S, Some(format!("it says: {why}"))),
+            (Response::Refusal(why), _) => self.begin(RETRY_S, Some(format!("it reports: {why}"))),
             (Response::Welcome(subscription), None) => {
                 let mut peers = store.peers.lock();
                 let peer = peers.entry(self.link.site.clone()).or_default();
@@ -157,7 +157,7 @@ impl LinkSender {
             return Ok(if self.is_reachable { self.next_hello - now } else { RETRY_S });
         };
         if open.pacer.waits_since().is_some_and(|since| now - since > SILENCE_TIMEOUT_S) {
-            self.begin(0.0, Some("it does not answer".to_owned()));
+            self.begin(0.0, Some("it does not respond".to_owned()));
             return Ok(0.0);
         }
         open.review(&self.shared, &self.link.site, now);

@@ -135,9 +135,9 @@ impl Transport {
         let warn = move |token: zenoh::sample::Sample| {
             let Some((site, _)) = here_of(token.key_expr().as_str()) else { return };
             let what =
-                format!("the bridge of site {site:?} is not durable: say --durable at both sites");
+                format!("the bridge of site {site:?} is not durable: pass --durable at both sites");
             let outcome = if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) };
-            own.note("nothing crosses", outcome);
+            own.note("nothing is forwarded", outcome);
         };
         watch("tidewire/*/@here/*").callback(warn).background().wait()?;
         let token = tokens.declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
@@ -197,7 +197,7 @@ impl Dispatcher {
         let mailbox = match self.mailbox(site) {
             Ok(Some(mailbox)) => mailbox,
             Ok(None) => return,
-            Err(error) => return tracing::error!("site {site:?} gets nothing: {error}"),
+            Err(error) => return tracing::error!("nothing is sent to site {site:?}: {error}"),
         };
         match event {
             Event::Token { site, run, is_reachable } => {

@@ -99,7 +99,7 @@ impl<T: Copy> Ring<T> {
             || !word(consumer)
             || !entries.is_multiple_of(align_of::<T>())
         {
-            return Err(io::Error::other("the kernel's ring layout makes no sense"));
+            return Err(io::Error::other("the kernel's ring layout is invalid"));
         }
         let (mask, ours) = (size - 1, 0);
         Ok(Self {
