@@ -43,7 +43,7 @@ def test_a_result_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recording
 def test_a_long_condition_works_and_a_deep_one_is_refused(recording):
     select = 'SELECT celsius FROM "plant/""heat""" WHERE '
     assert recording.sql(select + " OR ".join(f"celsius - {n} = 0" for n in range(500, 2500))).num_rows == 500
-    with pytest.raises(tidewire.Error, match="operators above each other"):
+    with pytest.raises(tidewire.Error, match="nested operators"):
         recording.sql(select + "celsius" + " - 1" * 5000 + " = 0")
 
 

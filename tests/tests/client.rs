@@ -309,7 +309,7 @@ fn a_full_buffer_fails_the_write_or_drops_the_oldest_lines() {
     std::fs::write(&points, lines).unwrap();
     let write = ["write", text(&points), "--server", &url, "--buffer", text(&waiting)];
     let small = ["--buffer-size", "1MB", "--timeout", "100ms", "--json"];
-    cli(&[&write[..], &small].concat()).fails_with(1, &["all that may (1000000 bytes)"]);
+    cli(&[&write[..], &small].concat()).fails_with(1, &["the buffer is full (1000000 bytes)"]);
     std::fs::remove_dir_all(&waiting).unwrap();
     let output = cli(&[&write[..], &small, &["--drop-oldest"]].concat()).fails(1);
     let counts: Value = serde_json::from_str(&output.out).unwrap();

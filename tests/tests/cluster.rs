@@ -407,5 +407,5 @@ fn a_recording_with_rows_does_not_lose_them_by_joining() {
     let address = free_address();
     let options = ["--http", "127.0.0.1:0", "--cluster", &address, "--join", "127.0.0.1:1"];
     let refused = cli(&[&["serve", "-d", text(dir.path())], &options[..]].concat());
-    refused.fails_with(1, &["would lose what it has", "new folder"]);
+    refused.fails_with(1, &["would discard its data", "new folder"]);
 }

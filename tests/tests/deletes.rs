@@ -163,5 +163,5 @@ fn rollups_take_neither_the_tags_nor_the_policies_of_users() {
     assert_eq!(server.call("POST /write?rp=rollup_5m", &[], "own value=1").0, 204);
     server.stop();
     let serve = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0", "--rollup", "5m"];
-    cli(&serve).fails_with(1, &["`rollup_5m`", "no rollup"]);
+    cli(&serve).fails_with(1, &["`rollup_5m`", "not a rollup"]);
 }

@@ -217,7 +217,7 @@ fn a_disk_that_is_too_small_from_the_start_is_reported_at_once() {
     let mut pump = Logged::pump(domain);
     until("the full disk is reported", || recorder.log().contains("disk is full"));
     assert!(recorder.log().contains(text(&dir)), "{}", recorder.log());
-    until("samples wait", || recorder.log().contains("recording waits"));
+    until("samples wait", || recorder.log().contains("recording is blocked"));
     assert_eq!(recorder.interrupt(), Some(1), "{}", recorder.log());
     pump.interrupt();
     cli(&["verify", text(&dir)]).succeeds();

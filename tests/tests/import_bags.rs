@@ -83,7 +83,10 @@ fn truncated_and_invalid_files_are_reported() {
     broken[9..17].fill(0xff);
     std::fs::write(&file, &broken).unwrap();
     let report = import(&file, &run);
-    assert!(report[0]["left_out"][0]["why"].as_str().unwrap().contains("from here on"), "{report}");
+    assert!(
+        report[0]["left_out"][0]["why"].as_str().unwrap().contains("past this position"),
+        "{report}"
+    );
 
     cli(&["import", "nowhere.mcap", "-d", text(&run)]).fails_with(1, &["there is no nowhere.mcap"]);
     let bag = dir.path().join("bag");

@@ -290,7 +290,7 @@ fn a_truncated_mdf_file_and_wrong_options_are_reported() {
     bytes.truncate(bytes.len() - 2);
     std::fs::write(&file, &bytes).unwrap();
     assert!(import(&[]).succeeds().stderr_contains(&["did not finish"]).out.contains("79 rows"));
-    import(&["--time-format", "ms"]).fails_with(1, &["there twice"]);
+    import(&["--time-format", "ms"]).fails_with(1, &["would be duplicated"]);
     import(&["--tag", "colour"]).fails_with(1, &["no column `colour`", "`tilt`"]);
     // Its first group leads to itself.
     let group = bytes.windows(4).position(|bytes| bytes == b"##DG").unwrap();

@@ -293,14 +293,14 @@ fn invalid_sql_is_reported_with_the_remedy() {
     select("SELECT xx FROM vibration").fails_with(1, &["\"xx\"", "did you mean \"x\"?", "point"]);
     select("SELECT *\nFORM vibration").fails_with(1, &["line 2, column 1", "FORM"]);
     select("SELECT * FROM plant/temperature").fails_with(1, &["quote", "\"plant/temperature\""]);
-    select("DROP TABLE vibration").fails_with(1, &["only read", "SELECT"]);
+    select("DROP TABLE vibration").fails_with(1, &["is read-only", "SELECT"]);
     select("SELECT x + 'a' FROM vibration").fails(1);
     select("SELECT nosuch(x) FROM vibration").fails_with(1, &["nosuch"]);
     select("").fails_with(2, &["empty"]);
     let select = |influxql: &str| cli(&["query", "-d", text(&recording), "--influxql", influxql]);
     select("SELECT x FROM vibration LIMIT 1").succeeds();
     select("SELECT xx FROM vibration").fails_with(1, &["`xx`", "did you mean `x`?"]);
-    select("DROP MEASUREMENT vibration").fails_with(1, &["only read", "SELECT"]);
+    select("DROP MEASUREMENT vibration").fails_with(1, &["is read-only", "SELECT"]);
     cli(&["query", "-d", text(&recording), "-f", "xml", "SELECT 1"])
         .fails_with(2, &["csv", "json"]);
     cli(&["query", "SELECT 1"]).fails_with(2, &["--dir"]);

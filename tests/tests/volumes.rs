@@ -149,7 +149,7 @@ fn old_rows_are_stored_on_some_recorders_and_queried_on_all() {
     let (id, from) = (volume["volume"].to_string(), replicas(volume)[0].clone());
     let to = cluster.addresses.iter().find(|address| !replicas(volume).contains(address)).unwrap();
     cluster.cli(0, &["move", &id, &from, to]).succeeds();
-    cluster.cli(0, &["move", &id, &from, to]).fails_with(1, &["does not keep volume"]);
+    cluster.cli(0, &["move", &id, &from, to]).fails_with(1, &["has no replica of volume"]);
     cluster.cli(0, &["move", "1", &from, to]).fails_with(1, &["no volume 1"]);
     cluster.cli(0, &["drain", "127.0.0.1:1"]).fails_with(1, &["no recorder at 127.0.0.1:1"]);
     cluster.settle(0, 2);

@@ -42,7 +42,9 @@ pub enum BackupError {
     #[error("{}: the folder is not empty; restore into a new or empty one", .0.display())]
     NotEmpty(PathBuf),
     /// A backup would be lost with its recording.
-    #[error("{0} is inside the recording: choose a place outside of it, best on another disk")]
+    #[error(
+        "{0} is inside the recording: choose a location outside it, preferably on another disk"
+    )]
     Inside(String),
 }
 

@@ -79,9 +79,10 @@ impl Repository {
         let damaged = |what| BackupError::Damaged { object: self.place.of(&name), what };
         match json::decode::<Backup>(&self.place.get(&name)?).map_err(damaged)? {
             backup if backup.format == FORMAT => Ok(backup),
-            backup => {
-                Err(damaged(format!("a newer Tidewire has written its version {}", backup.format)))
-            }
+            backup => Err(damaged(format!(
+                "its version {} was written by a newer Tidewire",
+                backup.format
+            ))),
         }
     }
 

@@ -492,7 +492,7 @@ fn declare_dead(bus: &Participant, dead: &str) {
     if let Some(prefix) =
         dead.get(..24).and_then(unhex).and_then(|bytes| <[u8; 12]>::try_from(bytes).ok())
     {
-        tracing::info!("another recorder has died: its writers need not wait for it");
+        tracing::info!("another recorder has failed: writers no longer wait for it");
         bus.declare_dead(&prefix);
     }
 }

@@ -29,6 +29,8 @@ pub enum CaptureError {
     #[error("cannot start the recorder's thread: {0}; check the process limit (`ulimit -u`)")]
     Thread(std::io::Error),
     /// The recorder's thread died.
-    #[error("the recorder's thread panicked; what was acknowledged is safe, see the log for why")]
+    #[error(
+        "the recorder's thread panicked; what was acknowledged is safe, see the log for the cause"
+    )]
     Panicked,
 }

@@ -92,7 +92,7 @@ impl RemoteVolumes for BackupClient {
                     return Ok(Arc::new(items.into_iter().map(loan).collect()));
                 }
                 Ok(Response::Failed { what }) => what,
-                Ok(_) => "it does not keep it".to_owned(),
+                Ok(_) => "it has no replica of the volume".to_owned(),
                 Err(error) => error.to_string(),
             };
             reasons.push(format!("{}: {reason}", peer.address));

@@ -28,13 +28,13 @@ pub enum ClusterError {
     NoSecret(SocketAddr),
     /// There is nothing to derive a key from.
     #[error(
-        "encryption needs a secret: give all recorders of the cluster the same in TIDEWIRE_CLUSTER_SECRET"
+        "encryption needs a secret: give all recorders of the cluster the same one in TIDEWIRE_CLUSTER_SECRET"
     )]
     NoKey,
     /// Its log is damaged, and it is the only recorder.
     #[error(
         "{}, offset {offset}: {what}, and no other recorder can repair it; restore a backup, or move the folder `cluster` \
-         away to begin a new cluster with the rows that the recording has",
+         away to start a new cluster from the recording's rows",
         path.display()
     )]
     Unrepairable {
@@ -46,17 +46,18 @@ pub enum ClusterError {
         what: String,
     },
     /// Peers cannot connect to an unspecified address.
-    #[error("{0} is no address under which others reach this machine: give the one that they use")]
+    #[error(
+        "{0} is not an address at which peers can reach this machine: give the one that they use"
+    )]
     Nowhere(SocketAddr),
     /// The recording is not empty, and would be replaced by the cluster's.
     #[error(
-        "{}: this recording is not empty, and would lose what it has in the cluster that it joins; join with a new \
-         folder, or begin the cluster with this one", .0.display()
+        "{}: this recording is not empty, and joining a cluster would discard its data; join with a new folder, or start the cluster from this one", .0.display()
     )]
     HasRows(PathBuf),
     /// A recorder with the same node id is running.
     #[error(
-        "{}: this folder is a copy of that of the recorder at {address}, which runs: join with an empty folder",
+        "{}: this folder is a copy of that of the recorder at {address}, which is running: join with an empty folder",
         dir.display()
     )]
     Copy {
@@ -70,7 +71,7 @@ pub enum ClusterError {
     Itself(String),
     /// A file of its cluster state is damaged.
     #[error(
-        "{}: {what}; to take part again, remove this recorder from the cluster and join with a new folder",
+        "{}: {what}; to rejoin, remove this recorder from the cluster and join with a new folder",
         path.display()
     )]
     Damaged {

@@ -178,7 +178,7 @@ impl FileShipping {
         let mut parcels = Vec::with_capacity(files.len());
         for ShippedBytes { min, max, rows, bytes } in files {
             let bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes <= body.len());
-            let file = body.split_to(bytes.ok_or("files were cut on their way")?).into();
+            let file = body.split_to(bytes.ok_or("files were truncated in transit")?).into();
             parcels.push(ShippedFile { min, max, rows, file });
         }
         let taken = block_in_place(|| store.take_packed(Some(after), through, parcels));

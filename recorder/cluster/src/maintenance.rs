@@ -92,7 +92,7 @@ fn finish_repair(proposer: &Proposer, log: &Log, dir: &Path) {
     let mut repair = proposer.repair.lock();
     if repair.as_ref().is_some_and(|it| it.is_done(log.last())) && Repair::finish(dir).is_ok() {
         *repair = None;
-        tracing::warn!("the log of this recorder is repaired");
+        tracing::warn!("the Raft log of this recorder is repaired");
     }
 }
 
@@ -157,14 +157,14 @@ async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32
     for Member { address, answers, here, .. } in proposer.members().await {
         if answers {
             if silent.remove(&address).is_some_and(|times| times > 1) {
-                tracing::warn!("{address} answers again");
+                tracing::warn!("{address} is reachable again");
             }
         } else if !here {
             let times = silent.entry(address.clone()).or_default();
             *times += 1;
             if *times == 2 {
                 tracing::warn!(
-                    "{address} does not answer; if it is gone for good: tidewire cluster remove {address}"
+                    "{address} is unreachable; if it is permanently lost: tidewire cluster remove {address}"
                 );
             }
         }
@@ -207,7 +207,7 @@ pub async fn join_cluster(
             };
             // The peers may still be starting.
             if warned != what && begun.elapsed() > JOIN_WARN_DELAY {
-                tracing::warn!("{other} does not let this recorder join, retrying: {what}");
+                tracing::warn!("cannot join through {other}, retrying: {what}");
                 warned.clone_from(&what);
             }
             *proposer.refused.lock() = Some(format!("{other}: {what}"));

@@ -50,7 +50,7 @@ const QUORUM_TIMEOUT_MS: u64 = 2 * ELECTION_TIMEOUT_MS.1;
 /// The file with this recorder's id on the bus, while it has one.
 const BUS_ID_FILE: &str = "called";
 
-const NO_QUORUM: &str = "no quorum: too few recorders of the cluster answer";
+const NO_QUORUM: &str = "no quorum: too few recorders of the cluster are reachable";
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -209,7 +209,8 @@ impl Proposer {
             return Some(format!("{NO_QUORUM}{}", why()));
         }
         let is_synced = self.unsynced.load(Ordering::Acquire) == 0;
-        (!is_synced).then(|| "this recorder waits for the cluster's tokens and settings".to_owned())
+        (!is_synced)
+            .then(|| "this recorder is waiting for the cluster's tokens and settings".to_owned())
     }
 
     pub async fn leader_last_index(&self) -> Option<u64> {
@@ -349,7 +350,7 @@ impl Proposer {
         }
         let own = members.iter().find(|member| member.here);
         let own =
-            own.ok_or_else(|| MembershipError::Alone("this one has not joined yet".into()))?;
+            own.ok_or_else(|| MembershipError::Alone("this recorder has not joined yet".into()))?;
         // This recorder's RPC handler forwards it to the leader.
         match self.peer(&own.address).request(Request::Leave { address }).await {
             Ok(Response::Left) => Ok(()),

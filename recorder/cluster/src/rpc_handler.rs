@@ -303,7 +303,7 @@ impl RpcHandler {
                 matched.is_some_and(|matched| matched.index + MAX_CAUGHT_UP_LAG >= last)
             };
             let wait = raft.wait(Some(CATCH_UP_TIMEOUT));
-            let near = wait.metrics(has_caught_up, "a learner catches up");
+            let near = wait.metrics(has_caught_up, "a learner is catching up");
             near.await.map_err(|_| "it is still catching up")?;
             let change = ChangeMembers::AddVoterIds([node].into());
             raft.change_membership(change, true).await.map_err(text)?;

@@ -95,7 +95,7 @@ pub async fn send(
     let rollups = fs::read(store.dir().join(ROLLUPS)).ok();
     match send_files(peer, store, log, vote, (saved.clone(), rollups), purpose).await {
         // An earlier release refuses that file.
-        Err(error) if error.to_string().contains(&format!("{ROLLUPS:?} is no file")) => {
+        Err(error) if error.to_string().contains(&format!("{ROLLUPS:?} is not a file")) => {
             send_files(peer, store, log, vote, (saved, None), purpose).await
         }
         sent => sent,
@@ -212,7 +212,7 @@ impl Incoming {
                     .next()
                     .is_some_and(|first| PARTS.iter().any(|own| first.as_os_str() == *own));
             if !is_own {
-                return Err(io::Error::other(format!("{name:?} is no file of a recording")));
+                return Err(io::Error::other(format!("{name:?} is not a file of a recording")));
             }
             let path = self.dir.join(RECORDING).join(path);
             if let Some(parent) = path.parent() {
@@ -273,7 +273,7 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
         let incoming = cluster.join(INCOMING);
         if incoming.join(READY).exists() {
             install(recording, &cluster, &incoming)?;
-            tracing::info!("all files were replaced by those of another recorder");
+            tracing::info!("installed a snapshot from another recorder, replacing all local files");
         } else if incoming.exists() {
             // The snapshot is incomplete.
             fs::remove_dir_all(&incoming).map_err(ClusterError::io(&incoming))?;

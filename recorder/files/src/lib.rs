@@ -73,7 +73,7 @@ pub enum FilesError {
     #[error("cannot write {path}")]
     Write { path: PathBuf, source: mcap::McapError },
     /// It is not a ROS 2 bag, or it is damaged.
-    #[error("cannot read {path} as a bag of ROS 2")]
+    #[error("cannot read {path} as a ROS 2 bag")]
     Sqlite { path: PathBuf, source: rusqlite::Error },
     #[error(transparent)]
     Store(#[from] StoreError),

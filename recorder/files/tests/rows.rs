@@ -225,7 +225,7 @@ fn a_file_does_not_come_twice_in_two_ways() {
     for (options, expected) in [
         (
             &zone,
-            "zone UTC. With time `time`, year, month, day, zone Europe/Berlin they would be there twice",
+            "zone UTC. With time `time`, year, month, day, zone Europe/Berlin they would be duplicated",
         ),
         (&tags, "`site` would be a tag, and in table `plant` of the recording it is none"),
     ] {

@@ -35,7 +35,7 @@ pub enum FluxError {
     Request(String),
     /// There is no such bucket.
     #[error(
-        "could not find bucket {0:?}; buckets() lists those that there are, and writing makes one"
+        "could not find bucket {0:?}; buckets() lists the existing ones, and a write creates one"
     )]
     NoBucket(String),
     /// Reading failed, or the result is too large.

@@ -165,7 +165,7 @@ impl Formula {
         let boolean = |part: &Self| match part.value(table, row)? {
             Value::Null => Ok(None),
             Value::Boolean(value) => Ok(Some(value)),
-            other => Err((format!("{} is neither true nor false", describe(&other)), None)),
+            other => Err((format!("{} is not a boolean", describe(&other)), None)),
         };
         Ok(match self {
             Self::Value(value) => value.clone(),
@@ -349,6 +349,6 @@ pub(crate) fn convert(value: Value, to: Kind) -> Result<Value, EvalError> {
             Value::Text(text) => format!("{:?}", text.chars().take(40).collect::<String>()),
             other => describe(other),
         };
-        (format!("{shown} cannot become a {}", to.name()), None)
+        (format!("{shown} cannot be converted to a {}", to.name()), None)
     })
 }

@@ -255,7 +255,7 @@ fn join(mut tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Table> {
                 let message =
                     format!("the column `{name}` would hold both {} and {}", a.name(), b.name());
                 return Err(Failure::new(at, message).help(
-                    "keep them apart by _field, filter for one of them, or make them alike: \
+                    "group by _field, filter for one of them, or convert them to one type: \
                      |> toFloat()",
                 ));
             }

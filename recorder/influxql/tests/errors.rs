@@ -30,12 +30,12 @@ fn syntax_errors_name_position_and_remedy() {
         ),
         (
             "SELECT v FROM m WHERE host = 'a",
-            "line 1, column 30: this ' has no other; close it in the same line; write \\' for one inside and \\n \
+            "line 1, column 30: this ' is not closed; close it in the same line; write \\' for one inside and \\n \
              for a line feed",
         ),
         (
             "SELECT v FROM m WHERE host =~ /(/",
-            "line 1, column 31: wrong regular expression: unclosed group",
+            "line 1, column 31: invalid regular expression: unclosed group",
         ),
         (
             "SELECT max(v) FROM m GROUP BY time(5x)",
@@ -92,7 +92,7 @@ fn what_does_not_fit_together_has_a_remedy() {
         ),
         (
             "SELECT flow FROM pump WHERE site = 'oslo' OR time > 5",
-            "`site = 'oslo' OR time > 5` has a time beside an OR; times can only be joined by AND; send two \
+            "`site = 'oslo' OR time > 5` combines a time condition with OR; times can only be joined by AND; send two \
              queries for two ranges",
         ),
         (
@@ -116,7 +116,7 @@ fn what_does_not_fit_together_has_a_remedy() {
         ),
         (
             "DELETE FROM pump WHERE flow = 5",
-            "this statement changes something; send it to a server that writes",
+            "this statement modifies data; send it to a server that accepts writes",
         ),
     ] {
         let view = server().store.view(7, false);

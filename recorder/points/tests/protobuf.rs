@@ -180,7 +180,7 @@ fn an_invalid_point_does_not_affect_the_others() {
         ),
         (
             point(&[name.clone(), entry(3, "v", &field(1, b"1"))]),
-            "point 1, `fields.v`: this has another type",
+            "point 1, `fields.v`: its type does not match",
         ),
         (
             point(&[name.clone(), entry(3, "time", &double(1.0))]),
@@ -192,7 +192,7 @@ fn an_invalid_point_does_not_affect_the_others() {
         ),
         (
             point(&[name.clone(), value.clone(), vec![4 << 3, 1]]),
-            "point 1, `time`: this has another type",
+            "point 1, `time`: its type does not match",
         ),
         (
             point(&[name.clone(), value.clone(), vec![0xff]]),

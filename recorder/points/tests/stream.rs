@@ -221,7 +221,7 @@ fn malformed_json_does_not_affect_other_points() {
             1,
             "this is not JSON: expected value\nline 1",
         ),
-        (format!("[{a}, {b}"), 2, "point 2: the array has no end"),
+        (format!("[{a}, {b}"), 2, "point 2: the array is not closed: a part"),
         (format!("[{a}, {b},]"), 2, "point 2: this is not JSON: expected value"),
         (format!("[{a}, {b}, {{\"measu"), 2, "point 2: this is not JSON: EOF while parsing"),
         // What is right as it is.

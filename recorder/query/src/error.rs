@@ -37,7 +37,7 @@ pub enum QueryError {
     UnknownColumn { name: String, nearest: Option<String>, known: Vec<String> },
     /// The statement would modify the recording.
     #[error(
-        "a recording is only read: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not"
+        "a recording is read-only: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not"
     )]
     ReadOnly(String),
     #[error("InfluxQL syntax error at {0}")]

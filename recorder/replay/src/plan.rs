@@ -101,7 +101,7 @@ impl Plan {
         let services = recorded.iter().filter(|it| selected(&it.name) && is_held_back(&it.name));
         if let count @ 1.. = services.count() {
             tracing::warn!(
-                "not played: {count} topic(s) of ROS 2's services and actions; to call those again, name them: 'rq/*'"
+                "not played: {count} topic(s) of ROS 2 services and actions; to call those again, name them: 'rq/*'"
             );
         }
         // It would bring back the recorded nodes.
@@ -341,7 +341,7 @@ fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
     if options.rate.is_nan() || options.rate <= 0.0 {
         return bad(
             "rate",
-            format!("{} is not above 0; 1 is as recorded, inf as fast as can be", options.rate),
+            format!("{} is not above 0; 1 is as recorded, inf as fast as possible", options.rate),
         );
     }
     for (option, value) in [
@@ -354,7 +354,7 @@ fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
         }
     }
     if let Some(hz) = options.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
-        return bad("clock", format!("{hz} is not how often a second: write 100, for example"));
+        return bad("clock", format!("{hz} is not a frequency in Hz: write 100, for example"));
     }
     Ok(())
 }

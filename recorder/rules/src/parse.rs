@@ -90,11 +90,7 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
     };
     if let Some((_, (second, _))) = action.next() {
         let what = format!("the rule has both `{kind}` and `{}`", second.text);
-        problems.add(
-            &second.span,
-            what,
-            "make two rules of it: they work in the order of the file",
-        );
+        problems.add(&second.span, what, "split it into two rules: they run in file order");
     }
     let mut names = |key: &str| {
         let items = fields.get(key).map(Node::list).unwrap_or_default();
@@ -104,20 +100,20 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
     let (tables, topics, named) = (names("table"), names("topic"), names("field"));
     let of_topic = fields.entry("topic");
     if let Some((key, _)) = of_topic.filter(|_| fields.get("table").is_some()) {
-        problems.add(&key.span, "the rule has both `table` and `topic`", "make two rules of it");
+        problems.add(&key.span, "the rule has both `table` and `topic`", "split it into two rules");
     }
     if let Some((_, (key, _))) =
         of_topic.zip(fields.entry(kind)).filter(|_| !READ_ONLY_KINDS.contains(kind))
     {
         let what = format!("`{kind}` changes rows, and samples of topics are recorded as they are");
         let remedy = format!(
-            "so their replay is exact: calculate in the query, as in SELECT level * 2 FROM pump; {} can look at topics",
+            "so their replay is exact: calculate in the query, as in SELECT level * 2 FROM pump; {} can be applied to topics",
             READ_ONLY_KINDS.join(", ")
         );
         problems.add(&key.span, what, remedy);
     }
     if let Some((key, _)) = fields.entry("field").filter(|_| !of_fields) {
-        let what = format!("`{kind}` looks at no single field");
+        let what = format!("`{kind}` does not apply to a single field");
         problems.add(&key.span, what, "leave out `field`");
     }
     let usual = match *kind {
@@ -129,7 +125,7 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
         let on_failure =
             problems.choice(&text, &node.span, "way to treat what fails", &ON_FAILURE_NAMES)?;
         if of_topic.is_some() && on_failure == OnFailure::Clear {
-            let what = "no value can be taken out of a sample";
+            let what = "a value cannot be removed from a sample";
             problems.add(&node.span, what, "write `quarantine`, `flag` or `drop`");
         }
         Some(on_failure)

@@ -70,7 +70,7 @@ impl TopicChecker {
         let codec = topic.descriptor.as_ref().and_then(|ty| Codec::new(ty).ok());
         let Some((codec, descriptor)) = codec.zip(topic.descriptor.as_ref()) else {
             tracing::warn!(
-                "no rule looks at the samples of topic \"{name}\", since the type {ty} is not known: give its file with `--types`"
+                "no rule is applied to the samples of topic \"{name}\", since the type {ty} is not known: give its file with `--types`"
             );
             return None;
         };
@@ -81,7 +81,7 @@ impl TopicChecker {
             {
                 let (rule, remedy) = (counters.name(at.rule), suggest::remedy(&invalid, &members));
                 tracing::warn!(
-                    "the rule `{rule}` looks at `{invalid}`, which topic \"{name}\" does not have: {remedy}"
+                    "the rule `{rule}` refers to `{invalid}`, which topic \"{name}\" does not have: {remedy}"
                 );
             }
         }

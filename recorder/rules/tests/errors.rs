@@ -19,7 +19,7 @@ fn errors_have_a_position_and_a_remedy() {
         ("rules: [{table: a}]", "1:9: the rule does nothing", "add one of range"),
         ("rules: [{range: {mni: 1}}]", "1:18: `range` has no key `mni`", "`min`?"),
         ("rules: [{range: {min: 2, max: 1}}]", "1:17: no number is between", "swap"),
-        ("rules: [{range: {min: high}}]", "1:23: `min` is a number, not `high`", "12.5"),
+        ("rules: [{range: {min: high}}]", "1:23: `min` must be a number, not `high`", "12.5"),
         (
             "rules: [{range: {min: 1}, else: quarentine}]",
             "1:33: `quarentine` is no way",
@@ -51,9 +51,13 @@ fn errors_have_a_position_and_a_remedy() {
         (
             "rules: [{script: 'fn f() { level }'}]",
             "1:28: a function does not know `level`",
-            "brackets",
+            "pass it as a parameter",
         ),
-        ("rules: [{script: 'if new > 1 { }'}]", "1:22: `new` is a word", "fields[\"new\"]"),
+        (
+            "rules: [{script: 'if new > 1 { }'}]",
+            "1:22: `new` is a reserved word",
+            "fields[\"new\"]",
+        ),
         ("rules: [{script: 'a /= 2;'}]", "1:21: there is no `/=`", "level / 2"),
         ("rules: [{script: 'print(level);'}]", "1:19: there is no function print()", "rules test"),
     ] {

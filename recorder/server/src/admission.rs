@@ -48,7 +48,7 @@ impl Permit {
         async {
             done.await.map_err(|error| {
                 tracing::error!(%error, "a request handler panicked");
-                ApiError::new(500, "the server failed at this request; its log says more")
+                ApiError::new(500, "the server failed to handle this request; see its log")
             })
         }
     }

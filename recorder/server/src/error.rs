@@ -13,7 +13,7 @@ use crate::TlsError;
 pub enum ServerError {
     /// The address is in use.
     #[error(
-        "cannot listen on {0}: another program does; stop it (`ss -ltnp` lists who listens) or \
+        "cannot listen on {0}: the address is in use by another program; stop it (`ss -ltnp` lists listeners) or \
          choose another port, such as {ip}:{other}", ip = .0.ip(), other = other(.0)
     )]
     InUse(SocketAddr),

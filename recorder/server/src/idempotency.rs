@@ -106,7 +106,7 @@ impl IdempotencyKeys {
     /// Claims a key, or reports that its request is already stored.
     pub fn begin(&self, key: &str) -> Result<KeyState<'_>, ApiError> {
         if key.len() > MAX_KEY_BYTES {
-            let text = format!("an Idempotency-Key may have {MAX_KEY_BYTES} bytes");
+            let text = format!("an Idempotency-Key may have at most {MAX_KEY_BYTES} bytes");
             return Err(ApiError::new(400, text));
         }
         let until = Instant::now() + IN_FLIGHT_TIMEOUT;

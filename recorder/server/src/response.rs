@@ -135,7 +135,7 @@ impl ApiError {
 
     pub fn too_large(limit: usize) -> Self {
         let text = format!(
-            "a request may have {limit} bytes, also decompressed: send fewer points at once"
+            "a request may have at most {limit} bytes, compressed or decompressed: send fewer points at once"
         );
         Self::new(413, text)
     }
@@ -151,7 +151,7 @@ impl ApiError {
 
     pub fn rate_limited(limit: u32) -> Self {
         let text = format!(
-            "more than {limit} requests in a second: send more points in each, and this one again"
+            "more than {limit} requests in a second: send more points in each, and retry this one"
         );
         Self { retry_after: Some(1), ..Self::new(429, text) }
     }

@@ -103,7 +103,7 @@ impl Rows {
         match self.running.damaged() {
             [] => Ok(()),
             damaged => {
-                let text = format!("the result lacks what is damaged: {}", damaged.join("; "));
+                let text = format!("the result omits damaged data: {}", damaged.join("; "));
                 Err(ApiError::new(500, text))
             }
         }

@@ -51,7 +51,7 @@ impl Cache {
         match self.write(name, &bytes) {
             Ok(file) => Arc::new(file),
             Err(error) => {
-                tracing::debug!(%error, folder = %self.0.display(), "what was fetched is not kept");
+                tracing::debug!(%error, folder = %self.0.display(), "fetched data is not cached");
                 Arc::new(Memory(bytes))
             }
         }

@@ -19,7 +19,7 @@ pub enum TierError {
     },
     /// The environment has no credentials for the bucket.
     #[error(
-        "{address} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SKIP_SIGNATURE=true for a bucket that is open to all"
+        "{address} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SKIP_SIGNATURE=true for a public bucket"
     )]
     Credentials { address: String },
     /// An object cannot be written, read or removed.

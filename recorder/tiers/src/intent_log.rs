@@ -64,7 +64,7 @@ impl IntentLog {
     /// Deletes the logged objects, except those that the volume still has. Failed deletions are retried later.
     pub fn clean_up(&self, tiers: &Tiers, kept: Option<&Manifest>) {
         if let Err(error) = self.remove(tiers, kept) {
-            tracing::warn!("{error}; it is tried again later");
+            tracing::warn!("{error}; it will be retried");
         }
     }
 

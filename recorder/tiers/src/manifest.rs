@@ -76,7 +76,7 @@ impl Manifest {
         let manifest: Self = json::decode(&bytes).map_err(damaged)?;
         match manifest.format {
             1 => Ok(Some(manifest)),
-            other => Err(damaged(format!("a newer Tidewire has written its version {other}"))),
+            other => Err(damaged(format!("its version {other} was written by a newer Tidewire"))),
         }
     }
 

@@ -100,7 +100,7 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
     }
     for volume in numbers(store.dir(), "json")?.into_iter().filter(|own| !away.contains(own)) {
         if let Err(error) = discard(&tiers, volume) {
-            tracing::warn!("{error}; it is tried again later");
+            tracing::warn!("{error}; it will be retried");
         }
     }
     Ok(())

@@ -106,8 +106,7 @@ impl DurabilityWorker {
             Ok(samples) => tracing::info!(samples, "PERSISTENT topics read from the recording"),
             Err(error) => tracing::error!(
                 %error,
-                "not all of the PERSISTENT topics could be read from the recording: late readers get \
-                 less; see `tidewire verify`"
+                "not all of the PERSISTENT topics could be read from the recording: late joiners get incomplete history; see `tidewire verify`"
             ),
         }
     }

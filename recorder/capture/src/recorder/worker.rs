@@ -146,7 +146,7 @@ impl Worker {
         if all.iter().any(|it| ros_topic(&it.name).is_some() && self.options.takes(&it.name))
             && let Err(error) = self.ros.graph.take(&self.participant, &all)
         {
-            self.report(format!("the nodes of ROS 2 are not known: {error}"));
+            self.report(format!("cannot discover ROS 2 nodes: {error}"));
         }
         for mut info in all {
             rows::remove_duplicate_writers(&mut info);
@@ -343,7 +343,7 @@ impl Worker {
             let mut stats = self.shared.stats.lock();
             if refusing != stats.refusing {
                 match &refusing {
-                    Some(why) => tracing::error!("recording waits: {why}"),
+                    Some(why) => tracing::error!("recording is blocked: {why}"),
                     None => tracing::info!("the cluster accepts samples again"),
                 }
                 stats.refusing = refusing;
@@ -458,7 +458,7 @@ fn persist(
                 | StoreError::Busy { .. }),
             ) => {
                 if !refused {
-                    tracing::error!(%error, "recording waits");
+                    tracing::error!(%error, "recording is blocked");
                     shared.stats.lock().refusing = Some(error.to_string());
                     refused = true;
                 }

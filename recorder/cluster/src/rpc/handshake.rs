@@ -42,7 +42,7 @@ pub const OTHER_CLUSTER: &str = "it belongs to another cluster";
 pub const TLS_ONLY: &str = "it accepts only TLS, which needs the cluster's secret";
 
 pub const WRONG_SECRET: &str =
-    "the secret is another one: give all recorders of a cluster the same";
+    "the secret does not match: give all recorders of a cluster the same one";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -97,7 +97,7 @@ impl Handshaker {
     fn check_compatible(&self, other: &Hello) -> Result<(), String> {
         if other.speaks < MIN_VERSION || other.understands > VERSION {
             return Err(format!(
-                "release {} and release {} do not understand each other: bring the older one closer first",
+                "release {} and release {} are incompatible: upgrade the older one first",
                 env!("CARGO_PKG_VERSION"),
                 other.release
             ));

@@ -212,7 +212,7 @@ fn write_frames(mut to: stream::Writer, capacity: usize) -> (mpsc::Sender<Chunks
 async fn read(from: &mut (impl AsyncRead + Unpin), max: usize) -> io::Result<(Bytes, Bytes)> {
     let len = from.read_u32_le().await? as usize;
     let wrong = || {
-        let what = "no recorder of a cluster answers there: join at the address of --cluster, not that of --http";
+        let what = "no cluster member responds there: join at the address of --cluster, not that of --http";
         io::Error::new(io::ErrorKind::InvalidData, what)
     };
     if len > max {

@@ -31,12 +31,12 @@ pub async fn listen(socket: TcpListener, handshaker: Arc<Handshaker>, handler: A
                 let (handshaker, handler) = (handshaker.clone(), handler.clone());
                 tokio::spawn(async move {
                     if let Err(error) = serve_connection(stream, &handshaker, handler).await {
-                        tracing::debug!(%peer, %error, "a connection of the cluster ended");
+                        tracing::debug!(%peer, %error, "a cluster connection closed");
                     }
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection of the cluster");
+                tracing::warn!(%error, "cannot accept a cluster connection");
                 sleep(Duration::from_millis(100)).await;
             }
         }

@@ -36,7 +36,8 @@ impl Proposer {
         let members = self.wait(|own| async move { own.members().await }).unwrap_or_default();
         let impossible = |what| Err(MembershipError::Impossible(what));
         if let Some(old) = members.iter().find(|it| it.answers && it.volumes.is_none()) {
-            let what = format!("{} runs an older release, which knows nothing of it", old.address);
+            let what =
+                format!("{} runs an older release, which does not support this", old.address);
             return impossible(what);
         }
         let addresses = self.addresses();
@@ -50,7 +51,7 @@ impl Proposer {
         };
         let command = match change {
             PlacementChange::All { copies: Some(0), .. } => {
-                return impossible("a volume needs a replica: copies begin at 1".into());
+                return impossible("a volume needs a replica: copies must be at least 1".into());
             }
             PlacementChange::All { copies, after_s } => {
                 PlacementCommand::Configure { copies, after_s }
@@ -64,7 +65,7 @@ impl Proposer {
                 }
                 if let Some(silent) = members.iter().find(|it| !it.answers) {
                     return impossible(format!(
-                        "{} may have it: start it, or say that it is gone (tidewire cluster remove)",
+                        "{} may have it: start it, or remove it if it is permanently lost (tidewire cluster remove)",
                         silent.address
                     ));
                 }
@@ -72,7 +73,7 @@ impl Proposer {
                 let is_here = |it: &VolumeState| it.volume.id == volume && it.volume.away.is_none();
                 if own.iter().any(is_here) || self.remote_files(volume).is_ok() {
                     return impossible(format!(
-                        "volume {volume} is there: nothing has to be given up"
+                        "volume {volume} is available: there is nothing to give up"
                     ));
                 }
                 PlacementCommand::GiveUp { volume }
@@ -85,15 +86,16 @@ impl Proposer {
                     return impossible(format!("{from} is named twice"));
                 }
                 if !replicas.remove(&old) {
-                    return impossible(format!("{from} does not keep volume {volume}"));
+                    return impossible(format!("{from} has no replica of volume {volume}"));
                 }
                 if !replicas.insert(new) {
-                    return impossible(format!("{to} keeps volume {volume} already"));
+                    return impossible(format!("{to} already has a replica of volume {volume}"));
                 }
                 PlacementCommand::Assign { volume, replicas }
             }
         };
-        let alone = || MembershipError::Alone(self.trouble().unwrap_or_else(|| "no answer".into()));
+        let alone =
+            || MembershipError::Alone(self.trouble().unwrap_or_else(|| "no response".into()));
         self.propose_placement(command).then_some(()).ok_or_else(alone)
     }
 }

@@ -191,7 +191,7 @@ impl PeerFile {
         };
         proposer.remote.suspects.lock().insert(address.clone(), Instant::now());
         proposer.remote.lost.fetch_add(1, Ordering::AcqRel);
-        let what = format!("{address} has it and does not send it: {what}; retry");
+        let what = format!("{address} has a replica but did not send it: {what}; retry");
         Err(io::Error::new(io::ErrorKind::NotConnected, what))
     }
 }

@@ -65,7 +65,7 @@ impl ServedFiles {
             // This recorder may have restarted since it listed the files.
             None => {
                 self.list(store, volume)?;
-                find().ok_or("it has other files by now")?
+                find().ok_or("its files have changed")?
             }
         };
         let mut bytes = vec![0; length.min(MAX_READ_BYTES) as usize];

@@ -36,7 +36,7 @@ pub fn find(path: &Path) -> Result<Bag, FilesError> {
     });
     let missing: Vec<LeftOut> = missing
         .map(|own| {
-            let why = format!("{} names {own}, which is not there", path.display());
+            let why = format!("{} names {own}, which does not exist", path.display());
             LeftOut { topic: String::new(), messages: 0, why }
         })
         .collect();

@@ -97,7 +97,7 @@ impl Conversion {
             Err(why) => format!(", and {why}"),
         };
         let opaque = match about.encoding {
-            "" => format!("its file does not say how its messages are written{why}"),
+            "" => format!("its file does not specify a message encoding{why}"),
             encoding => format!("its messages are `{encoding}`{why}"),
         };
         let opaque = Some(format!("{opaque}: `data` has their bytes"));

@@ -80,7 +80,7 @@ pub fn export_bag(
     let refuse =
         |what: &str| Err(FilesError::Unknown { path: dir.to_owned(), what: what.to_owned() });
     if topics.is_empty() {
-        return refuse("a bag has topics of ROS 2, and here are none: write an .mcap file");
+        return refuse("a bag holds ROS 2 topics, and there are none: write an .mcap file");
     }
     if std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return refuse("the folder is not empty: name a new one");
@@ -91,7 +91,7 @@ pub fn export_bag(
     let (mut written, metadata) = write(reader, &dir.join(&name), &topics, what, progress)?;
     let path = dir.join("metadata.yaml");
     std::fs::write(&path, metadata.to_yaml(&name)).map_err(FilesError::io("write", &path))?;
-    let why = "a bag has topics of ROS 2 alone";
+    let why = "a bag holds only ROS 2 topics";
     written.left_out.extend(others.iter().map(|it| LeftOut {
         topic: it.meta.name.clone(),
         messages: it.alive,
@@ -145,7 +145,7 @@ fn write(
         let why = match (sample.info.state, &times) {
             (InstanceState::Alive, [Ok(_), Ok(_)]) => None,
             (InstanceState::Alive, _) => Some("MCAP has no times before 1970"),
-            _ => Some("MCAP cannot say that an instance has ended"),
+            _ => Some("MCAP cannot represent the end of an instance"),
         };
         if let Some(why) = why {
             *left.entry((topics[at].clone(), why)).or_default() += 1;

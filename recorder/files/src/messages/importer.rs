@@ -186,7 +186,7 @@ impl<'a> Messages<'_, 'a> {
 
     /// Reports that the rest of the file cannot be read.
     pub fn ends_early(&mut self, error: &dyn std::fmt::Display) {
-        self.lacks(format!("it cannot be read from here on: {error}"));
+        self.lacks(format!("it cannot be read past this position: {error}"));
     }
 
     /// Reports something of the file that is missing from the recording, or altered.

@@ -50,7 +50,7 @@ impl Translator {
         // XCDR2 encodes an absent member in one byte, XCDR1 in twelve.
         let encoding = if is_optional { Encoding::XCDR2 } else { Encoding::default() };
         let lacks = builder.left.iter().map(|field| {
-            format!("its field `{field}` is left out: it nests without end, or too deeply")
+            format!("its field `{field}` is left out: it is recursive, or nested too deeply")
         });
         let lacks = lacks.collect();
         Ok((Self { ty: Arc::new(ty), message, codec, encoding, left: builder.left }, lacks))

@@ -64,7 +64,7 @@ pub fn read(path: &Path, compressed: bool, importer: &mut Importer<'_>) -> Resul
             }
         };
         let Some(topic) = topics.get(&id) else {
-            messages.ends_early(&format_args!("a message names topic {id}, which is not there"));
+            messages.ends_early(&format_args!("a message names topic {id}, which does not exist"));
             break;
         };
         let about = || {

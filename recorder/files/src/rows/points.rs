@@ -37,7 +37,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     let requested = unit(&options.reading.time_format)?;
     if options.table.is_some() || !options.tags.is_empty() {
         let what = format!(
-            "{} names its tables and tags itself: `--table` and `--tag` are not for it",
+            "{} names its own tables and tags: `--table` and `--tag` do not apply",
             kind.name()
         );
         return Err(RowsError::file(path, what).into());
@@ -146,7 +146,7 @@ fn by_size(text: &[u8], notes: &mut Vec<String>) -> i64 {
     if units.len() > 1 {
         let name = UNITS.iter().find(|(.., known)| *known == unit).map_or("", |(_, name, _)| *name);
         notes.push(format!(
-            "some times are much smaller than others, and all count as {name}: `--time-format` says otherwise"
+            "some times are much smaller than others, and all are read as {name}: `--time-format` overrides this"
         ));
     }
     unit

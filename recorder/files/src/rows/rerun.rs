@@ -39,7 +39,7 @@ type FormatError = Box<dyn std::error::Error>;
 pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
     let reading = &options.reading;
     if !options.tags.is_empty() || !reading.zone.is_empty() || !reading.time_format.is_empty() {
-        let what = "`--tag`, `--zone` and `--time-format` are not for files of Rerun";
+        let what = "`--tag`, `--zone` and `--time-format` do not apply to Rerun files";
         return Err(RowsError::file(path, what).into());
     }
     let timeline = timeline(path, &reading.time)?;
@@ -51,7 +51,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), A
     if let Some(why) = chunks(path, &mut |chunk| reader.take(path, chunk, sink))? {
         sink.refuse.put(
             reader.rows + 1,
-            format!("the file cannot be read from here on: {why}"),
+            format!("the file cannot be read past this position: {why}"),
             "",
         )?;
     }
@@ -79,7 +79,7 @@ fn chunks(
     let mut file = Frames { file, at: 0, len };
     loop {
         let chunk = catch_panic(|| file.next()?.map(decode).transpose());
-        match chunk.unwrap_or_else(|| Err("its bytes make no sense".into())) {
+        match chunk.unwrap_or_else(|| Err("its data is malformed".into())) {
             // Rerun's properties of the recording itself.
             Ok(Some(chunk)) if entity(&chunk).starts_with("/__") => {}
             Ok(Some(chunk)) => take(&chunk)?,
@@ -167,7 +167,7 @@ fn timeline(path: &Path, requested: &[String]) -> Result<String, Abort> {
     Ok(match (requested, best) {
         (_, None) => {
             let what = cut.unwrap_or_else(|| "nothing in it has a time".to_owned());
-            Err(RowsError::file(path, format!("this file of Rerun has no rows: {what}")))
+            Err(RowsError::file(path, format!("this Rerun file has no rows: {what}")))
         }
         ([], Some((name, ..))) => Ok(name.clone()),
         ([name], _) if names().any(|there| there == name) => Ok(name.clone()),

@@ -217,7 +217,7 @@ impl<'a> Sink<'a> {
             TimeError::Back => Abort::Back,
             TimeError::TooMany => Abort::Failed(RowsError::file(
                 self.path,
-                "its rows are not in the order of their times, and too many to be put in order: sort it by its time first",
+                "its rows are not in time order, and too many to sort here: sort the file by time first",
             )),
         })?;
         rows.end(series, time);
@@ -302,7 +302,7 @@ impl<'a> Sink<'a> {
         }
         let title = self.store.tables().catalog().title(name);
         let what = format!(
-            "its rows are in table `{title}` already, read with {was}. With {is} they would be there twice. {}",
+            "its rows are in table `{title}` already, read with {was}. With {is} they would be duplicated. {}",
             self.reimport_hint(&title)
         );
         Err(RowsError::file(self.path, what))

@@ -123,7 +123,7 @@ fn range(evaluator: &Evaluator, of: &mut Arguments) -> Result<Term> {
             bucket.range = Some((start, stop));
             Ok(Term::Stream(stream))
         }
-        _ => Err(Failure::new(at, "`range` is possible once, right after from()")
+        _ => Err(Failure::new(at, "`range` is allowed only once, right after from()")
             .help("later on filter by time: |> filter(fn: (r) => r._time >= …)")),
     }
 }
@@ -312,7 +312,7 @@ fn windows(of: &mut Arguments) -> Result<Windows> {
     {
         if of.text(argument)?.is_some_and(|name| *name != *usual) {
             let message = format!("`{argument}` can only be {usual:?} here");
-            return Err(Failure::new(of.at, message).help("rename the columns before"));
+            return Err(Failure::new(of.at, message).help("rename the columns first"));
         }
     }
     let every = of.duration("every")?.unwrap_or_default();
@@ -320,7 +320,7 @@ fn windows(of: &mut Arguments) -> Result<Windows> {
     let every = if every == Duration::default() { period.unwrap_or_default() } else { every };
     let offset = of.duration("offset")?.unwrap_or_default();
     Windows::new(every, period.unwrap_or(every), offset).ok_or_else(|| {
-        Failure::new(of.at, format!("`{}` needs windows of some length", of.name))
+        Failure::new(of.at, format!("`{}` needs a positive window length", of.name))
             .help("write every: 5m, or every: 1mo without other units")
     })
 }

@@ -95,7 +95,7 @@ impl Evaluator {
     fn term(&mut self, expr: &Expr, scope: &Scope) -> Result<Term> {
         self.work += 1;
         if self.depth == MAX_DEPTH || self.work > MAX_EVALUATIONS {
-            return Err(Failure::new(expr.at, "this is too much to evaluate")
+            return Err(Failure::new(expr.at, "the query is too complex to evaluate")
                 .help("nest fewer function calls"));
         }
         self.depth += 1;
@@ -190,7 +190,7 @@ impl Evaluator {
                 let (size, height) = formula.size();
                 self.work += size;
                 if size > MAX_FORMULA_SIZE.0 || height > MAX_FORMULA_SIZE.1 {
-                    return Err(Failure::new(at, format!("`{name}` is too much to calculate")));
+                    return Err(Failure::new(at, format!("`{name}` is too complex to evaluate")));
                 }
             }
             return Ok(term.clone());

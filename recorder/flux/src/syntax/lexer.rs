@@ -171,7 +171,7 @@ impl Lexer<'_> {
         loop {
             let at = self.at;
             let Some(c) = self.rest().chars().next() else {
-                let invalid = Failure::new(Offset::new(start), "this string does not end");
+                let invalid = Failure::new(Offset::new(start), "unterminated string");
                 return Err(invalid.help("put \" after it"));
             };
             self.at += c.len_utf8();
@@ -232,7 +232,7 @@ impl Lexer<'_> {
                 }
             },
             _ => {
-                let invalid = Failure::new(Offset::new(at), "this backslash means nothing");
+                let invalid = Failure::new(Offset::new(at), "invalid escape sequence");
                 return Err(invalid.help("write \\\\ for a backslash"));
             }
         };
@@ -250,9 +250,8 @@ impl Lexer<'_> {
             ends
         });
         let Some(end) = end.filter(|end| self.rest()[1 + end..].starts_with('/')) else {
-            return Err(Failure::new(start, "this regular expression does not end").help(
-                "put / after it; where a number is divided, something must stand before the slash",
-            ));
+            return Err(Failure::new(start, "unterminated regular expression")
+                .help("put / after it; a division needs an operand before the slash"));
         };
         self.patterns += 1;
         if self.patterns > MAX_PATTERNS {
@@ -262,7 +261,7 @@ impl Lexer<'_> {
         let body = &self.rest()[1..1 + end];
         let pattern = body
             .parse()
-            .map_err(|why| Failure::new(start, format!("wrong regular expression: {why}")))?;
+            .map_err(|why| Failure::new(start, format!("invalid regular expression: {why}")))?;
         self.at += end + 2;
         Ok(Token::Literal(Literal::Pattern(pattern)))
     }
@@ -304,7 +303,7 @@ impl Lexer<'_> {
         }
         let Ok(value) = rest[..whole].parse() else {
             let message = format!("`{}` is too large", &rest[..whole]);
-            return Err(Failure::new(start, message).help("write it with a point: 1.0"));
+            return Err(Failure::new(start, message).help("write it with a decimal point: 1.0"));
         };
         self.at += whole;
         Ok(Token::Literal(Literal::Value(Value::Integer(value))))

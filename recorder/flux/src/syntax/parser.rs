@@ -351,7 +351,7 @@ impl Parser {
             let at = self.at();
             let name = self.key()?;
             if members.iter().any(|(known, _)| *known == name) {
-                return Err(Failure::new(at, format!("`{name}` is there twice")));
+                return Err(Failure::new(at, format!("`{name}` is given twice")));
             }
             let value = match self.accept(":") {
                 true => self.expression()?,

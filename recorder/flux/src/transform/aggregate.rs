@@ -58,8 +58,8 @@ impl Aggregator {
     pub(super) fn table(self, table: &Table, column: &str, at: Offset) -> Result<Table> {
         let of = &table.columns[table.require(column, at)?];
         if of.key {
-            let message = format!("`{column}` is in the group key and has one value alone");
-            return Err(Failure::new(at, message).help("group by other columns before"));
+            let message = format!("`{column}` is in the group key and has only one value");
+            return Err(Failure::new(at, message).help("group by other columns first"));
         }
         let kind = self.kind(of.kind).ok_or_else(|| self.refuse(column, of.kind, at))?;
         let mut columns: Vec<Column> = table.keys().cloned().collect();

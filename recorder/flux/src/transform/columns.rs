@@ -16,7 +16,7 @@ fn evaluate_on_name(formula: &Formula, name: &Arc<str>, at: Offset) -> Result<Va
     let formula = formula.specialize(&known, false);
     match formula.map_err(|(message, _)| Failure::new(at, message))? {
         Formula::Value(value) => Ok(value),
-        _ => Err(Failure::new(at, "this function may look at the name of the column alone")),
+        _ => Err(Failure::new(at, "this function may use only the column name")),
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn rename(mut table: Table, names: &Renames, at: Offset) -> Result<Ta
     match names.windows(2).find(|pair| pair[0] == pair[1]) {
         Some(pair) => {
             let message = format!("two columns would be called `{}`", pair[0]);
-            Err(Failure::new(at, message).help("drop one of them before"))
+            Err(Failure::new(at, message).help("drop one of them first"))
         }
         None => Ok(table),
     }

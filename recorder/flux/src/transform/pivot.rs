@@ -202,12 +202,12 @@ impl Output {
         let kind = from.table.columns[from.value].kind;
         match self.columns.iter().position(|column| *column.name == *name) {
             Some(index) if index < self.stay => {
-                let message = format!("a column `{name}` is there already");
-                Err(Failure::new(at, message).help("rename it before: |> rename(columns: {…})"))
+                let message = format!("a column `{name}` already exists");
+                Err(Failure::new(at, message).help("rename it first: |> rename(columns: {…})"))
             }
             Some(index) if self.columns[index].kind != kind => {
                 let message = format!("the column `{name}` would hold values of different types");
-                Err(Failure::new(at, message).help("make them alike before: |> toFloat()"))
+                Err(Failure::new(at, message).help("convert them to one type first: |> toFloat()"))
             }
             Some(index) => Ok(index),
             None => {

@@ -19,7 +19,7 @@ pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: Offset) -> Resul
                 Value::Boolean(true) => rows.push(row),
                 Value::Boolean(false) | Value::Null => {}
                 other => {
-                    let message = format!("{} is neither true nor false", describe(&other));
+                    let message = format!("{} is not a boolean", describe(&other));
                     return Err(Failure::new(at, message));
                 }
             }
@@ -78,7 +78,7 @@ fn values(
         let value = formula.value(table, row).map_err(invalid(at))?;
         if Kind::of(&value).is_some_and(|of| of != kind) {
             let message = "a column would hold values of different types";
-            return Err(Failure::new(at, message).help("make them alike with float(v: …)"));
+            return Err(Failure::new(at, message).help("convert them to one type with float(v: …)"));
         }
         if let Value::Text(text) = &value {
             bytes += text.len();

@@ -25,7 +25,7 @@ pub(super) fn fill(
         let (of, with) = (column.kind.name(), kind.name());
         let message =
             format!("`{name}` holds values of type {of}, and is to be filled with {with}");
-        return Err(Failure::new(at, message).help("write 0.0 for 0 where numbers have a point"));
+        return Err(Failure::new(at, message).help("write 0.0 for 0 in a float column"));
     }
     let mut before = with.cloned().unwrap_or_default();
     let filled = (0..rows).map(|row| match column.cells.get(row) {
@@ -85,8 +85,8 @@ pub(super) fn derivative(
     let is_new = |row: &usize| *row == 0 || time(*row) != time(row - 1);
     let rows: Vec<usize> = (0..table.rows).filter(is_new).collect();
     if rows.windows(2).any(|pair| time(pair[0]) > time(pair[1])) {
-        return Err(Failure::new(at, "the rows are not in the order of their times")
-            .help("sort them before: |> sort(columns: [\"_time\"])"));
+        return Err(Failure::new(at, "the rows are not in time order")
+            .help("sort them first: |> sort(columns: [\"_time\"])"));
     }
     let times: Vec<i64> = rows.iter().map(|row| time(*row)).collect();
     let table = each(table.take(&rows), columns, at, |cells, _| {

@@ -117,8 +117,8 @@ impl Parser<'_> {
         }
         let from = self.measurements()?;
         if from.iter().any(|from| from.database.is_some()) {
-            return Err(SyntaxError::new(span, "deleting names no database")
-                .help("leave it out: the request's database is meant"));
+            return Err(SyntaxError::new(span, "a deletion cannot name a database")
+                .help("omit it: the request's database is used"));
         }
         Ok(Delete { from, condition: self.condition()? })
     }

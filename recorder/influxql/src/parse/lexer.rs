@@ -99,7 +99,7 @@ pub(crate) fn skip(text: &str, mut at: usize) -> Result<usize, SyntaxError> {
             at += rest.find('\n').unwrap_or(rest.len());
         } else if rest.starts_with("/*") {
             let Some(end) = rest.find("*/") else {
-                return Err(SyntaxError::new(at..at + 2, "this comment does not end")
+                return Err(SyntaxError::new(at..at + 2, "unterminated comment")
                     .help("comments are /* … */, or go from -- to the end of the line"));
             };
             at += end + 2;
@@ -198,7 +198,7 @@ fn quoted(text: &str, start: usize) -> Result<(String, usize), SyntaxError> {
             c => body.push(c),
         }
     }
-    Err(SyntaxError::new(start..start + 1, format!("this {quote} has no other")).help(format!(
+    Err(SyntaxError::new(start..start + 1, format!("this {quote} is not closed")).help(format!(
         "close it in the same line; write \\{quote} for one inside and \\n for a line feed"
     )))
 }
@@ -224,6 +224,6 @@ pub(crate) fn pattern(text: &str, start: usize) -> Result<(String, usize), Synta
             c => body.push(c),
         }
     }
-    Err(SyntaxError::new(start..start + 1, "this regular expression does not end")
+    Err(SyntaxError::new(start..start + 1, "unterminated regular expression")
         .help(r"it ends with a slash in the same line; write \/ for a slash inside"))
 }

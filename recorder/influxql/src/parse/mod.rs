@@ -211,7 +211,7 @@ impl<'a> Parser<'a> {
         let start = self.span.start;
         let (body, length) = lexer::pattern(self.text, start)?;
         let pattern = self.patterns.compile(&body).map_err(|reason| {
-            SyntaxError::new(start..start + length, format!("wrong regular expression: {reason}"))
+            SyntaxError::new(start..start + length, format!("invalid regular expression: {reason}"))
         })?;
         self.read_from(start + length)?;
         Ok(Some(pattern))

@@ -40,7 +40,7 @@ impl std::str::FromStr for Parameters {
             return Err(SyntaxError::new(0..0, message).locate(""));
         }
         let object: Map<String, Value> = serde_json::from_str(text)
-            .map_err(|error| invalid(format!("the parameters are not JSON object: {error}")))?;
+            .map_err(|error| invalid(format!("the parameters are not a JSON object: {error}")))?;
         let mut parameters = HashMap::with_capacity(object.len());
         let mut patterns = pattern::Budget::default();
         for (name, value) in object {

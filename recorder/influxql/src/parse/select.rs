@@ -142,7 +142,7 @@ impl Parser<'_> {
             Expr::Name(name) if name.name == "previous" => Fill::Previous,
             Expr::Name(name) if name.name == "linear" => Fill::Linear,
             other => {
-                return Err(SyntaxError::new(span, format!("`{other}` fills nothing")).help(
+                return Err(SyntaxError::new(span, format!("`{other}` is not a fill option")).help(
                     "there are fill(null), fill(none), fill(previous), fill(linear) and fill(0)",
                 ));
             }

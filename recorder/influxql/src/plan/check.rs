@@ -42,7 +42,7 @@ pub(crate) fn columns(selected: &[Selected], context: Context) -> Checked {
     if selected.is_empty() {
         return invalid(
             "only the time is selected",
-            "select at least one field: time comes by itself",
+            "select at least one field: time is always included",
         );
     }
     if let (Some(best), true) = (&found.best, found.calls > 1) {
@@ -249,7 +249,7 @@ impl ColumnUsage {
 }
 
 fn no_pattern(expr: &Expr) -> Checked {
-    invalid(format!("`{expr}` cannot be calculated with"), "name the fields one by one")
+    invalid(format!("`{expr}` cannot be used in a calculation"), "name the fields one by one")
 }
 
 fn distinct(args: &[Expr]) -> Checked {

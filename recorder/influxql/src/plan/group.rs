@@ -18,7 +18,10 @@ pub(crate) fn read(group: &[Expr], clock: Clock<'_>) -> Result<Grouping, QueryEr
     for by in group {
         match by {
             Expr::Name(_) if by.is_time() => {
-                return Err(QueryError::new("`time` alone groups nothing", "write time(5m)"));
+                return Err(QueryError::new(
+                    "`time` in GROUP BY needs an interval",
+                    "write time(5m)",
+                ));
             }
             Expr::Name(_) | Expr::Star(_) | Expr::Pattern(_) => grouping.tags.push(by.clone()),
             Expr::Call(name, args) if name == "time" => {
@@ -59,7 +62,7 @@ fn grid(args: &[Expr], clock: Clock<'_>) -> Result<Grid, QueryError> {
     match offset {
         Some(offset) => Ok(Grid::new(every, offset, clock.zone.cloned())),
         None => Err(QueryError::new(
-            "time() in GROUP BY expects a duration and perhaps an offset",
+            "time() in GROUP BY expects a duration and an optional offset",
             "write time(5m) or time(1d, 6h)",
         )),
     }

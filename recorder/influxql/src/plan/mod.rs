@@ -162,8 +162,8 @@ fn direction(order: Option<Order>, outer: Option<bool>) -> Result<bool, QueryErr
     let wanted = order.map(|order| order == Order::Descending);
     match (wanted, outer) {
         (Some(wanted), Some(outer)) if wanted != outer => Err(QueryError::new(
-            "a subquery has another ORDER BY than the query around it",
-            "leave it out inside: the outer one counts for both",
+            "a subquery's ORDER BY differs from that of the outer query",
+            "omit it in the subquery: the outer one applies to both",
         )),
         (wanted, outer) => Ok(outer.or(wanted).unwrap_or(false)),
     }

@@ -63,7 +63,7 @@ fn part(expr: &Expr, clock: Clock<'_>) -> Result<(TimeRange, Option<Expr>), Quer
         Expr::Binary(Op::Or, left, right) => {
             if expr.any(Expr::is_time) {
                 return Err(QueryError::new(
-                    format!("`{expr}` has a time beside an OR"),
+                    format!("`{expr}` combines a time condition with OR"),
                     "times can only be joined by AND; send two queries for two ranges",
                 ));
             }
@@ -148,7 +148,7 @@ fn check(expr: &Expr) -> Result<(), QueryError> {
     match unknown {
         Some(call) => Err(QueryError::new(
             format!("`{call}` is not allowed in WHERE"),
-            "only functions of one row can, such as abs(); for others select from a subquery",
+            "only scalar functions are allowed, such as abs(); for others select from a subquery",
         )),
         None => Ok(()),
     }

@@ -88,8 +88,8 @@ pub fn run(
             Ok(QueryResult { series: show::show(show, source, options)?, ..QueryResult::default() })
         }
         _ => Err(QueryError::new(
-            "this statement changes something",
-            "send it to a server that writes",
+            "this statement modifies data",
+            "send it to a server that accepts writes",
         )),
     }
 }

@@ -41,7 +41,7 @@ impl SeriesPredicate {
         });
         if let Some(field) = field {
             return Err(QueryError::new(
-                format!("{field} is a field, and series are chosen by tags and time alone"),
+                format!("{field} is a field, and series are selected only by tags and time"),
                 "name a tag, or leave the field out",
             ));
         }

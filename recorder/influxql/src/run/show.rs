@@ -21,8 +21,8 @@ pub(super) fn show(
     match &show.what {
         Listing::Databases => {
             return Err(QueryError::new(
-                "one database does not know the others",
-                "ask the server for them",
+                "a single database cannot list the others",
+                "send this query to the server",
             ));
         }
         Listing::Policies => return policies(source),

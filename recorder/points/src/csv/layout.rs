@@ -128,7 +128,7 @@ impl Layout {
                 let reason = match why {
                     NameError::Empty => "this is not a valid name for a column",
                     NameError::Time => {
-                        "each row has a time of its own: call this column otherwise, or take the time \
+                        "each row has a time of its own: rename this column, or take the time \
                          from it with `time=`"
                     }
                 };

@@ -139,7 +139,7 @@ impl Reader<'_, '_> {
         });
         added.map_err(|error| {
             self.error = Some(error);
-            "a wrong point"
+            "an invalid point"
         })
     }
 }

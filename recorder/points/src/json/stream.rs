@@ -99,8 +99,8 @@ impl<'a> Json<'a> {
     pub fn end(mut self) -> (Batch, Report) {
         if self.array.is_some() {
             let reason = match self.state {
-                State::End(_) => "nothing after this could be read: the array has no other end",
-                _ => "the array has no end: a part of it may be missing",
+                State::End(_) => "nothing after this could be read: the array is not closed",
+                _ => "the array is not closed: a part of it may be missing",
             };
             self.refuse(&[], 0, None, reason.into());
         }

@@ -6,7 +6,7 @@ use crate::protobuf::wire::{Broken, Value, Wire, put_bytes};
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum V2Error {
-    #[error("no io.prometheus.write.v2.Request: {0}")]
+    #[error("not an io.prometheus.write.v2.Request: {0}")]
     Malformed(String),
     /// Its labels are too long together.
     #[error(

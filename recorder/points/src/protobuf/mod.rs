@@ -53,7 +53,7 @@ impl Wrong {
 
     /// A field whose wire type differs from `points.proto`.
     fn kind(member: &str) -> Self {
-        Self::new(member, "this has another type than in points.proto")
+        Self::new(member, "its type does not match points.proto")
     }
 
     /// A tag or field with an invalid name.

@@ -49,7 +49,7 @@ pub fn read(
                 (3, value) => add_fixed(&mut times, value, "times")?,
                 (4, Plain::Bytes(column)) => columns.push(Column::read(column)?),
                 (1 | 2 | 4, _) => {
-                    return Err(Wrong::new("", "a part has another type than in points.proto"));
+                    return Err(Wrong::new("", "the type of a part does not match points.proto"));
                 }
                 _ => {}
             }

@@ -35,7 +35,7 @@ impl PlanWindows {
                 self.groups |= !own.on_expr.iter().any(is_time);
             }
             LogicalPlan::Limit(_) => {
-                self.unsupported = Some("a continuous query can have no LIMIT".into());
+                self.unsupported = Some("a continuous query cannot have a LIMIT".into());
             }
             LogicalPlan::Window(window) => {
                 let own = |expr: &Expr| expr.to_string().starts_with(SESSION);

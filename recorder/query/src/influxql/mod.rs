@@ -60,7 +60,7 @@ use ros_names::resolve_ros_names;
 use crate::source::{Catalog, FieldTypeChanged, OpenStore, ReadScope};
 
 /// The prefix of a warning about damaged data that was skipped.
-pub const DAMAGE: &str = "the result lacks what is damaged: ";
+pub const DAMAGE: &str = "the result omits damaged data: ";
 
 /// Runs InfluxQL on a store that this process has open.
 #[derive(Clone, Debug)]

@@ -41,7 +41,7 @@ pub(crate) fn query(
     };
     if statement.is_change() {
         return Err(QueryError::Plan(format!(
-            "a recording is only read: SELECT and SHOW work, {} does not",
+            "a recording is read-only: SELECT and SHOW work, {} does not",
             verb(text)
         )));
     }
@@ -82,9 +82,9 @@ fn convert_error(error: InfluxError, memory: usize) -> QueryError {
              columns or a shorter time, set a LIMIT, or allow more (`--memory`)",
             memory >> 20
         )),
-        InfluxError::TooLarge { most } if most == memory / ROW_BYTES => QueryError::Plan(format!(
-            "{error}\n  hint: there may be more of them with more memory (`--memory`)"
-        )),
+        InfluxError::TooLarge { most } if most == memory / ROW_BYTES => {
+            QueryError::Plan(format!("{error}\n  hint: more memory raises this limit (`--memory`)"))
+        }
         InfluxError::Read(source) => match source.downcast::<QueryError>() {
             Ok(error) => *error,
             Err(source) => QueryError::Plan(source.to_string()),

@@ -48,7 +48,7 @@ impl QueryError {
                     .find(|name| what.contains(&format!("Invalid function '{name}'")))
                 {
                     Some(name) => Self::Plan(format!(
-                        "{name} looks at rows in an order: write {name}(…) OVER (PARTITION BY point ORDER BY time)"
+                        "{name} needs ordered rows: write {name}(…) OVER (PARTITION BY point ORDER BY time)"
                     )),
                     None => Self::Plan(what),
                 }
@@ -117,7 +117,7 @@ fn plain(message: &str) -> String {
         // The rest asks for a bug report to DataFusion.
         let what = what.split("\nThis issue was likely caused").next().unwrap_or(what);
         return match what.contains("Utf8") {
-            true => "sum, avg and their like take numbers, and a column here has strings\n  hint: DESCRIBE shows what \
+            true => "sum, avg and similar functions take numbers, and a column here has strings\n  hint: DESCRIBE shows what \
                      each column holds; CAST(column AS DOUBLE) converts strings to numbers"
                 .to_owned(),
             false => what.to_owned(),

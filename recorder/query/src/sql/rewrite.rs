@@ -98,7 +98,7 @@ fn joins_of(select: &mut Select) -> ControlFlow<String> {
             },
             JoinConstraint::None => None,
             JoinConstraint::Natural => {
-                return ControlFlow::Break("ASOF JOIN is never NATURAL".into());
+                return ControlFlow::Break("ASOF JOIN cannot be NATURAL".into());
             }
         };
         let on = on.into_iter().fold(condition, both);

@@ -99,7 +99,7 @@ fn unsupported_queries_are_rejected() {
     for (sql, why) in [
         ("SELECT avg(celsius) FROM pump", "needs the time"),
         ("SELECT max(time), name FROM pump GROUP BY name", "where its window begins"),
-        ("SELECT time, celsius FROM pump LIMIT 5", "no LIMIT"),
+        ("SELECT time, celsius FROM pump LIMIT 5", "cannot have a LIMIT"),
         ("SELECT time, lag(celsius) OVER (ORDER BY time) FROM pump", "rows of other windows"),
         (
             "SELECT date_bin(INTERVAL '1 month', time) AS t, count(*) FROM pump GROUP BY t",

@@ -278,11 +278,11 @@ fn errors_have_a_remedy() {
         ("SELECT note FROM plant/pumps", "InfluxQL syntax error at line 1, column 23: "),
         (
             r#"DROP MEASUREMENT "plant/pumps""#,
-            "a recording is only read: SELECT and SHOW work, DROP does not",
+            "a recording is read-only: SELECT and SHOW work, DROP does not",
         ),
         (
             r#"DELETE FROM "plant/pumps""#,
-            "a recording is only read: SELECT and SHOW work, DELETE does not",
+            "a recording is read-only: SELECT and SHOW work, DELETE does not",
         ),
         ("SHOW MEASUREMENTS; SHOW SERIES", "these are 2 statements\n  hint: run them one by one"),
     ] {

@@ -288,7 +288,7 @@ fn errors_show_the_usage() {
             "SELECT * FROM l ASOF JOIN r MATCH_CONDITION (l.time >= r.time) ON l.k < r.k",
             "equal columns",
         ),
-        ("SELECT * FROM l ASOF JOIN r MATCH_CONDITION (l.n >= r.n) ON l.k = r.k", "no time"),
+        ("SELECT * FROM l ASOF JOIN r MATCH_CONDITION (l.n >= r.n) ON l.k = r.k", "is not a time:"),
     ] {
         let error = fails(&engine, sql);
         assert!(error.contains(way), "{sql}\n{error}");

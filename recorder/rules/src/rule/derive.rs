@@ -22,7 +22,11 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
     }
     for (name, node) in named {
         if name.is_empty() || name == TIME {
-            problems.add(&node.span, format!("`{name}` can name no field"), "give it another name");
+            problems.add(
+                &node.span,
+                format!("`{name}` is not a valid field name"),
+                "give it another name",
+            );
         }
         let Some(text) = text(&node, "an expression", problems) else { continue };
         match Calculation::parse(&text) {

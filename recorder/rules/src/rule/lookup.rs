@@ -53,7 +53,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
         ..Options::default()
     };
     let sheet = Sheet::open(&given.folder.join(&file), &options).map_err(|error| {
-        let remedy = "give the path of a CSV file, as seen from the folder of this file";
+        let remedy = "give the path of a CSV file, relative to the folder of this file";
         problems.add(&file_node.span, error.to_string(), remedy);
     });
     let sheet = sheet.ok()?;
@@ -79,14 +79,14 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
     let rest = |at: &usize| *at != by && !fields.contains(at) && !names[*at].is_empty();
     let tags = listed("tags").unwrap_or_else(|| (0..names.len()).filter(rest).collect());
     if let Some(invalid) = tags.iter().chain(&fields).find(|at| names[**at] == TIME) {
-        let what = format!("the column `{}` can name no tag and no field", names[*invalid]);
+        let what = format!("the column `{}` is not a valid tag or field name", names[*invalid]);
         problems.add(&file_node.span, what, "give it another name in the file, or leave it out");
     }
     let mut lines = HashMap::new();
     for (line, row) in sheet.rows.iter().enumerate() {
         if !row[by].is_empty() && lines.insert(row[by].clone(), line).is_some() {
             let what = format!("{file} has two lines for `{}`", row[by]);
-            problems.add(&file_node.span, what, "leave one of them");
+            problems.add(&file_node.span, what, "keep only one of them");
         }
     }
     let list = LookupTable { tag, lines, tags, fields, sheet, file };

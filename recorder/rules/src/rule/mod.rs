@@ -185,7 +185,11 @@ fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
     let text = &problems.scalar(node, what)?.text;
     let number = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
     if number.is_none() {
-        problems.add(&node.span, format!("{what} is a number, not `{text}`"), "write it as 12.5");
+        problems.add(
+            &node.span,
+            format!("{what} must be a number, not `{text}`"),
+            "write it as 12.5",
+        );
     }
     number
 }

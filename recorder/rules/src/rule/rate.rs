@@ -37,7 +37,11 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
         let text = text(node, &what, problems)?;
         let found = problems.duration(&text, &node.span, &what)?;
         if found.is_zero() {
-            problems.add(&node.span, format!("{what} is no time at all"), "write `1s`");
+            problems.add(
+                &node.span,
+                format!("{what} must be a duration greater than 0"),
+                "write `1s`",
+            );
         }
         Some(found)
     };
@@ -46,7 +50,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
         problems.add(
             &given.node.span,
             "`max` is below 0",
-            "it counts in both directions: write it without `-`",
+            "it applies in both directions: write it without `-`",
         );
     }
     let rate = Rate { fields: given.fields.clone(), max, per, within };

@@ -28,7 +28,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
         for (old, node) in pairs(node, &format!("`{name}`"), problems) {
             let Some(new) = text(&node, "a name", problems) else { continue };
             if new.is_empty() || new == TIME {
-                let what = format!("`{new}` can name no tag and no field");
+                let what = format!("`{new}` is not a valid tag or field name");
                 problems.add(&node.span, what, "give it another name");
             }
             names.push((old, new));

@@ -424,9 +424,9 @@ impl Client {
             ureq::Error::Io(error) if error.kind() == ConnectionRefused => {
                 "connection refused: start the server, or give its address".to_owned()
             }
-            ureq::Error::Io(error) if error.kind() == TimedOut => "it does not answer".to_owned(),
-            ureq::Error::HostNotFound => "no host has this name".to_owned(),
-            ureq::Error::Timeout(what) => format!("it does not answer ({what})"),
+            ureq::Error::Io(error) if error.kind() == TimedOut => "it does not respond".to_owned(),
+            ureq::Error::HostNotFound => "cannot resolve the host name".to_owned(),
+            ureq::Error::Timeout(what) => format!("it does not respond ({what})"),
             other => certificate(&other.to_string()),
         })
     }
@@ -453,7 +453,7 @@ fn certificate(error: &str) -> String {
     } else if error.contains("InvalidContentType") {
         "; it does not speak HTTPS: write http://"
     } else if error.contains("CaUsedAsEndEntity") {
-        "; it is made to sign others: make one with basicConstraints=critical,CA:FALSE"
+        "; it is a CA certificate: create one with basicConstraints=critical,CA:FALSE"
     } else {
         ""
     };

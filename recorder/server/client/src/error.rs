@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 #[non_exhaustive]
 pub enum ClientError {
     /// Text that is no address of a server.
-    #[error("`{server}` is no address of a server: {what}; write http://HOST:8080")]
+    #[error("`{server}` is not a server address: {what}; write http://HOST:8080")]
     Server {
         /// As given.
         server: String,
@@ -56,7 +56,7 @@ pub enum BufferError {
     },
     /// The buffer is full. Try again when the server has accepted some lines.
     #[error(
-        "{}: {waiting} lines wait for the server, which are all that may ({limit} bytes){}",
+        "{}: {waiting} lines wait for the server, and the buffer is full ({limit} bytes){}",
         dir.display(), .why.as_deref().map(|why| format!(": {why}")).unwrap_or_default()
     )]
     Full {
@@ -70,7 +70,7 @@ pub enum BufferError {
         why: Option<String>,
     },
     /// A line that is longer than any server takes.
-    #[error("a line of {length} bytes; it may have {most}")]
+    #[error("a line of {length} bytes; the limit is {most}")]
     TooLong {
         /// Its length.
         length: usize,

@@ -119,10 +119,12 @@ impl Reply {
     pub fn trouble(&self) -> Retryable {
         let message = self.summary();
         let why = match self.status {
-            200..=299 => format!("{message}, but Tidewire says 204: is another program there?"),
+            200..=299 => {
+                format!("{message}, but Tidewire returns 204: is another program at this address?")
+            }
             300..=399 => {
                 let location = self.location.as_deref().map_or("another place".into(), shown);
-                format!("{message}: it sends us to {location}; give that address")
+                format!("{message}: redirected to {location}; give that address")
             }
             401 | 403 => format!("{message}; give a token that may write"),
             404 | 405 => format!("{message}; is Tidewire at this address?"),
@@ -150,8 +152,8 @@ impl Reply {
         let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
         let status = self.status;
         match shown(first) {
-            first if first.is_empty() => format!("it answers {status}"),
-            first => format!("it answers {status}: {first}"),
+            first if first.is_empty() => format!("HTTP {status}"),
+            first => format!("HTTP {status}: {first}"),
         }
     }
 }
@@ -266,7 +268,7 @@ mod tests {
             (404, r#"{"error":"retention policy not found: \"a\""}"#, "policy not found"),
             (404, "404 page not found", "is Tidewire at this address"),
             (500, "\n\u{1b}[2Jboom\nmore", r"500: \u{1b}[2Jboom"),
-            (503, "", "answers 503"),
+            (503, "", "HTTP 503"),
         ] {
             assert!(why(status, body).contains(summary), "{status}: {}", why(status, body));
         }

@@ -149,7 +149,7 @@ impl Authenticator {
             // DNS rebinding: a web page can point its own host name at this address.
             return Err(ApiError::new(
                 403,
-                "the address in this request is a name of the internet: use localhost or a number, \
+                "the address in this request is a public host name: use localhost or an IP address, \
                  or send a token",
             ));
         }

@@ -112,7 +112,7 @@ pub enum TokenError {
     #[error("{0:?} is not a valid name for a token: write a word such as telegraf")]
     Name(String),
     /// The token would allow nothing.
-    #[error("the token {0:?} would allow nothing: say what it may read or write")]
+    #[error("the token {0:?} would allow nothing: specify what it may read or write")]
     Useless(String),
 }
 

@@ -72,7 +72,7 @@ pub fn run(
         Mode::Playback => playback::run(store, &mut session),
     };
     if let Err(End::Store(error)) = ended {
-        tracing::warn!(%error, "a client of Foxglove cannot be served");
+        tracing::warn!(%error, "a Foxglove client cannot be served");
         let _ =
             session.send(protocol::warning("the recording cannot be read: see the server's log"));
     }
@@ -196,7 +196,7 @@ impl Session {
             Request::Unsupported => {
                 return self
                     .send(protocol::warning(
-                        "this server takes subscriptions and playback control alone",
+                        "this server supports only subscriptions and playback control",
                     ))
                     .map(|()| None);
             }

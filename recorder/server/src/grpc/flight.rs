@@ -399,7 +399,7 @@ impl FlightService for FlightHandler {
             return self.0.do_get(request).await;
         }
         let ticket: InfluxTicket = serde_json::from_slice(ticket)
-            .map_err(|error| Status::invalid_argument(format!("the ticket is wrong: {error}")))?;
+            .map_err(|error| Status::invalid_argument(format!("invalid ticket: {error}")))?;
         let scope = self.0.shared.read_scope(&self.0.caller, Some(&ticket.database))?;
         match ticket.query_type.as_str() {
             "influxql" => self.0.influxql(ticket.sql_query, scope).await,

@@ -39,7 +39,7 @@ pub fn check_patterns(patterns: &[String]) -> Result<(), ApiError> {
     match patterns.iter().map(|pattern| pattern.len() + 1).sum::<usize>() > MAX_PATTERN_BYTES {
         true => Err(ApiError::new(
             400,
-            format!("the names of tables may have {MAX_PATTERN_BYTES} bytes together: use `*`"),
+            format!("the table names may have at most {MAX_PATTERN_BYTES} bytes together: use `*`"),
         )),
         false => Ok(()),
     }

@@ -53,7 +53,7 @@ impl LiveQuery {
                 bytes += columns.flatten().sum::<usize>();
                 if count > MAX_ROWS || bytes > MAX_BYTES {
                     let text = format!(
-                        "the result of a live query may have {MAX_ROWS} rows and {} MiB: set a LIMIT",
+                        "the result of a live query may have at most {MAX_ROWS} rows and {} MiB: set a LIMIT",
                         MAX_BYTES >> 20
                     );
                     return Err(ApiError::new(400, text));

@@ -180,7 +180,7 @@ impl RequestBody {
             _ => Err(ApiError::new(
                 413,
                 format!(
-                    "a point of a stream may have {limit} bytes: does each line end with a line feed?"
+                    "a point of a stream may have at most {limit} bytes: does each line end with a line feed?"
                 ),
             )),
         };

@@ -25,7 +25,7 @@ impl Destination {
         let catalog = store.catalog();
         let Some(database) = catalog.databases.get(name) else {
             // Clients match on these words, and then create the database.
-            let make = format!("POST /query with q=CREATE DATABASE {name:?} makes it");
+            let make = format!("POST /query with q=CREATE DATABASE {name:?} creates it");
             return Err(ApiError::new(404, format!("database not found: {name:?}")).hint(&make));
         };
         let policy = parameters.get("rp").unwrap_or(&database.default);

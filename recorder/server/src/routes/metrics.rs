@@ -90,15 +90,23 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
     let stats = shared.store.stats();
     let one = |name, help, value: f64| Metric { name, help, labels: Vec::new(), value };
     let mut figures = vec![
-        one("uptime_seconds", "Time since the start", shared.counts.since.elapsed().as_secs_f64()),
-        one("rows", "Rows of tables, without samples of topics", stats.rows as f64),
-        one("tables", "Tables of rows", shared.store.catalog().tables.len() as f64),
-        one("samples_total", "Samples recorded since the start", stats.samples as f64),
-        one("sample_bytes_total", "Their payloads", stats.bytes_in as f64),
+        one(
+            "uptime_seconds",
+            "Time since the server started",
+            shared.counts.since.elapsed().as_secs_f64(),
+        ),
+        one("rows", "Rows in tables, excluding topic samples", stats.rows as f64),
+        one("tables", "Number of tables", shared.store.catalog().tables.len() as f64),
+        one("samples_total", "Samples recorded since the server started", stats.samples as f64),
+        one(
+            "sample_bytes_total",
+            "Payload bytes recorded since the server started",
+            stats.bytes_in as f64,
+        ),
         one("lag", "Samples and batches that are not on disk yet", stats.lag as f64),
         one(
             "waiting_bytes",
-            "Samples in memory until there are enough for a block",
+            "Bytes of samples buffered in memory until they fill a block",
             stats.unsealed_bytes as f64,
         ),
         one(
@@ -123,7 +131,7 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
         figures.push(one("disk_free_bytes", "Free disk space", free));
     }
     if let Some(kilobytes) = resident_kilobytes() {
-        figures.push(one("memory_bytes", "Memory of this process", kilobytes * 1024.0));
+        figures.push(one("memory_bytes", "Resident memory of this process", kilobytes * 1024.0));
     }
     for topic in stats.topics.iter().take(MAX_TOPICS) {
         let labels = vec![(TOPIC_LABEL.to_owned(), topic.name.clone())];
@@ -135,10 +143,14 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
         };
         figures.push(of(
             "topic_samples_total",
-            "Samples of each topic since the start",
+            "Samples recorded per topic since the server started",
             topic.samples,
         ));
-        figures.push(of("topic_bytes_total", "Their payloads", topic.bytes_in));
+        figures.push(of(
+            "topic_bytes_total",
+            "Payload bytes recorded per topic since the server started",
+            topic.bytes_in,
+        ));
     }
     figures
 }

@@ -86,7 +86,7 @@ impl Shared {
         tokio::select! {
             received = RequestBody::read(request, limit, self.memory.reservation()) => received,
             () = self.shutdown.grace_expired() => {
-                Err(ApiError::busy("the server stopped before the whole request was there"))
+                Err(ApiError::busy("the server stopped before the whole request arrived"))
             }
         }
     }
@@ -236,9 +236,9 @@ impl<S: Sync> FromRequestParts<S> for Parameters {
 }
 
 /// Lists the main routes in the errors 404 and 405.
-const ROUTES_HELP: &str = "GET / is a page to look at, POST /ingest takes points in JSON and other forms, POST /write takes line protocol, \
+const ROUTES_HELP: &str = "GET / serves the dashboard, POST /ingest takes points in JSON and other forms, POST /write takes line protocol, \
                      GET or POST /query runs InfluxQL, GET or POST /api/v1/sql runs SQL, \
-                     GET or HEAD /ping says whether the server is there, and /openapi.json describes all of it";
+                     GET or HEAD /ping checks that the server is up, and /openapi.json describes all of it";
 
 async fn not_found(request: Request) -> ApiError {
     ApiError::new(404, format!("there is no path {}: {ROUTES_HELP}", request.uri().path()))
@@ -246,5 +246,5 @@ async fn not_found(request: Request) -> ApiError {
 
 async fn method_not_allowed(request: Request) -> ApiError {
     let requested = format!("{} {}", request.method(), request.uri().path());
-    ApiError::new(405, format!("{requested} is not possible: {ROUTES_HELP}"))
+    ApiError::new(405, format!("{requested} is not allowed: {ROUTES_HELP}"))
 }

@@ -44,7 +44,7 @@ pub fn find(request: &Request, viewer: Option<&dyn WebViewer>) -> Option<Respons
         }
     };
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let text = format!("{path} is a page to look at, and takes nothing");
+        let text = format!("{path} is a web page, and accepts no data");
         return Some(ApiError::method("GET, HEAD", text).into_response());
     }
     let tag = etag(path, content);

@@ -156,7 +156,7 @@ impl WriteContext {
             let (shutdown, caller) = (shared.shutdown.clone(), self.caller.clone());
             let ended = async move {
                 tokio::select! {
-                    () = shutdown.begun() => ApiError::busy("the server stops"),
+                    () = shutdown.begun() => ApiError::busy("the server is shutting down"),
                     problem = caller.revoked() => problem,
                 }
             };

@@ -130,5 +130,5 @@ fn an_unknown_path_lists_the_routes() {
     }
     let response = curl(&["-X", "DELETE", &db.url("/write")], b"");
     assert_eq!((response.status, response.header("Allow")), (405, Some("POST")));
-    assert!(response.error().starts_with("DELETE /write is not possible"), "{response:?}");
+    assert!(response.error().starts_with("DELETE /write is not allowed"), "{response:?}");
 }

@@ -66,7 +66,7 @@ fn errors_are_reported() {
     for (sql, status, text) in [
         ("SELECT * FROM cup", 400, "did you mean \"cpu\"?"),
         ("SELEC 1", 400, "SQL syntax error at line 1"),
-        ("DROP TABLE cpu", 405, "a recording is only read"),
+        ("DROP TABLE cpu", 405, "a recording is read-only"),
         ("", 400, "the query is missing"),
     ] {
         let response = get(&db, sql, &[]);

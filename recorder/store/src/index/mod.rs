@@ -38,7 +38,7 @@ pub(crate) use rollup::{ROWS, Rollup, Windows};
 pub(crate) use volumes::{Content, Stamp, Volume, VolumeState, Volumes};
 
 /// The remedy for a file that is unreadable while the index is rebuilt.
-pub const RESTORE: &str = "what it holds is missing; to get it back, put a whole copy of the file in its place and remove \
+pub const RESTORE: &str = "what it holds is missing; to recover it, put an intact copy of the file in its place and remove \
      the folder `index`";
 
 const HEAD: &[u8] = b"H";

@@ -162,7 +162,7 @@ pub fn walk<'a>(
 
 fn lost(offset: usize, bytes: Option<usize>, before: u64, through: u64) -> Damage {
     let extent = match bytes {
-        Some(bytes) => format!("{bytes} bytes are no journal record"),
+        Some(bytes) => format!("{bytes} bytes are not a journal record"),
         None => "the segment ends early".to_owned(),
     };
     let what = match through.saturating_sub(before) {

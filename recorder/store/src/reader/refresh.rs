@@ -249,7 +249,7 @@ impl OpenSegment {
             }
             self.file.read_exact_at(&mut header, 0).map_err(failed(&self.path))?;
             if let Head::Bad(what) = segment::read_header(&header, JOURNAL_MAGIC) {
-                let remedy = "its records are read all the same; run `tidewire verify`";
+                let remedy = "its records are still read; run `tidewire verify`";
                 add(problems, Problem::new(&self.path, 0, what, remedy));
             }
             self.offset = HEADER as u64;

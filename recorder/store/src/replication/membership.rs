@@ -48,7 +48,7 @@ pub enum MembershipError {
     #[error("the cluster has no recorder at {address}; it has {known}")]
     Unknown { address: String, known: String },
     /// The member still runs and would rejoin.
-    #[error("{0} still runs: stop it first")]
+    #[error("{0} is still running: stop it first")]
     Runs(String),
     /// There is no quorum, in the old or in the new membership.
     #[error("the cluster has no quorum ({0}): start more recorders first")]

@@ -190,7 +190,7 @@ pub trait Replicator: Debug + Send + Sync {
     #[doc(alias = "change_placement")]
     fn arrange(&self, change: PlacementChange) -> Result<(), MembershipError> {
         let _ = change;
-        Err(MembershipError::Impossible("it is in no cluster".to_owned()))
+        Err(MembershipError::Impossible("it is not in a cluster".to_owned()))
     }
 
     /// The members of the cluster. Each has one second to respond.

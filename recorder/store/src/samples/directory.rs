@@ -105,7 +105,7 @@ struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], String> {
-        let (head, rest) = self.0.split_at_checked(len).ok_or("the directory is cut short")?;
+        let (head, rest) = self.0.split_at_checked(len).ok_or("the directory is truncated")?;
         self.0 = rest;
         Ok(head)
     }

@@ -168,7 +168,7 @@ impl SampleFile {
         match read {
             Ok(()) => decode(block, &data).map_err(damaged),
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(damaged("the file is cut short"))
+                Err(damaged("the file is truncated"))
             }
             Err(e) => Err(StoreError::io(&self.path, "read")(e)),
         }
@@ -206,12 +206,12 @@ fn read_directory(path: &Path, file: &dyn ReadAt) -> Result<Directory, StoreErro
     let len = file.size().map_err(failed())?;
     let bad = |offset, what: &str| StoreError::damaged(path, offset, what);
     if len < (HEADER + TRAILER) as u64 {
-        return Err(bad(0, "the file is too short for one of samples"));
+        return Err(bad(0, "the file is too short for a sample file"));
     }
     let mut header = [0; HEADER];
     file.read_at(&mut header, 0).map_err(failed())?;
     if header[..8] != MAGIC {
-        return Err(bad(0, "the first bytes are not those of a file of samples"));
+        return Err(bad(0, "the first bytes are not those of a sample file"));
     }
     if u32_at(&header, 8) != VERSION {
         return Err(bad(8, "the file has an unknown version"));

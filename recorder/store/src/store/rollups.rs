@@ -59,7 +59,7 @@ impl Store {
             let is_own = |name: &str| name == ROWS || name.starts_with("count_");
             if !view.fields().is_empty() && !view.fields().iter().any(|field| is_own(&field.name)) {
                 let what = format!(
-                    "the retention policy `{policy}` of `{}` has the table `{}`, which is no rollup; drop that policy, or choose windows of another length",
+                    "the retention policy `{policy}` of `{}` has the table `{}`, which is not a rollup; drop that policy, or choose windows of another length",
                     table.database, table.name
                 );
                 return Err(StoreError::Option { option: "rollup", what });

@@ -325,7 +325,7 @@ impl PartTable {
         if let Err(source) = self.source.file.read_at(&mut bytes, offset) {
             return Err(match source.kind() {
                 io::ErrorKind::UnexpectedEof => {
-                    self.damaged(block, stream, "the file is cut short")
+                    self.damaged(block, stream, "the file is truncated")
                 }
                 _ => TableError::Io { path: self.source.path.clone(), source },
             });

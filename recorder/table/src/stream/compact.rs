@@ -73,7 +73,7 @@ pub fn digits(values: &[f64]) -> Option<usize> {
 impl Streams<'_> {
     pub(super) fn decimals(&mut self, n: usize) -> Result<Vec<f64>, DecodeError> {
         let (_, body) = self.next()?;
-        let (digits, rest) = body.split_first().ok_or("a decimal column is cut short")?;
+        let (digits, rest) = body.split_first().ok_or("a decimal column is truncated")?;
         let scale = POWERS.get(usize::from(*digits)).ok_or("a column has too many decimals")?;
         let mut inner = self.inside(rest);
         let values = inner.integers(n)?;

@@ -40,7 +40,7 @@ impl<'a> Streams<'a> {
         body: &'a [u8],
         n: usize,
     ) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
-        let (size, rest) = body.split_first_chunk().ok_or("an excerpt is cut short")?;
+        let (size, rest) = body.split_first_chunk().ok_or("an excerpt is truncated")?;
         let size = u32::from_le_bytes(*size) as usize;
         let mut inner = self.inside(rest);
         let (starts, lens) = (inner.numbers::<u32>(n)?, inner.numbers::<u32>(n)?);

@@ -163,7 +163,7 @@ impl Streams<'_> {
     fn packed<T>(&mut self, n: usize, make: impl Fn(i64) -> T) -> Result<Vec<T>, DecodeError> {
         self.claim(n, 8)?;
         let (_, body) = self.next()?;
-        let (head, values) = body.split_at_checked(17).ok_or("a packed column is cut short")?;
+        let (head, values) = body.split_at_checked(17).ok_or("a packed column is truncated")?;
         let (base, unit, width) = (i64_of(head), i64_of(&head[8..]), usize::from(head[16]));
         if values.len() != n * width {
             return Err("a column has the wrong number of values");

@@ -252,7 +252,7 @@ impl<'a> Streams<'a> {
         }
         let len = u32_at(self.bytes, 1) as usize;
         if self.bytes.len() < 5 + len {
-            return Err("a column is cut short");
+            return Err("a column is truncated");
         }
         let (codec, body) = (self.bytes[0], &self.bytes[5..5 + len]);
         self.bytes = &self.bytes[5 + len..];
@@ -364,7 +364,7 @@ impl<'a> Streams<'a> {
 }
 
 fn read_entries(body: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), DecodeError> {
-    let cut = "a dictionary is cut short";
+    let cut = "a dictionary is truncated";
     let mut rest = body;
     let mut take = |n: usize| {
         let (head, tail) = rest.split_at_checked(n).ok_or(cut)?;

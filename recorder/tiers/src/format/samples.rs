@@ -397,7 +397,7 @@ pub fn decode(
             schema.fields().iter().map(|field| field.data_type().clone()).collect()
         };
         if types(&batch.schema()) != types(&expected) {
-            return Err(invalid("it has other columns than its topic"));
+            return Err(invalid("its columns do not match its topic"));
         }
         let column = |at: usize| batch.column(at);
         let own = |at: usize| batch.column(batch.num_columns() - INFO_COLUMNS.len() + at);

@@ -140,7 +140,7 @@ impl Bucket {
     fn delete_object(&self, name: &str) -> Result<(), String> {
         let (store, path, region) =
             (self.store.clone(), self.path(name)?, self.signing_region.clone());
-        let client = self.client.0.lock().clone().ok_or("there is no connection")?;
+        let client = self.client.0.lock().clone().ok_or("cannot connect")?;
         wait(async move {
             // The library exposes the URL of an object only as a presigned one.
             let mut url =
@@ -159,13 +159,13 @@ impl Bucket {
                 tokio::time::timeout(STALL_TIMEOUT, sent).await.map_err(|_| NO_RESPONSE)?;
             match response.map_err(|_| "the store cannot be reached")?.status() {
                 status if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
-                status => Err(format!("the store answers {status}")),
+                status => Err(format!("the store returned HTTP {status}")),
             }
         })
     }
 }
 
-const NO_RESPONSE: &str = "the store does not answer";
+const NO_RESPONSE: &str = "the store does not respond";
 
 async fn within<T>(
     time: Duration,
@@ -240,9 +240,9 @@ fn text(error: &Error) -> String {
         }
         Error::NotFound { .. } => return NOT_FOUND.to_owned(),
         Error::Unauthenticated { .. } => {
-            return "the store does not know these credentials".to_owned();
+            return "the store rejects these credentials".to_owned();
         }
-        Error::PermissionDenied { .. } => return "these credentials may not do that".to_owned(),
+        Error::PermissionDenied { .. } => return "these credentials lack permission".to_owned(),
         _ => {}
     }
     let mut inner: &dyn std::error::Error = error;

@@ -86,7 +86,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
         .collect();
     if !texts.is_empty() {
         sink.about.notes.push(format!(
-            "columns that are neither numbers, strings nor booleans come as text: `{}`",
+            "columns that are neither numbers, strings nor booleans are imported as text: `{}`",
             texts.join("`, `")
         ));
     }
@@ -97,7 +97,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
             Err(error) => {
                 sink.refuse.put(
                     row + 1,
-                    format!("the file cannot be read from here on: {error}"),
+                    format!("the file cannot be read past this position: {error}"),
                     "",
                 )?;
                 break;
@@ -158,5 +158,5 @@ fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
 /// Arrow's readers panic where a file is damaged.
 fn guarded<T>(read: impl FnOnce() -> Result<T, ArrowError>) -> Result<T, ArrowError> {
     catch_panic(read)
-        .unwrap_or_else(|| Err(ArrowError::ParseError("its bytes make no sense".to_owned())))
+        .unwrap_or_else(|| Err(ArrowError::ParseError("its data is malformed".to_owned())))
 }

@@ -110,7 +110,8 @@ impl Times {
         let zone = match array.data_type() {
             DataType::Timestamp(_, Some(_)) => "as the file says",
             _ => {
-                notes.push("times without a zone count as UTC; `--zone` names another".to_owned());
+                notes
+                    .push("times without a zone are read as UTC; `--zone` sets another".to_owned());
                 "UTC"
             }
         };

@@ -122,7 +122,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), A
     sink.about.notes.extend(numbers.notes(&object.names));
     if !lists.is_empty() {
         let lists: Vec<&str> = lists.iter().map(|at| &*object.names[*at]).collect();
-        sink.about.notes.push(format!("lists come as text: `{}`", lists.join("`, `")));
+        sink.about.notes.push(format!("lists are imported as text: `{}`", lists.join("`, `")));
     }
     Ok(())
 }

@@ -85,7 +85,7 @@ fn members(text: impl Read, take: &mut Visit<'_>) -> Result<(), Abort> {
         (None, Ok(())) => Ok(()),
         // The earlier elements are imported.
         (None, Err(error)) => {
-            let why = format!("the list cannot be read from here on: {error}");
+            let why = format!("the list cannot be read past this position: {error}");
             (members.take)(members.count + 1, "", Err(why)).map(|_| ())
         }
     }

@@ -53,7 +53,7 @@ impl Blocks {
     pub fn bytes(&self, at: u64, len: u64) -> Result<Vec<u8>, FormatError> {
         if at.checked_add(len).is_none_or(|end| end > self.len) {
             return Err(FormatError(format!(
-                "it is cut short: it has {} bytes, and a part of it begins at byte {at}",
+                "it is truncated: it has {} bytes, and a part of it begins at byte {at}",
                 self.len
             )));
         }

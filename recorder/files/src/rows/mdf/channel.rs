@@ -67,7 +67,7 @@ impl Channels<'_> {
     /// Adds a list of channels: for a structure its members, for an array its elements.
     pub fn add(&mut self, link: u64, depth: usize) -> Result<(), FormatError> {
         if depth > MAX_DEPTH {
-            return Err(FormatError(format!("its structures nest without end at byte {link}")));
+            return Err(FormatError(format!("its structures are recursive at byte {link}")));
         }
         for block in self.blocks.list(link, b"CN")? {
             let (name, parts) = (self.blocks.text(block.link(2))?, block.link(1));

@@ -88,7 +88,7 @@ impl Conversions {
     }
 
     fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, FormatError> {
-        let invalid = || FormatError(format!("the conversion at byte {at} makes no sense"));
+        let invalid = || FormatError(format!("the conversion at byte {at} is invalid"));
         if depth > MAX_DEPTH {
             return Err(invalid());
         }

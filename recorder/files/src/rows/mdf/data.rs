@@ -112,7 +112,7 @@ impl Data {
                     }
                 };
                 if len > MAX_BLOCK_BYTES || stored > blocks.len - (at + HEAD + 24) {
-                    return Err(FormatError(format!("the block at byte {at} is not whole")));
+                    return Err(FormatError(format!("the block at byte {at} is incomplete")));
                 }
                 self.push(at + HEAD + 24, len, compression);
             }
@@ -204,7 +204,9 @@ impl Data {
         let id = number(record);
         let len = match lengths.get(&id) {
             None => {
-                return Err(FormatError(format!("a record names group {id}, which is not there")));
+                return Err(FormatError(format!(
+                    "a record names group {id}, which does not exist"
+                )));
             }
             Some(Some(len)) => *len,
             Some(None) => {

@@ -85,7 +85,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), A
             // The last record of a logger that was switched off.
             Some(_) if !is_finished && rows > 0 && rows + 1 >= group.count => {}
             Some(format_error) => {
-                let reason = format!("`{table}` cannot be read from here on: {format_error}");
+                let reason = format!("`{table}` cannot be read past this position: {format_error}");
                 sink.refuse.put(rows + 1, reason, "")?;
             }
             None => {}
@@ -175,7 +175,7 @@ fn report(group: &Group, table: &str, time: usize, sink: &mut Sink<'_>) {
     for channel in &group.channels {
         if let Some(what) = channel.conversion.unknown() {
             let name = &channel.name;
-            notes.push(format!("`{table}`: `{name}` comes as it is stored, without {what}"));
+            notes.push(format!("`{table}`: `{name}` is imported as stored, without {what}"));
         }
     }
     let units =
@@ -226,10 +226,7 @@ impl Clock {
     ) -> Result<Self, Abort> {
         let invalid = |what: &dyn std::fmt::Display| RowsError::file(path, what.to_string());
         if !options.reading.time.is_empty() {
-            return Err(invalid(
-                &"an MDF file says itself where its times are: leave out `--time`",
-            )
-            .into());
+            return Err(invalid(&"an MDF file defines its own time channel: omit `--time`").into());
         }
         let (name, unit) = match &*options.reading.time_format {
             "" | "s" => ("s", 1e9),
@@ -250,7 +247,7 @@ impl Clock {
                 &options.reading.zone
             }
             None => {
-                let note = "times without a zone count as UTC; `--zone` names another";
+                let note = "times without a zone are read as UTC; `--zone` sets another";
                 sink.about.notes.push(note.to_owned());
                 "UTC"
             }

@@ -60,7 +60,7 @@ impl ScalarUDFImpl for Mark {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        plan_err!("{ASOF} is no function to call: {USAGE}")
+        plan_err!("{ASOF} is not a callable function: {USAGE}")
     }
 }
 
@@ -132,7 +132,7 @@ impl AsOf {
             };
             for part in split_conjunction(condition) {
                 let Expr::BinaryExpr(BinaryExpr { left: one, op, right: other }) = part else {
-                    return plan_err!("{part} is no condition on times: {USAGE}");
+                    return plan_err!("{part} is not a time condition: {USAGE}");
                 };
                 let span = match (&**one, op, interval(other)) {
                     (Expr::BinaryExpr(it), Operator::LtEq, Some(span))
@@ -164,7 +164,7 @@ impl AsOf {
         let Some(times) = times else { return plan_err!("ASOF JOIN needs both times: {USAGE}") };
         for (time, plan) in [(&times.0, &left), (&times.1, &right)] {
             if !matches!(time.get_type(plan.schema())?, DataType::Timestamp(..)) {
-                return plan_err!("{time} is no time: {USAGE}");
+                return plan_err!("{time} is not a time: {USAGE}");
             }
         }
         let fields = own.schema.fields().iter().enumerate();

@@ -189,7 +189,7 @@ impl VisitorMut for Limits {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
         if self.copies.len() == MAX_EXPRESSION_DEPTH {
             return ControlFlow::Break(format!(
-                "an expression has more than {MAX_EXPRESSION_DEPTH} operators above each other: put parts of it in brackets"
+                "an expression has more than {MAX_EXPRESSION_DEPTH} nested operators: put parts of it in brackets"
             ));
         }
         balance(expr);

@@ -78,7 +78,7 @@ pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
             Ok(TreeNodeRecursion::Continue)
         })?;
         if stray {
-            return plan_err!("{GAPFILL} has to stand in GROUP BY, too");
+            return plan_err!("{GAPFILL} must also appear in GROUP BY");
         }
         // More columns are nullable now.
         if is_new {
@@ -139,7 +139,7 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     let is_bucket = |expr: &Expr| call(expr).is_some();
     let at = own.group_expr.iter().position(is_bucket).unwrap_or_default();
     let Some(ScalarFunction { args, .. }) = call(&own.group_expr[at]) else {
-        return plan_err!("{GAPFILL} has to stand alone in GROUP BY");
+        return plan_err!("{GAPFILL} must not be inside an expression in GROUP BY");
     };
     let stride = stride(args.first())?;
     let (mut from, mut until) = bounds(&own.input, &args[1]);
@@ -367,7 +367,7 @@ impl ScalarUDFImpl for Buckets {
                 > MAX_EMPTY_BUCKETS
             {
                 return plan_err!(
-                    "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: take longer buckets, or a shorter time in WHERE"
+                    "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: use longer buckets, or a shorter time in WHERE"
                 );
             }
             for bucket in from..=until {

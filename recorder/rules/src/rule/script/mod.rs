@@ -51,7 +51,7 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
             source = match Source::read(&file) {
                 Ok(source) => source,
                 Err(Unreadable::System(error)) => {
-                    let remedy = "give the path of a script, as seen from the folder of this file";
+                    let remedy = "give the path of a script, relative to the folder of this file";
                     problems.add(&node.span, format!("{}: {error}", file.display()), remedy);
                     return None;
                 }
@@ -123,7 +123,7 @@ fn kept(memo: Map) -> Result<Map, Stop> {
 }
 
 fn no_map() -> Result<Map, Stop> {
-    Err(Stop::Broken(format!("`{MEMO}` has names in it: write `{MEMO}.level = level`")))
+    Err(Stop::Broken(format!("`{MEMO}` is a map: write `{MEMO}.level = level`")))
 }
 
 fn weight(value: &Dynamic) -> usize {

@@ -50,7 +50,7 @@ impl Program {
                 line: 1,
                 column: 1,
                 what,
-                remedy: "make two rules of it".into(),
+                remedy: "split it into two rules".into(),
             });
         }
         let mut engine = engine();
@@ -134,7 +134,7 @@ fn compile_error(text: &str, ParseError(kind, position): ParseError, above: usiz
     let (what, remedy) = match *kind {
         ParseErrorType::VariableUndefined(name) => (
             format!("a function does not know `{name}`"),
-            "functions know what they are given alone: add it between the brackets".to_owned(),
+            "functions see only their arguments: pass it as a parameter".to_owned(),
         ),
         ParseErrorType::AssignmentToConstant(name) => (
             format!("`{name}` cannot be changed here"),
@@ -145,7 +145,7 @@ fn compile_error(text: &str, ParseError(kind, position): ParseError, above: usiz
             .to_owned(),
         ),
         ParseErrorType::Reserved(word) => (
-            format!("`{word}` is a word of the language"),
+            format!("`{word}` is a reserved word"),
             format!("a field of that name is `fields[\"{word}\"]`, and a missing value is `()`"),
         ),
         ParseErrorType::UnknownOperator(symbol) if symbol == "/=" => {

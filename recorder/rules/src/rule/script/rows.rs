@@ -177,7 +177,7 @@ impl Changes {
             Binding::Value(_) => self.field(row, name, before, now)?,
             Binding::Fields | Binding::Tags => {
                 let (Ok(old), Ok(new)) = (before.as_map_ref(), now.as_map_ref()) else {
-                    return Err(format!("`{name}` has names in it: write `{name}[\"level\"] = 5`"));
+                    return Err(format!("`{name}` is a map: write `{name}[\"level\"] = 5`"));
                 };
                 let mut some = false;
                 for name in old.keys().chain(new.keys().filter(|name| !old.contains_key(*name))) {
@@ -187,7 +187,7 @@ impl Changes {
                         continue;
                     }
                     if name.is_empty() || name == TIME {
-                        return Err(format!("`{name}` can name no tag and no field"));
+                        return Err(format!("`{name}` is not a valid tag or field name"));
                     }
                     some = true;
                     match bindings {
@@ -298,7 +298,7 @@ fn scalar(name: &str, value: &Dynamic, take: &mut dyn FnMut(Value<'_>)) -> Resul
     } else if let Ok(value) = value.as_char() {
         take(Value::Text(value.encode_utf8(&mut [0; 4])));
     } else if !value.is_unit() {
-        return Err(format!("`{name}` can be a number, a string, or true or false"));
+        return Err(format!("`{name}` must be a number, a string or a boolean"));
     }
     Ok(())
 }

@@ -132,12 +132,12 @@ impl Queue {
         if end < bytes.len() {
             let torn = bytes.len() - end;
             if LAYOUT.is_torn(&bytes, end, TornWrite::Lenient) {
-                tracing::warn!(path = %path.display(), "cut off {torn} bytes that were being written when the program ended");
+                tracing::warn!(path = %path.display(), "truncated {torn} bytes that were being written when the program exited");
             } else {
                 damaged += torn;
             }
             let cut = tidewire_log::truncate(&path, end as u64);
-            cut.map_err(BufferError::io(&path, "cut off its torn end"))?;
+            cut.map_err(BufferError::io(&path, "truncate its torn end"))?;
         }
         if damaged > 0 {
             tracing::warn!(path = %path.display(), "{damaged} bytes of lines are damaged and left out");

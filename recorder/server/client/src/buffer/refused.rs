@@ -101,7 +101,7 @@ mod tests {
             let text = fs::read_to_string(dir.path().join(NAME)).unwrap();
             text.split_once('\n').unwrap().1.to_owned()
         };
-        let all = Refusal::all("it answers 413".into());
+        let all = Refusal::all("HTTP 413".into());
         assert_eq!(last(&all).as_bytes(), batch);
         let measurements = vec!["b".to_owned(), "e".to_owned()];
         let forbidden = Refusal { lines: Some(2), measurements, ..all };

@@ -163,14 +163,14 @@ impl Sender {
         let (cursor, done) = state.queue.acknowledge(batch.to, batch.lines);
         if let Some(last) = last {
             if state.refused == 0 {
-                tracing::warn!(server = shared.client.server(), "it refuses lines: {last}");
+                tracing::warn!(server = shared.client.server(), "the server rejects lines: {last}");
             }
             state.last_refusal = Some(last);
         }
         state.refused += refused;
         state.sent += batch.lines - refused;
         if state.away.take().is_some() {
-            tracing::info!(server = shared.client.server(), "it takes lines again");
+            tracing::info!(server = shared.client.server(), "the server accepts lines again");
         }
         drop(state);
         (self.cursor, self.saved) = (cursor, false);

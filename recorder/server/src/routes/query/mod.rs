@@ -125,7 +125,7 @@ async fn result(
         if let Some(keywords) = keywords.filter(|_| reads_only) {
             return Err(ApiError::method(
                 "POST",
-                format!("a GET changes nothing: send `{keywords}` with POST"),
+                format!("GET is read-only: send `{keywords}` with POST"),
             ));
         }
         runs.push(authorize(&shared, &caller, statement.effect())?);

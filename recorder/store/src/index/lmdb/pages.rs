@@ -279,7 +279,7 @@ impl PageFile {
             return bad(offset, format!("page {number}: its free space runs {lower}..{upper}"));
         }
         if flags & (BRANCH | LEAF) == 0 || flags & OVERFLOW != 0 {
-            return bad(offset, format!("page {number} is no tree page (flags {flags:#x})"));
+            return bad(offset, format!("page {number} is not a tree page (flags {flags:#x})"));
         }
         let count = (lower - HEADER) / 2;
         for i in 0..count {

@@ -35,7 +35,7 @@ impl Repair<'_> {
         let gaps = self.catalog.damage.iter();
         damage.extend(gaps.map(|gap| Damage::new(&path, gap.offset, gap.what.clone())));
         if self.catalog.torn > 0 {
-            let what = format!("the last {} bytes are no whole record", self.catalog.torn);
+            let what = format!("the last {} bytes are not a complete record", self.catalog.torn);
             damage.push(Damage::new(&path, self.catalog.len, what));
         }
         let mut named = Vec::new();

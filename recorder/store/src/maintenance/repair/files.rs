@@ -50,7 +50,7 @@ impl Repair<'_> {
         let size = file.size().map_err(StoreError::io(&path, "read"))?;
         if size < entry.bytes {
             // The directory is at the end, and no flipped bit explains its absence.
-            let what = format!("the file is cut short: {size} of {} bytes are there", entry.bytes);
+            let what = format!("the file is truncated: {size} of {} bytes are there", entry.bytes);
             if self.quarantine(&path, vec![whole(&entry, Damage::new(&path, size, what))])? {
                 index.change(self.dir, |listing| listing.parts.retain(|it| *it != entry))?;
                 fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;

@@ -35,7 +35,7 @@ impl Repair<'_> {
             match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
                 Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
                 Head::Good { .. } => {
-                    let what = "the file has another name than its header says";
+                    let what = "the file name does not match its header";
                     damage.push(Damage::new(&segment.path, 16, what));
                 }
                 Head::Short => continue,
@@ -48,7 +48,7 @@ impl Repair<'_> {
                 let Record::Sample { head, .. } = record else { return };
                 let known = self.catalog.series.get(head.series as usize);
                 if known.is_none_or(|series| series.is_lost()) {
-                    let what = format!("series {} is in no catalog", head.series);
+                    let what = format!("series {} is not in the catalog", head.series);
                     let new = || Damage::new(&segment.path, offset, what);
                     let own = lost.entry(head.series).or_insert_with(new);
                     own.samples += 1;
@@ -60,7 +60,7 @@ impl Repair<'_> {
             damage.extend(walk.damage.iter().map(|gap| self.gap(segment, gap)));
             if walk.torn > 0 {
                 let what = format!(
-                    "the last {} bytes are no whole record: a write that was interrupted before it was acknowledged",
+                    "the last {} bytes are not a complete record: a write that was interrupted before it was acknowledged",
                     walk.torn
                 );
                 damage.push(Damage::new(&segment.path, walk.end, what));

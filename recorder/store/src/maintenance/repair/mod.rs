@@ -207,7 +207,7 @@ impl Repair<'_> {
     /// What earlier openings could not read and left under another name.
     fn leftovers(&mut self) -> Result<(), StoreError> {
         for path in set_aside(self.dir)? {
-            let what = "it could not be read whole when the recording was opened before";
+            let what = "it could not be read completely when the recording was opened before";
             if self.quarantine(&path, vec![Damage::new(&path, 0, what).uncounted()])? {
                 fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
             }

@@ -285,7 +285,7 @@ impl Shared {
         names.truncate(20);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let (from, to, names) = (time(old.min), time(to), names.join(", "));
-        tracing::warn!("{from} to {to} is gone from {names}{more}: {why}");
+        tracing::warn!("{from} to {to} was deleted from {names}{more}: {why}");
         Ok(())
     }
 
@@ -531,7 +531,7 @@ fn plan_removals(
     }
     let (mut actions, count) = (Vec::new(), all.len());
     for (at, old) in all.into_iter().enumerate() {
-        let aged = "older than it is kept";
+        let aged = "older than the retention period";
         if old.max < cutoff(old.age, now) {
             excess = excess.saturating_sub(old.bytes);
             actions.push((old, Action::Remove, aged));

@@ -70,7 +70,7 @@ fn samples(
     for series in &file.directory.series {
         let known = catalog.and_then(|catalog| catalog.series.get(series.id as usize));
         if catalog.is_some() && known.is_none_or(|known| *known.point != *series.point) {
-            let what = format!("series {} has another name in the catalog", series.id);
+            let what = format!("series {} has a different name in the catalog", series.id);
             let remedy = "restore catalog.twl from the same copy as the file";
             report.problems.push(Problem::new(&file.path, 0, what, remedy));
         }

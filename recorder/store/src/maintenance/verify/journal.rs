@@ -83,7 +83,7 @@ pub fn verify(
             Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
             Head::Good { first_seq, .. } => {
                 let what = format!("its header says it begins at journal seq {first_seq}");
-                let remedy = "give the file its name back: the 20-digit seq";
+                let remedy = "restore the file's name: the 20-digit seq";
                 report.problems.push(Problem::new(path, 16, what, remedy));
             }
             Head::Short => {
@@ -91,7 +91,7 @@ pub fn verify(
                 continue;
             }
             Head::Bad(what) => {
-                let remedy = "its records are read all the same on the next opening";
+                let remedy = "its records are still read on the next opening";
                 report.problems.push(Problem::new(path, 0, what, remedy));
             }
         }

@@ -28,7 +28,7 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
                 ("remove the damaged line: it only helps to recognise a repeated import", false)
             }
             MANIFEST | volumes::FILE => ("restore the recording from a backup", true),
-            "tiers/owner.json" => ("if this folder is no copy: `tidewire tier --adopt`", true),
+            "tiers/owner.json" => ("if this folder is not a copy: `tidewire tier --adopt`", true),
             _ if !name.ends_with(".json") => continue,
             _ if name.starts_with("cluster/") => ("join the cluster with an empty folder", true),
             _ if name.starts_with("tiers/") => ("copy it from `_tidewire/` in the tier", true),

@@ -157,11 +157,11 @@ fn set_aside(dir: &Path, report: &mut VerifyReport) {
         let mut files: Vec<PathBuf> = files.map(|file| file.path()).filter(damaged).collect();
         files.sort();
         for path in files {
-            let what = "it could not be read whole, and was set aside";
+            let what = "it could not be read completely, and was set aside";
             let remedy = match folder {
                 PARTS => index::RESTORE,
                 _ => {
-                    "what could be read of it is in the recording; remove it once you have looked at it"
+                    "what could be read of it is in the recording; remove it once you have inspected it"
                 }
             };
             report.problems.push(Problem::new(&path, 0, what, remedy));

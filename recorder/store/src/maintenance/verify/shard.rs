@@ -179,7 +179,7 @@ impl ShardScan {
             let known = catalog.series.get(series as usize);
             let point = name.iter().skip(4).position(|&b| b == 0).map(|at| &name[at + 5..]);
             if known.is_none_or(|known| point != Some(known.point.as_bytes())) {
-                let what = format!("series {series} has another name in the catalog");
+                let what = format!("series {series} has a different name in the catalog");
                 let remedy = "restore catalog.twl or the shard's folder from the same copy";
                 self.problems.push(Problem::new(path, 0, what, remedy));
             }
@@ -210,7 +210,7 @@ pub fn check_rows(header: &BlockHeader, rows: &Decoded) -> Result<u64, String> {
         return Err("its samples are not in time order".into());
     }
     if rows.state.iter().filter(|&&s| s == 0).count() != header.alive as usize {
-        return Err("it has another number of data samples than its index entry says".into());
+        return Err("its number of data samples does not match its index entry".into());
     }
     Ok(rows.len() as u64)
 }

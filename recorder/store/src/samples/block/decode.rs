@@ -27,7 +27,7 @@ pub struct Decoded {
 /// The columns of a block's data, after checking its checksum.
 pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
     if data.len() != header.data_len as usize {
-        return Err("the block has another length than its index entry says");
+        return Err("the block's length does not match its index entry");
     }
     if crc32fast::hash(data) != header.data_crc {
         return Err("the block's checksum is wrong");
@@ -104,7 +104,7 @@ pub(super) fn rows_of(
         return Err("the block has bytes after its last column");
     }
     if payload.len() as u64 != header.payload_bytes {
-        return Err("the payloads have another size than the index entry says");
+        return Err("the size of the payloads does not match the index entry");
     }
     Ok(Decoded { source, reception, sequence, writer, key, state, ends, payload })
 }

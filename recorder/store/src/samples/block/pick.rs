@@ -127,7 +127,7 @@ fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, DecodeError> {
     while !data.is_empty() {
         let head = data.get(..5).ok_or("a column is missing")?;
         let len = 5 + u32_at(head, 1) as usize;
-        let (stream, rest) = data.split_at_checked(len).ok_or("a column is cut short")?;
+        let (stream, rest) = data.split_at_checked(len).ok_or("a column is truncated")?;
         streams.push(stream);
         data = rest;
     }
@@ -281,7 +281,7 @@ fn texts(ends: &[u32], bytes: &[u8], numbers: Vec<u32>) -> Option<Texts> {
 fn dictionary(stream: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), DecodeError> {
     let mut rest = &stream[5..];
     let mut take = |len: usize| {
-        let (head, tail) = rest.split_at_checked(len).ok_or("a dictionary is cut short")?;
+        let (head, tail) = rest.split_at_checked(len).ok_or("a dictionary is truncated")?;
         rest = tail;
         Ok::<_, DecodeError>(head)
     };

@@ -84,7 +84,7 @@ fn arrange(parameters: &Parameters) -> Result<PlacementChange, String> {
         (Some(address), None, None, None, None) => Ok(PlacementChange::Drain { address, stays: false }),
         (None, Some(address), None, None, None) => Ok(PlacementChange::Drain { address, stays: true }),
         (None, None, Some(volume), Some(from), Some(to)) => Ok(PlacementChange::Move { volume, from, to }),
-        _ => Err("say one thing: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
+        _ => Err("specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
     }
 }
 
@@ -104,13 +104,13 @@ pub async fn delete(
 ) -> Result<Response, ApiError> {
     let peers = cluster(&shared)?;
     let Some(address) = parameters.get("address").map(str::to_owned) else {
-        return Err(ApiError::new(400, "say which recorder: ?address=127.0.0.1:9003"));
+        return Err(ApiError::new(400, "specify the recorder: ?address=127.0.0.1:9003"));
     };
     settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
 }
 
 fn cluster(shared: &Shared) -> Result<Arc<dyn Replicator>, ApiError> {
-    shared.store.replicator().ok_or_else(|| ApiError::new(409, "this server is in no cluster"))
+    shared.store.replicator().ok_or_else(|| ApiError::new(409, "this server is not in a cluster"))
 }
 
 fn settle(changed: Result<(), MembershipError>) -> Result<Response, ApiError> {

@@ -63,7 +63,7 @@ pub async fn get(
         .foxglove_slots
         .clone()
         .try_acquire_owned()
-        .map_err(|_| ApiError::busy("too many clients of Foxglove"))?;
+        .map_err(|_| ApiError::busy("too many Foxglove clients"))?;
     let upgrade = upgrade
         .protocols(PROTOCOLS)
         .max_message_size(MAX_MESSAGE_BYTES)
@@ -78,7 +78,7 @@ pub async fn get(
         let (code, reason) = tokio::select! {
             close = relay(&mut socket, requests, frames) => close.unwrap_or((1000, "")),
             _ = caller.revoked() => (1008, "the token was revoked"),
-            () = shared.shutdown.begun() => (1012, "the server stops"),
+            () = shared.shutdown.begun() => (1012, "the server is shutting down"),
         };
         let close = Frame::Close(Some(CloseFrame { code, reason: reason.into() }));
         let _ = timeout(Duration::from_secs(1), socket.send(close)).await;

@@ -33,7 +33,7 @@ pub async fn get(
         None => Ok(usual),
         Some(Ok(time)) => Ok(time),
         Some(Err(_)) => {
-            let text = format!("{name} is a time in nanoseconds since 1970, an integer");
+            let text = format!("{name} must be an integer time in nanoseconds since 1970");
             Err(ApiError::new(400, text))
         }
     };
@@ -51,6 +51,6 @@ pub async fn get(
     let bytes = shared.queries.acquire().await?.work(draw).await?;
     match bytes.map_err(|error| ApiError::new(500, error))? {
         Some(bytes) => Ok(typed(Body::Whole(Some(bytes.into())), "application/octet-stream")),
-        None => Err(ApiError::new(413, "this is too much for one picture: choose a shorter time")),
+        None => Err(ApiError::new(413, "too much data for one view: choose a shorter time range")),
     }
 }

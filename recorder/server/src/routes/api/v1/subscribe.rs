@@ -76,7 +76,10 @@ fn subscription(parameters: &Parameters) -> Result<Subscription, ApiError> {
             let every = Duration::from_secs_f64(seconds.ok_or_else(invalid)?);
             Ok(Subscription::Query(sql.to_owned(), every))
         }
-        _ => Err(ApiError::new(400, "say what to follow: either tables=cpu*,disk or sql=SELECT …")),
+        _ => Err(ApiError::new(
+            400,
+            "specify what to subscribe to: either tables=cpu*,disk or sql=SELECT …",
+        )),
     }
 }
 
@@ -91,7 +94,7 @@ async fn follow(
     let problem = tokio::select! {
         problem = relay(shared, caller.clone(), subscription, &mut socket) => problem,
         problem = caller.revoked() => Some(problem),
-        () = shutdown.begun() => Some(ApiError::busy("the server stops")),
+        () = shutdown.begun() => Some(ApiError::busy("the server is shutting down")),
     };
     if let Some(problem) = problem {
         let text = json!({"error": problem.text()}).to_string();

@@ -53,7 +53,7 @@ pub async fn post(
     if bytes.len() > MAX_REQUEST_BYTES {
         return Err(ApiError::new(
             413,
-            format!("a read request may have {MAX_REQUEST_BYTES} bytes"),
+            format!("a read request may have at most {MAX_REQUEST_BYTES} bytes"),
         ));
     }
     let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
@@ -133,7 +133,10 @@ impl RemoteRead<'_> {
         query: &Query,
     ) -> Result<(), ApiError> {
         if query.matchers.len() > MAX_MATCHERS {
-            return Err(ApiError::new(400, format!("a query may have {MAX_MATCHERS} matchers")));
+            return Err(ApiError::new(
+                400,
+                format!("a query may have at most {MAX_MATCHERS} matchers"),
+            ));
         }
         if self.cancellation.is_cancelled() {
             return Err(ApiError::new(408, "the query was stopped since it took too long"));
