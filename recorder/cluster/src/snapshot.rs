@@ -212,6 +212,7 @@ impl Incoming {
                     .next()
                     .is_some_and(|first| PARTS.iter().any(|own| first.as_os_str() == *own));
             if !is_own {
+                // Peers match on this wording.
                 return Err(io::Error::other(format!("{name:?} is no file of a recording")));
             }
             let path = self.dir.join(RECORDING).join(path);
@@ -273,7 +274,7 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
         let incoming = cluster.join(INCOMING);
         if incoming.join(READY).exists() {
             install(recording, &cluster, &incoming)?;
-            tracing::info!("all files were replaced by those of another recorder");
+            tracing::info!("installed a snapshot from another recorder, replacing all local files");
         } else if incoming.exists() {
             // The snapshot is incomplete.
             fs::remove_dir_all(&incoming).map_err(ClusterError::io(&incoming))?;

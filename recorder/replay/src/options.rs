@@ -124,7 +124,7 @@ impl ReplayOptions {
         if self.rate.is_nan() || self.rate <= 0.0 {
             return bad(
                 "rate",
-                format!("{} is not above 0; 1 is as recorded, inf as fast as can be", self.rate),
+                format!("{} is not above 0; 1 is as recorded, inf as fast as possible", self.rate),
             );
         }
         for (option, value) in [
@@ -137,7 +137,7 @@ impl ReplayOptions {
             }
         }
         if let Some(hz) = self.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
-            return bad("clock", format!("{hz} is not how often a second: write 100, for example"));
+            return bad("clock", format!("{hz} is not a frequency in Hz: write 100, for example"));
         }
         Ok(())
     }

@@ -101,7 +101,7 @@ impl Plan {
         let services = recorded.iter().filter(|it| selected(&it.name) && is_held_back(&it.name));
         if let count @ 1.. = services.count() {
             tracing::warn!(
-                "not played: {count} topic(s) of ROS 2's services and actions; to call those again, name them: 'rq/*'"
+                "not played: {count} topic(s) of ROS 2 services and actions; to call those again, name them: 'rq/*'"
             );
         }
         // It would bring back the recorded nodes.

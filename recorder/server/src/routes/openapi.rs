@@ -17,8 +17,8 @@ use crate::response::{ApiError, Body, typed};
         description = "A time-series database, written and queried over HTTP. docs/reference/http.md is its manual.",
     ),
     tags(
-        (name = "write", description = "Points in."),
-        (name = "ask", description = "Answers out."),
+        (name = "write", description = "Write data points."),
+        (name = "ask", description = "Query and subscribe."),
         (name = "server", description = "Health and metrics."),
     )
 )]
