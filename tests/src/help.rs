@@ -51,7 +51,7 @@ impl HelpPage {
     }
 
     /// Whether it also runs without a subcommand, as `tidewire bridge` does.
-    pub fn is_runnable(&self) -> bool {
+    pub fn does_work(&self) -> bool {
         let usage = self.text.lines().find(|line| line.starts_with("Usage:"));
         self.subcommands.is_empty() || usage.is_some_and(|line| !line.contains("COMMAND"))
     }

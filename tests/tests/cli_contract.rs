@@ -46,7 +46,7 @@ fn recording(dir: &TempDir) -> PathBuf {
 #[test]
 fn every_bus_facing_command_takes_the_same_options_and_every_command_json() {
     let pages = HelpPage::all();
-    let leaves: Vec<_> = pages.iter().filter(|page| page.is_runnable()).collect();
+    let leaves: Vec<_> = pages.iter().filter(|page| page.does_work()).collect();
     let bus: BTreeSet<String> =
         leaves.iter().filter(|page| page.takes("--domain")).map(|page| page.command()).collect();
     for command in [

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::common::*;
 use tidewire_bus::Transports;
 use tidewire_detect::{
-    DetectError, DetectOptions, DetectStats, Detection, Phase, TrainOptions, run, scan, train,
+    DetectError, DetectOptions, DetectStats, Detection, Phase, TrainOptions, scan, train,
 };
 use tidewire_models::{Kind, Model, ModelError};
 use tidewire_store::{Store, StoreOptions, TableName, Value};

@@ -13,7 +13,7 @@ fn temperature(point: &str, celsius: f64) -> Temperature {
 }
 
 /// Takes until the value `last` has come.
-fn until(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
+fn take_until(reader: &Reader<Temperature>, last: f64) -> Vec<f64> {
     let mut got = Vec::new();
     until("the last sample", || {
         got.extend(std::iter::from_fn(|| reader.take().unwrap()).map(|s| s.data.celsius));
@@ -39,8 +39,8 @@ fn only_what_matches_is_delivered_and_nothing_counts_as_lost() {
             writer.write(&temperature(if i % 2 == 0 { "p" } else { "q" }, f64::from(i))).unwrap();
         }
         let expected: Vec<f64> = (50..100).filter(|i| i % 2 == 0).map(f64::from).collect();
-        assert_eq!(until(&hot, 98.0), expected, "{transports:?}");
-        assert_eq!(until(&all, 99.0).len(), 100);
+        assert_eq!(take_until(&hot, 98.0), expected, "{transports:?}");
+        assert_eq!(take_until(&all, 99.0).len(), 100);
         assert!(hot.take().unwrap().is_none());
         assert_eq!((hot.received(), hot.lost()), (25, 0), "{transports:?}");
         until("those that do not pass", || hot.filtered() == 75);
@@ -58,7 +58,7 @@ fn only_what_matches_is_delivered_and_nothing_counts_as_lost() {
         for celsius in [5.0, 20.0] {
             writer.write(&temperature("p", celsius)).unwrap();
         }
-        assert_eq!(until(&hot, 20.0), [20.0], "{transports:?}");
+        assert_eq!(take_until(&hot, 20.0), [20.0], "{transports:?}");
         let wrong = hot.set_expression_parameters(&["warm"]).unwrap_err();
         assert!(matches!(wrong, BusError::Filter(_)), "{wrong}");
         assert_eq!(hot.filter().unwrap().parameters(), ["10"]);

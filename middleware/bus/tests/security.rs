@@ -79,7 +79,7 @@ fn half_a_profile_is_no_participant_without_security() {
 #[cfg(feature = "cyclone")]
 mod cyclone {
     use std::path::Path;
-    use std::process::{Command, Stdio};
+    use std::process::Stdio;
 
     use tidewire_types::sensor::Temperature;
 

@@ -1,6 +1,5 @@
 //! What a program on another vendor's DDS sees of lines.
 
-use crate::common;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -8,7 +8,7 @@ use tidewire_idl::{
 
 use crate::input::Input;
 use crate::memory::bounded;
-use crate::random::{Dice, Discard, Rng};
+use crate::random::{self, Dice, Discard, Rng};
 
 pub const ENCODINGS: [Encoding; 4] =
     [Encoding::XCDR1, Encoding::XCDR1.big_endian(), Encoding::XCDR2, Encoding::XCDR2.big_endian()];

@@ -12,7 +12,7 @@ use tidewire_types::sensor::Temperature;
 use crate::common::*;
 use crate::entities::harness::*;
 
-fn until(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
+fn await_state(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
     until(what, || enough(reader));
 }
 
@@ -22,12 +22,12 @@ fn samples_are_read_stay_and_are_taken() {
         let (writer, reader) = fixture.matched("read", &everything(), &everything());
         writer.put(1, 10);
         writer.put(1, 11);
-        until(&reader, "two samples", |reader| {
+        await_state(&reader, "two samples", |reader| {
             reader.lookup(1).is_some() && values(&reader.read(States::ANY)).len() == 2
         });
         assert_eq!(values(&reader.read(States::NOT_READ)), [0; 0]);
         writer.put(1, 12);
-        until(&reader, "the third", |reader| {
+        await_state(&reader, "the third", |reader| {
             !reader.read(States::ANY.samples(Ss::Read)).is_empty()
                 && reader.take(States::ANY.samples(Ss::NotRead)).iter().any(|s| s.value == Some(12))
         });
@@ -60,21 +60,21 @@ fn instances_end_and_come_back() {
         let (writer, reader) = fixture.matched("life", &everything(), &everything());
         writer.put(1, 1);
         writer.end(1, true).unwrap();
-        until(&reader, "the dispose", is(fixture, Is::NotAliveDisposed));
+        await_state(&reader, "the dispose", is(fixture, Is::NotAliveDisposed));
         let seen = reader.take(States::NOT_ALIVE);
         assert_eq!((seen[0].value, seen[1].value, seen[1].key), (Some(1), None, Some(1)));
         assert_eq!(seen[1].info.key, fixture.handle(1));
 
         writer.put(1, 2);
         writer.put(2, 3);
-        until(&reader, "both instances", |reader| {
+        await_state(&reader, "both instances", |reader| {
             reader.lookup(2).is_some() && is(fixture, Is::Alive)(reader)
         });
         let seen = reader.read_instance(fixture.handle(1)).unwrap();
         assert_eq!(seen[0].states.disposed_generation_count, 1);
         assert_eq!(seen[0].states.no_writers_generation_count, 0);
         drop(writer);
-        until(&reader, "the writer's end", is(fixture, Is::NotAliveNoWriters));
+        await_state(&reader, "the writer's end", is(fixture, Is::NotAliveNoWriters));
         let seen = reader.take(States::ANY);
         assert_eq!(values(&seen).len(), 2);
         assert_eq!(seen.iter().filter(|s| s.value.is_none()).count(), 2, "both instances ended");
@@ -99,13 +99,13 @@ fn the_last_writer_takes_the_instance_along() {
         reader.meets(2);
         first.put(1, 1);
         second.put(1, 2);
-        until(&reader, "both samples", |reader| values(&reader.read(States::ANY)).len() == 2);
+        await_state(&reader, "both samples", |reader| values(&reader.read(States::ANY)).len() == 2);
         drop(first);
         until("the first writer's end", || reader_writers(&reader) == 1);
         settle();
         assert!(reader.read(States::NOT_ALIVE).is_empty(), "the second writes it still");
         drop(second);
-        until(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
+        await_state(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
         let seen = reader.read(States::ANY);
         assert_eq!(seen.len(), 3, "two values and the end: {seen:?}");
         assert_eq!((seen[2].value, seen[2].info.sequence), (None, 0));
@@ -114,7 +114,7 @@ fn the_last_writer_takes_the_instance_along() {
         third.meets(1);
         reader.meets(1);
         third.put(1, 3);
-        until(&reader, "the third", |reader| {
+        await_state(&reader, "the third", |reader| {
             values(&reader.read(States::ANY.instances([Is::Alive]))).contains(&3)
         });
         let seen = reader.read(States::ANY);
@@ -155,7 +155,7 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     weak.meets(1);
     reader.meets(2);
     strong.put(1, 1);
-    until(&reader, "the owner's sample", |reader| reader.lookup(1).is_some());
+    await_state(&reader, "the owner's sample", |reader| reader.lookup(1).is_some());
     weak.put(1, 2);
     weak.is_acknowledged();
     settle();
@@ -165,11 +165,11 @@ fn a_weaker_writer_writes_on(fixture: &Fixture, history: History) {
     settle();
     assert!(reader.read(States::NOT_ALIVE).is_empty(), "the weaker one writes it still");
     weak.put(1, 3);
-    until(&reader, "the weaker one", |reader| values(&reader.read(States::ANY)) == [1, 3]);
+    await_state(&reader, "the weaker one", |reader| values(&reader.read(States::ANY)) == [1, 3]);
     let seen = reader.read(States::ANY);
     assert_eq!(seen[1].states.no_writers_generation_count, 0);
     drop(weak);
-    until(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
+    await_state(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
 }
 
 /// What a filter by time holds of a writer comes before that is gone, and not after it.
@@ -181,9 +181,9 @@ fn the_last_value_comes_before_its_writer_is_gone() {
         let (writer, reader) = fixture.matched("held", &everything(), &requested);
         (1..=3).for_each(|value| writer.put(1, value));
         writer.is_acknowledged();
-        until(&reader, "the first", |reader| values(&reader.read(States::ANY)) == [1]);
+        await_state(&reader, "the first", |reader| values(&reader.read(States::ANY)) == [1]);
         drop(writer);
-        until(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
+        await_state(&reader, "no writers", |reader| !reader.read(States::NOT_ALIVE).is_empty());
         settle();
         let seen = reader.read(States::ANY);
         let of: Vec<_> = seen.iter().map(|seen| seen.value).collect();
@@ -204,7 +204,7 @@ fn what_was_written_before_the_end_comes_before_it() {
             (0..20).for_each(|value| writer.put(1, value));
             writer.is_acknowledged();
             drop(writer);
-            until(&reader, "the end", is(fixture, Is::NotAliveNoWriters));
+            await_state(&reader, "the end", is(fixture, Is::NotAliveNoWriters));
             let seen = reader.take(States::ANY);
             let kind = (fixture.transports, fixture.typed, fixture.keyed);
             assert_eq!(values(&seen), (0..20).collect::<Vec<_>>(), "round {round}: {kind:?}");
@@ -231,7 +231,7 @@ fn unregistering_the_last_writer_ends_an_instance() {
                 assert!(!autodispose && fixture.transports.dds, "RustDDS alone refuses");
                 continue;
             }
-            until(&reader, "the end", |reader| !reader.read(States::NOT_ALIVE).is_empty());
+            await_state(&reader, "the end", |reader| !reader.read(States::NOT_ALIVE).is_empty());
             let state = reader.read(States::ANY)[0].states.instance_state;
             let expected = if autodispose { Is::NotAliveDisposed } else { Is::NotAliveNoWriters };
             assert_eq!(state, expected, "autodispose={autodispose} {:?}", fixture.transports);
@@ -248,7 +248,7 @@ fn instances_are_looked_up_and_walked() {
             instances.iter().for_each(|i| writer.put(*i, 10 * round + u32::from(*i)));
         }
         let all = 2 * instances.len();
-        until(&reader, "all samples", |reader| reader.read(States::ANY).len() == all);
+        await_state(&reader, "all samples", |reader| reader.read(States::ANY).len() == all);
         let mut walked = Vec::new();
         let mut previous = None;
         loop {

@@ -88,17 +88,17 @@ fn invalid_directories_and_names_are_reported_with_the_remedy() {
         ShmDomain::join(shm.domain, [1; 12], name, &options).unwrap_err()
     };
     let error = join("relative/dir", "p");
-    assert!(matches!(error, ShmError::TestDomain { .. }), "{error}");
+    assert!(matches!(error, ShmError::Place { .. }), "{error}");
     assert!(error.to_string().contains("TIDEWIRE_SHM_DIR"), "{error}");
     let error = join(&format!("/tmp/{}", "x".repeat(300)), "p");
-    assert!(matches!(error, ShmError::TestDomain { .. }), "{error}");
+    assert!(matches!(error, ShmError::Place { .. }), "{error}");
     let root = shm.root.to_str().unwrap();
     let error = join(root, &"n".repeat(257));
     assert!(matches!(error, ShmError::TooLong { len: 257, max: 256, .. }), "{error}");
     assert_eq!(shm.residue(), Vec::<PathBuf>::new());
     std::fs::write(&shm.root, b"a file").unwrap();
     let error = join(root, "p");
-    assert!(matches!(error, ShmError::TestDomain { .. }), "{error}");
+    assert!(matches!(error, ShmError::Place { .. }), "{error}");
     std::fs::remove_file(&shm.root).unwrap();
 }
 

@@ -178,7 +178,7 @@ fn databases_come_and_go() {
         let statements = influxql::parse(text).unwrap();
         match influx.run(&statements[0], database, &Options::default()) {
             Ok(response) => {
-                let json = influxql::response::json(&[Ok(response)], Default::default());
+                let json = influxql::answer::json(&[Ok(response)], Default::default());
                 let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
                 json["results"][0]["series"][0]["values"].to_string()
             }
