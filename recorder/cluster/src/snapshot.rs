@@ -212,8 +212,7 @@ impl Incoming {
                     .next()
                     .is_some_and(|first| PARTS.iter().any(|own| first.as_os_str() == *own));
             if !is_own {
-                // Peers match on this wording.
-                return Err(io::Error::other(format!("{name:?} is no file of a recording")));
+                return Err(io::Error::other(format!("{name:?} is not a file of a recording")));
             }
             let path = self.dir.join(RECORDING).join(path);
             if let Some(parent) = path.parent() {
