@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
 use tidewire_tests::{
-    Child, CommandOutput, EPOCH, Recording, TIMEOUT, Web, files, say, text, tidewire, until,
+    Child, CommandOutput, EPOCH, Recording, Server, TIMEOUT, cli, files, text, tidewire, until,
 };
 use tidewire_types::sensor::Reading;
 
@@ -39,7 +39,7 @@ impl Both {
         };
         let lines = scratch.path().join("readings.lp");
         std::fs::write(&lines, (0..ROWS).map(line).collect::<String>()).unwrap();
-        say(&["import", text(&lines), "-d", text(&dirs[1])]).succeeds();
+        cli(&["import", text(&lines), "-d", text(&dirs[1])]).succeeds();
         Self { dirs, _scratch: scratch }
     }
 
@@ -55,7 +55,7 @@ impl Both {
 /// Runs a command in which `DIR` is the recording, and `DIR.x` a path beside it.
 fn command(dir: &Path, args: &[&str]) -> CommandOutput {
     let args: Vec<String> = args.iter().map(|it| it.replace("DIR", text(dir))).collect();
-    say(&args.iter().map(String::as_str).collect::<Vec<_>>())
+    cli(&args.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 fn run(dir: &Path, args: &[&str]) -> String {
@@ -66,19 +66,19 @@ fn sql(dir: &Path, query: &str) -> String {
     run(dir, &["query", "-d", "DIR", "--format", "csv", query])
 }
 
-fn serve(dir: &Path, options: &[&str]) -> Web {
-    Web::serve_with(dir, &[&["--http", "127.0.0.1:0"], options].concat())
+fn serve(dir: &Path, options: &[&str]) -> Server {
+    Server::serve_with(dir, &[&["--http", "127.0.0.1:0"], options].concat())
 }
 
-fn post(web: &Web, path: &str, content_type: &str, body: &str) -> String {
+fn post(server: &Server, path: &str, content_type: &str, body: &str) -> String {
     let header = format!("content-type: {content_type}");
-    let (status, response) = web.call(&format!("POST {path}"), &[&header], body);
+    let (status, response) = server.call(&format!("POST {path}"), &[&header], body);
     assert!(status == 200 && !response.contains("error"), "{body}: {response}");
     response
 }
 
-fn influxql(web: &Web, query: &str) -> String {
-    post(web, "/query", "application/vnd.influxql", query)
+fn influxql(server: &Server, query: &str) -> String {
+    post(server, "/query", "application/vnd.influxql", query)
 }
 
 #[test]
@@ -86,20 +86,20 @@ fn all_query_languages_give_the_same_results() {
     let both = Both::new();
     assert_eq!(both.same(|dir| sql(dir, TOTALS)), "n,sum\n2880,20080\n");
     let results = both.same(|dir| {
-        let web = serve(dir, &[]);
+        let server = serve(dir, &[]);
         let flux = r#"from(bucket: "tidewire") |> range(start: 2026-01-01T00:00:00Z, stop: 2026-01-03T00:00:00Z)
             |> filter(fn: (r) => r._measurement == "readings" and r._field == "value") |> max()"#;
         [
-            web.sql("SELECT time, point, channel, value FROM readings WHERE point = 'p1' AND value > 106 ORDER BY time"),
-            influxql(&web, "SELECT max(value) FROM readings WHERE time < '2026-01-03' GROUP BY time(12h), *"),
-            post(&web, "/api/v2/query", "application/vnd.flux", flux),
+            server.sql("SELECT time, point, channel, value FROM readings WHERE point = 'p1' AND value > 106 ORDER BY time"),
+            influxql(&server, "SELECT max(value) FROM readings WHERE time < '2026-01-03' GROUP BY time(12h), *"),
+            post(&server, "/api/v2/query", "application/vnd.flux", flux),
         ]
     });
     assert!(results.iter().all(|result| result.contains("107")), "{results:?}");
 }
 
 /// Prometheus' remote read of `{point="p1"}` until 2^42 ms. The request is one literal of snappy.
-fn remote_read(web: &Web) -> (u16, String) {
+fn remote_read(web: &Server) -> (u16, String) {
     let query =
         [&[0x10, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1, 0x1a, 11][..], b"\x12\x05point\x1a\x02p1"]
             .concat();
@@ -189,17 +189,17 @@ fn compaction_backup_tiers_and_deletion_give_the_same_results() {
 #[test]
 fn online_deletion_rollups_and_retention_give_the_same_results() {
     Both::new().same(|dir| {
-        let mut web = serve(dir, &["--rollup", "1h"]);
-        influxql(&web, "DELETE FROM readings WHERE point = 'p0'");
+        let mut server = serve(dir, &["--rollup", "1h"]);
+        influxql(&server, "DELETE FROM readings WHERE point = 'p0'");
         let rollup = r#"SELECT sum(sum_value) FROM "tidewire.rollup_1h.readings""#;
-        until("the rollup is complete", || web.sql(rollup) == "10040");
-        web.server.signal(libc::SIGTERM);
-        web.server.wait(TIMEOUT);
-        let web = serve(dir, &["--rollup", "1h", "--keep", "2w"]);
-        until("the rows expire", || web.sql("SELECT count(value + 0) FROM readings") == "0");
-        assert_eq!(web.sql("SELECT sum(value) FROM readings"), "10040");
+        until("the rollup is complete", || server.sql(rollup) == "10040");
+        server.process.signal(libc::SIGTERM);
+        server.process.wait(TIMEOUT);
+        let server = serve(dir, &["--rollup", "1h", "--keep", "2w"]);
+        until("the rows expire", || server.sql("SELECT count(value + 0) FROM readings") == "0");
+        assert_eq!(server.sql("SELECT sum(value) FROM readings"), "10040");
         influxql(
-            &web,
+            &server,
             "SELECT max(value) FROM readings WHERE time < '2026-01-03' GROUP BY time(1d)",
         )
     });

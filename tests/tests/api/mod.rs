@@ -7,7 +7,7 @@ mod rust;
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tidewire_tests::{HelpPage, Web, root};
+use tidewire_tests::{HelpPage, Server, root};
 
 type Items = BTreeSet<String>;
 
@@ -118,8 +118,8 @@ fn contract(document: &str) -> Items {
 #[test]
 fn routes_and_json_fields_stay() {
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve(dir.path());
-    let (status, body) = Web::client(&web.http).get("/openapi.json", &[("", ""); 0]).unwrap();
+    let server = Server::serve(dir.path());
+    let (status, body) = Server::client(&server.http).get("/openapi.json", &[("", ""); 0]).unwrap();
     assert_eq!(status, 200);
     let document: Value = serde_json::from_slice(&body).unwrap();
     check("openapi.json", &format!("{document:#}\n"), contract);
