@@ -1,7 +1,7 @@
 //! "Did you mean": the nearest of the names that would have been right.
 
 use tidewire_text::suggest::distance;
-pub(crate) use tidewire_text::suggest::{nearest, remedy, told};
+pub(crate) use tidewire_text::suggest::{format_remedy, nearest, remedy};
 
 /// The candidate that `wrong` is a typo of: one or two letters, other separators, or a missing or
 /// extra suffix. Stricter than [`nearest`], because any other name may be a vendor's extension.

@@ -115,8 +115,10 @@ impl Evaluator {
         let origin = |failure| Origin { rule: rule.name.clone(), failure };
         let (error, failure) = match found {
             Ok(found) => {
-                let timing =
-                    Timing { pending_for: saturating_nanos(rule.pending_for), keep: ns(rule.keep) };
+                let timing = Timing {
+                    pending_for: saturating_nanos(rule.pending_for),
+                    keep: saturating_nanos(rule.keep),
+                };
                 self.alert_state.step(&origin(false), timing, found, now, out);
                 (None, Vec::new())
             }

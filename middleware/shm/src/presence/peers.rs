@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_has_come_is_found_whoever_else_looks() {
+    fn a_new_peer_is_found_despite_concurrent_scans() {
         let root = tempfile::tempdir().unwrap();
         let control = Arc::new(Control::join(root.path(), 0).unwrap());
         let own = OwnPresence::create(control.dir(), [1; 12], "looks").unwrap();
