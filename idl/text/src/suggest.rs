@@ -49,6 +49,12 @@ pub fn format_remedy(near: Option<&str>, candidates: &[&str]) -> String {
     }
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `format_remedy`")]
+pub fn told(near: Option<&str>, candidates: &[&str]) -> String {
+    format_remedy(near, candidates)
+}
+
 #[cfg(test)]
 mod tests {
     use super::nearest;
