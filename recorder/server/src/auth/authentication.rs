@@ -40,6 +40,11 @@ impl Caller {
         Self { scope: Arc::default(), token: None }
     }
 
+    #[cfg(test)]
+    pub(crate) fn admin() -> Self {
+        Self { scope: Arc::new(Scope::all()), token: None }
+    }
+
     /// Status 403 unless the caller has the permission.
     pub fn authorize(&self, permission: Permission<'_>) -> Result<(), ApiError> {
         self.scope.check(permission)

@@ -122,7 +122,9 @@ impl Player {
         };
         self.report(Some(control), session)?;
         match control.seek {
-            Some(_) => session.deliver_latest(&self.reader, &session.subscribed(), self.before()),
+            Some(_) => {
+                session.deliver_latest(&self.reader, &session.subscribed(), self.before()).map(drop)
+            }
             None => Ok(()),
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::extract::ws::Message as Frame;
 use serde_json::json;
-use tidewire_idl::{InstanceState, Sample};
+use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
 use tokio::sync::mpsc::Sender;
@@ -146,12 +146,14 @@ impl Session {
     }
 
     /// Sends the last samples of some topics before `end`: of latched ones however old they are, of others from `recent` on.
+    /// Returns the topic and the metadata of each.
     pub fn deliver_latest(
         &self,
         reader: &StoreReader,
         topics: &[Arc<TopicMeta>],
         (recent, end): (i64, i64),
-    ) -> Result<(), End> {
+    ) -> Result<Vec<(String, SampleInfo)>, End> {
+        let mut sent = Vec::new();
         for summary in
             reader.topics().iter().filter(|it| topics.iter().any(|own| own.name == it.meta.name))
         {
@@ -160,9 +162,10 @@ impl Session {
                 reader.latest(&summary.meta, Some(recent).filter(|_| !is_latched), Some(end))?
             {
                 self.deliver(&summary.meta.name, reader.order().time(&sample.info), &sample)?;
+                sent.push((summary.meta.name.clone(), sample.info));
             }
         }
-        Ok(())
+        Ok(sent)
     }
 
     /// Handles the next request, if one arrives within the timeout.
