@@ -185,7 +185,7 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     let demo = Child::spawn(&mut tidewire(&["demo", "--for", "0", "-o", out, "view:=false"]));
     let link = demo.line_where(Duration::from_secs(60), |line| line.starts_with("dashboard: "));
     let mut browser = Peer::python("newcomer.py")
-        .arg(link.split(' ').nth(3).unwrap())
+        .arg(link.split(' ').nth(1).unwrap())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();

@@ -138,7 +138,7 @@ fn on_a_pipe_statements_come_without_a_prompt_from_a_folder_or_a_server() {
         // An invalid statement does not affect the others.
         let output = cli(source, "SELECT flo FROM pump;\n\\nothing\nSELECT 1 AS one;").fails(1);
         assert_eq!(output.out, "one\n1\n");
-        output.stderr_contains(&["no numeric column \"flo\"", "\\nothing"]);
+        output.stderr_contains(&["no column \"flo\"", "\\nothing"]);
     }
     for format in ["table", "csv", "json"] {
         let run = |source: [&str; 2]| {

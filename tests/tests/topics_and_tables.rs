@@ -120,7 +120,7 @@ fn prometheus_reads_the_same_series_or_an_error() {
             files(dir).into_iter().filter(|file| file.extension().is_some_and(|it| it != "mdb"));
         crate::damage::flip(&data.max_by_key(size).unwrap());
         let (status, response) = remote_read(&serve(dir, &[]));
-        assert!(status == 500 && response.contains("damage"), "{status} {response}");
+        assert!(status == 500 && response.contains("checksum"), "{status} {response}");
     }
 }
 
