@@ -104,18 +104,21 @@ released_tests() {
   git clone --quiet "$url" "$work/tree"
   (
     cd "$work/tree"
+    crates=()
     for manifest in $(git ls-tree -r --name-only $RELEASED | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
       tests=$(dirname "$manifest")/tests
       git rev-parse --quiet --verify "$RELEASED:$tests" >/dev/null || continue
       rm -rf "$tests"
       git checkout --quiet $RELEASED -- "$tests"
       sed -i -e '/^autotests/d' -e '/^\[\[test\]\]/,/^path/d' "$manifest"
+      crates+=(-p "$(sed -n '0,/^name/s/^name = "\(.*\)"/\1/p' "$manifest")")
     done
-    git checkout --quiet $RELEASED -- examples
+    git checkout --quiet $RELEASED -- $(git ls-tree -r --name-only $RELEASED | grep -E '(^|/)examples/.*\.rs$')
+    cargo check --quiet --locked --profile demo --workspace --examples
     # Another wrapper keeps these artifacts apart from those of the checkout.
     echo "# $RELEASED" >>deploy/test-rustc.sh
     outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$here/tests/api/outdated-tests.txt" | tr -d '\n')
-    deploy/test.sh -E "kind(test) - (package(=tidewire) | package(=tidewire-tests) | package(=tidewire-soak) $outdated)"
+    deploy/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"
   )
 }
 
