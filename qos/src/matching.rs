@@ -7,7 +7,7 @@
 //! assert_eq!(
 //!     found[0].to_string(),
 //!     "RELIABILITY: offered BEST_EFFORT, requested RELIABLE; \
-//!      write RELIABLE, or read BEST_EFFORT where a lost sample does no harm"
+//!      write RELIABLE, or read BEST_EFFORT if sample loss is acceptable"
 //! );
 //! ```
 

@@ -36,7 +36,7 @@
 //!
 //! let wrong = parse("demo.yaml", "nodes: {p: {kind: sim.pmup}}", &Options { kinds: &kinds, ..Options::default() });
 //! assert_eq!(wrong.unwrap_err().to_string(), "\
-//! demo.yaml:1:19: no kind of node is called `sim.pmup`
+//! demo.yaml:1:19: unknown node kind `sim.pmup`
 //!   |
 //! 1 | nodes: {p: {kind: sim.pmup}}
 //!   |                   ^^^^^^^^

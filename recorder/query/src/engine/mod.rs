@@ -197,7 +197,7 @@ impl Engine {
     /// let error = engine.influxql("DROP MEASUREMENT pump").unwrap_err();
     /// assert_eq!(
     ///     error.to_string(),
-    ///     "a recording is only read: SELECT and SHOW work, DROP does not"
+    ///     "a recording is read-only: SELECT and SHOW work, DROP does not"
     /// );
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
