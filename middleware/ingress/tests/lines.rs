@@ -84,7 +84,9 @@ fn readers_of_single_fields_get_the_first_line() {
         // A row is counted after it was written.
         wait("the row is counted", &mut || site.ingress.stats().topics().iter().any(|it| it.1 > 0));
         // The fields' writer is not counted, and costs nothing once its readers are gone.
-        assert_eq!(site.ingress.stats().topics(), [("cpu".to_owned(), 1, 0)]);
+        wait("the row is counted", &mut || {
+            site.ingress.stats().topics() == [("cpu".to_owned(), 1, 0)]
+        });
         assert_eq!((writers(Row::TYPE_NAME), writers(Field::TYPE_NAME)), (1, 1));
         drop(fields);
         wait("the fields' writer goes", &mut || writers(Field::TYPE_NAME) == 0);
