@@ -3,6 +3,7 @@
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, Timestamp};
+use tidewire_influxql::calendar::{MAX_FIXED_LENGTH, to_local, to_utc};
 use tidewire_text::duration::sum_terms;
 
 const SECOND: i64 = 1_000_000_000;
@@ -78,11 +79,13 @@ fn since_1970(time: DateTime) -> Option<i64> {
 }
 
 /// Tumbling or overlapping time windows.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Windows {
     every: Duration,
     period: Duration,
     offset: i64,
+    /// If given, the windows are in its local time.
+    zone: Option<TimeZone>,
 }
 
 impl Windows {
@@ -90,7 +93,17 @@ impl Windows {
     pub fn new(every: Duration, period: Duration, offset: Duration) -> Option<Self> {
         let length = |of: Duration| of.months > 0 && of.ns == 0 || of.months == 0 && of.ns > 0;
         let ok = length(every) && length(period) && offset.months == 0;
-        ok.then_some(Self { every, period, offset: offset.ns })
+        ok.then_some(Self { every, period, offset: offset.ns, zone: None })
+    }
+
+    /// Aligns the windows to the clocks of a zone. Short ones keep their length, and are aligned as at `now`.
+    pub fn in_zone(self, zone: &TimeZone, now: i64) -> Self {
+        let is_short = |it: Duration| it.months == 0 && it.ns <= MAX_FIXED_LENGTH;
+        if zone.to_fixed_offset().is_ok() || is_short(self.every) && is_short(self.period) {
+            let offset = self.offset.saturating_sub(to_local(zone, now) - now);
+            return Self { offset, ..self };
+        }
+        Self { zone: Some(zone.clone()), ..self }
     }
 
     /// All time is one window.
@@ -100,12 +113,30 @@ impl Windows {
 
     /// Length and offset in nanoseconds, if the windows are tumbling and of fixed length.
     pub fn plain(&self) -> Option<(i64, i64)> {
-        let is_plain = self.every == self.period && self.every.months == 0 && !self.is_one();
+        let is_plain = self.every == self.period
+            && self.every.months == 0
+            && !self.is_one()
+            && self.zone.is_none();
         is_plain.then_some((self.every.ns, self.offset))
     }
 
     /// The number of the last window that begins at a time or before.
     pub fn last(&self, time: i64) -> i64 {
+        let Some(zone) = &self.zone else { return self.last_local(time) };
+        let mut number = self.last_local(to_local(zone, time));
+        // In the second pass through a repeated hour, later windows have begun already.
+        if to_utc(zone, to_local(zone, time)) < time {
+            let change = zone
+                .preceding(Timestamp::from_nanosecond(i128::from(time) + 1).unwrap_or_default())
+                .next();
+            let before =
+                change.and_then(|it| i64::try_from(it.timestamp().as_nanosecond() - 1).ok());
+            number = before.map_or(number, |before| self.last_local(to_local(zone, before)));
+        }
+        number
+    }
+
+    fn last_local(&self, time: i64) -> i64 {
         let time = time.saturating_sub(self.offset);
         match self.every.months {
             0 => time.div_euclid(self.every.ns),
@@ -127,7 +158,11 @@ impl Windows {
             (every @ 1.., more @ 1..) => month(number.saturating_mul(every).saturating_add(more)),
             _ => self.period.after(start),
         };
-        (start.saturating_add(self.offset), end.saturating_add(self.offset))
+        let instant = |local: i64| {
+            let local = local.saturating_add(self.offset);
+            self.zone.as_ref().map_or(local, |zone| to_utc(zone, local))
+        };
+        (instant(start), instant(end))
     }
 }
 

@@ -473,3 +473,34 @@ fn a_result_without_rows_is_empty() {
         "\r\n"
     );
 }
+
+#[test]
+fn windows_follow_the_clocks_of_a_location() {
+    // Hourly rows of 25 to 27 October 2025 in Berlin, in seconds since 2024.
+    let line = |hour: i64| format!("a v=1 {}\n", 57_276_000 + hour * 3600);
+    let plant = Plant::of(&(0..73).map(line).collect::<String>());
+    let query = |option: &str, window: &str| {
+        format!(
+            "import \"timezone\"\n{option}\nfrom(bucket: \"plant\")
+                |> range(start: 2025-10-24T22:00:00Z, stop: 2025-10-27T23:00:00Z)
+                |> aggregateWindow({window}, fn: sum) |> keep(columns: [\"_value\"])"
+        )
+    };
+    let sums = |option, window| {
+        let result = plant.short(&query(option, window));
+        let values = result.lines().filter_map(|line| line.rsplit(',').next()?.parse().ok());
+        values.collect::<Vec<u32>>()
+    };
+    let berlin = "option location = timezone.location(name: \"Europe/Berlin\")";
+    assert_eq!(sums(berlin, "every: 1d"), [24, 25, 24]);
+    assert_eq!(sums(berlin, "every: 8h, offset: 6h"), [6, 8, 8, 9, 8, 8, 8, 8, 8, 2]);
+    assert_eq!(sums(berlin, "every: 1h"), [1; 73]);
+    assert_eq!(sums(berlin, "every: 1d, location: timezone.utc"), [2, 24, 24, 23]);
+    assert_eq!(sums("", "every: 1d, location: timezone.fixed(offset: 2h)"), [24, 24, 24, 1]);
+    assert_eq!(
+        sums("option location = {zone: \"Europe/Berlin\", offset: 0h}", "every: 1d"),
+        [24, 25, 24]
+    );
+    let error = plant.error(&query(&berlin.replace("Berlin", "Berln"), "every: 1d"));
+    assert!(error.contains("no time zone \"Europe/Berln\""), "{error}");
+}

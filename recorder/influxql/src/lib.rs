@@ -89,6 +89,7 @@
 //! There are no `INTO`, `sample()`, `holt_winters()` and `CARDINALITY`, no statements about the
 //! server, and a statement reads one database.
 
+pub mod calendar;
 mod deprecated;
 mod error;
 mod formula;

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
+use tidewire_influxql::calendar::{Buckets, Length};
 
 use super::arguments::Arguments;
+use super::location;
 use super::{Bucket, Evaluator, Source, Stream, Term, invalid, schema};
 use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, convert};
@@ -31,6 +33,7 @@ pub(super) fn find(package: &str, name: &str) -> Option<&'static str> {
     match package {
         "" | "influxdata/influxdb" => BUILTINS.into_iter().find(|known| *known == name),
         "influxdata/influxdb/schema" | "influxdata/influxdb/v1" => schema::find(name),
+        location::PACKAGE => location::FUNCTIONS.into_iter().find(|known| *known == name),
         _ => None,
     }
 }
@@ -66,10 +69,12 @@ pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term>
             stream.yielded = true;
             Term::Stream(stream)
         }
+        "fixed" | "location" => location::call(&mut of)?,
         "now" => Term::Value(Value::Time(evaluator.now)),
         "today" => {
-            let day = 24 * 3600 * 1_000_000_000;
-            Term::Value(Value::Time(evaluator.now.div_euclid(day) * day))
+            let day = Length::Nanoseconds(24 * 3600 * 1_000_000_000);
+            let days = Buckets::new(day, 0, Some(evaluator.zone.clone()));
+            Term::Value(Value::Time(days.around(evaluator.now).0))
         }
         "bool" => converted(&mut of, Kind::Boolean)?,
         "float" => converted(&mut of, Kind::Double)?,
@@ -168,7 +173,7 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<Transform>
         }
         "window" => {
             let empty = of.boolean("createEmpty")?.unwrap_or(false);
-            Transform::Window { windows: windows(of)?, empty }
+            Transform::Window { windows: windows(evaluator, of)?, empty }
         }
         "aggregateWindow" => Transform::AggregateWindow(evaluator.aggregate(of)?),
         "count" => Transform::Aggregator(Aggregator::Count, of.column()?),
@@ -306,7 +311,7 @@ fn columns(of: &mut Arguments) -> Result<Vec<Arc<str>>> {
     Ok(of.texts("columns")?.unwrap_or_else(|| vec!["_value".into()]))
 }
 
-fn windows(of: &mut Arguments) -> Result<Windows> {
+fn windows(evaluator: &Evaluator, of: &mut Arguments) -> Result<Windows> {
     for (argument, usual) in
         [("timeColumn", "_time"), ("startColumn", "_start"), ("stopColumn", "_stop")]
     {
@@ -319,10 +324,14 @@ fn windows(of: &mut Arguments) -> Result<Windows> {
     let period = of.duration("period")?.filter(|period| *period != Duration::default());
     let every = if every == Duration::default() { period.unwrap_or_default() } else { every };
     let offset = of.duration("offset")?.unwrap_or_default();
-    Windows::new(every, period.unwrap_or(every), offset).ok_or_else(|| {
-        Failure::new(of.at, format!("`{}` needs a positive window length", of.name))
-            .help("write every: 5m, or every: 1mo without other units")
-    })
+    let zone = of.take("location").map(|(at, term)| location::zone(&term, at)).transpose()?;
+    let windows = Windows::new(every, period.unwrap_or(every), offset);
+    windows
+        .map(|it| it.in_zone(zone.as_ref().unwrap_or(&evaluator.zone), evaluator.now))
+        .ok_or_else(|| {
+            Failure::new(of.at, format!("`{}` needs a positive window length", of.name))
+                .help("write every: 5m, or every: 1mo without other units")
+        })
 }
 
 impl Evaluator {
@@ -407,6 +416,6 @@ impl Evaluator {
         let from = of.text("timeSrc")?.unwrap_or_else(|| "_stop".into());
         let to = of.text("timeDst")?.unwrap_or_else(|| "_time".into());
         let empty = of.boolean("createEmpty")?.unwrap_or(true);
-        Ok(Aggregate { windows: windows(of)?, steps, from, to, empty })
+        Ok(Aggregate { windows: windows(self, of)?, steps, from, to, empty })
     }
 }

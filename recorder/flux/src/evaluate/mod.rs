@@ -4,11 +4,13 @@
 
 mod arguments;
 mod builtins;
+mod location;
 mod schema;
 mod term;
 
 use std::sync::Arc;
 
+use jiff::tz::TimeZone;
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
@@ -40,7 +42,8 @@ pub(crate) fn evaluate(
     statements: &[Statement],
     now: i64,
 ) -> Result<Vec<Yield>> {
-    let mut evaluator = Evaluator { now, work: 0, depth: 0, yields: Vec::new() };
+    let mut evaluator =
+        Evaluator { now, zone: TimeZone::UTC, work: 0, depth: 0, yields: Vec::new() };
     let mut scope = Scope::default();
     for statement in given.iter().chain(statements) {
         match statement {
@@ -65,6 +68,11 @@ pub(crate) fn evaluate(
                     evaluator.give("_result".into(), stream, value.at)?;
                 }
             }
+            Statement::Location(value) => {
+                let term = evaluator.term(value, &scope)?;
+                evaluator.zone = location::zone(&term, value.at)?;
+                scope = scope.with("location".into(), term);
+            }
             Statement::Setting => {}
         }
     }
@@ -77,6 +85,8 @@ pub(crate) fn evaluate(
 
 struct Evaluator {
     now: i64,
+    /// Of `option location`.
+    zone: TimeZone,
     work: usize,
     depth: usize,
     yields: Vec<Yield>,
@@ -308,7 +318,7 @@ impl Evaluator {
                 }
                 Statement::Return(value) => return self.term(value, &scope),
                 Statement::Expression(value) => drop(self.term(value, &scope)?),
-                Statement::Import { .. } | Statement::Setting => {}
+                Statement::Import { .. } | Statement::Location(_) | Statement::Setting => {}
             }
         }
         Err(Failure::new(at, "this function returns nothing"))
@@ -339,6 +349,9 @@ fn member(of: Term, name: &Arc<str>, at: Offset) -> Result<Term> {
                 Failure::new(at, format!("there is no member `{name}`"))
                     .help(format!("there are: {}", known.join(", ")))
             })
+        }
+        Term::Package(path) if *path == *location::PACKAGE && **name == *"utc" => {
+            Ok(location::utc())
         }
         Term::Package(path) => {
             let function = builtins::find(&path, name).map(Term::Builtin);

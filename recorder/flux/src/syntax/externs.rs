@@ -20,7 +20,11 @@ pub(crate) fn parse_extern(file: &Json) -> Result<Vec<Statement>> {
         // Others set options of packages, such as profilers.
         if kind(assignment) == "VariableAssignment" {
             let name = text(&assignment["id"]["name"])?;
-            statements.push(Statement::Assign(name, expression(&assignment["init"])?));
+            let value = expression(&assignment["init"])?;
+            statements.push(match (kind(statement), &*name) {
+                ("OptionStatement", "location") => Statement::Location(value),
+                _ => Statement::Assign(name, value),
+            });
         }
     }
     Ok(statements)

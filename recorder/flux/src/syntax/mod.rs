@@ -27,6 +27,8 @@ pub(crate) enum Statement {
     },
     /// `name = value`, also after `option`.
     Assign(Arc<str>, Expr),
+    /// `option location = value`
+    Location(Expr),
     /// `option package.name = value`, which is ignored.
     Setting,
     Expression(Expr),
@@ -108,6 +110,7 @@ impl Expr {
                 let body = function.body.iter().map(|statement| match statement {
                     Statement::Assign(_, value)
                     | Statement::Expression(value)
+                    | Statement::Location(value)
                     | Statement::Return(value) => value.height,
                     Statement::Import { .. } | Statement::Setting => 0,
                 });

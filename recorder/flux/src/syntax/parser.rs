@@ -169,7 +169,13 @@ impl Parser {
         if is_name && self.comes(1, "=") {
             let name = self.word("a name")?;
             self.advance();
-            return Ok(Statement::Assign(name, self.expression()?));
+            let value = self.expression()?;
+            let is_location = is_option && *name == *"location";
+            return Ok(if is_location {
+                Statement::Location(value)
+            } else {
+                Statement::Assign(name, value)
+            });
         }
         if is_option {
             self.word("a name")?;

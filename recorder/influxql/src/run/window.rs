@@ -1,21 +1,20 @@
 //! The boundaries of time windows.
 
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
+
+use crate::calendar::{Buckets, Length};
 
 /// Tumbling windows, aligned to the Unix epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Grid {
     every: i64,
-    offset: i64,
-    /// If given, windows begin at round local times.
-    zone: Option<TimeZone>,
+    buckets: Buckets,
 }
 
 impl Grid {
-    /// `every` is more than 0.
+    /// `every` is more than 0. With a zone, windows begin at round local times plus the offset.
     pub fn new(every: i64, offset: i64, zone: Option<TimeZone>) -> Self {
-        Self { every, offset: offset % every, zone: zone.filter(|zone| *zone != TimeZone::UTC) }
+        Self { every, buckets: Buckets::new(Length::Nanoseconds(every), offset, zone) }
     }
 
     /// The length of a window in nanoseconds.
@@ -25,35 +24,8 @@ impl Grid {
 
     /// The window that contains a time: its inclusive start and exclusive end.
     pub fn around(&self, time: i64) -> (i64, i64) {
-        let time = time.saturating_sub(self.offset);
-        let Some(zone) = &self.zone else {
-            let into = time.rem_euclid(self.every);
-            let start = time.saturating_sub(into).saturating_add(self.offset);
-            return (start, start.saturating_add(self.every));
-        };
-        let ahead = utc_offset(zone, time);
-        let into = time.saturating_add(ahead).rem_euclid(self.every);
-        // If the UTC offset changes between the time and a boundary, the boundary moves by as much, unless the window
-        // is shorter than the change.
-        let moved = |at: i64| {
-            let by = ahead - self::utc_offset(zone, at);
-            if by.abs() < self.every { by } else { 0 }
-        };
-        let mut start = time.saturating_sub(into);
-        start = start.saturating_add(moved(start));
-        let mut end = time.saturating_add(self.every - into);
-        let by = moved(end);
-        if by > 0 || self::utc_offset(zone, end.saturating_add(by)) == ahead - by {
-            end = end.saturating_add(by);
-        }
-        (start.saturating_add(self.offset), end.saturating_add(self.offset))
+        self.buckets.around(time)
     }
-}
-
-/// In nanoseconds.
-fn utc_offset(zone: &TimeZone, time: i64) -> i64 {
-    Timestamp::from_nanosecond(i128::from(time))
-        .map_or(0, |time| i64::from(zone.to_offset(time).seconds()) * 1_000_000_000)
 }
 
 /// The end of the rows that begin at `from` and are before `time`, by exponential search.
