@@ -64,6 +64,8 @@ pub use engine::{Engine, Running, TableHandle, check_influxql, check_sql};
 pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
 pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
+#[doc(hidden)]
+pub use sql::Shortcut;
 
 /// The Arrow that [`Table::batches`] is made of.
 pub use datafusion::arrow;

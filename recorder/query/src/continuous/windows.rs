@@ -6,8 +6,9 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use tidewire_influxql::calendar::MAX_FIXED_LENGTH;
 
-use crate::sql::series::GAPFILL;
+use crate::sql::series::{GAPFILL, WALL_CLOCK};
 use crate::sql::{HOP, SECOND, SESSION, interval, unit};
 
 pub(super) const TIME: &str = "time";
@@ -71,13 +72,13 @@ impl PlanWindows {
             _ => return,
         };
         let span = |at: usize| args.get(at).and_then(interval);
+        // In a time zone a day may have 25 hours.
+        let is_plain = matches!(args.get(1), Some(Expr::Column(_)));
+        let longest =
+            |size| if is_plain || size <= MAX_FIXED_LENGTH { size } else { size + 3600 * SECOND };
         let size = match name {
-            "date_bin" => span(0),
-            "date_trunc" => args.first().and_then(unit).map(|size| {
-                // In a time zone a day may have 25 hours.
-                let is_plain = matches!(args.get(1), Some(Expr::Column(_)));
-                if is_plain || size < 86_400 * SECOND { size } else { size + 3600 * SECOND }
-            }),
+            "date_bin" | WALL_CLOCK => span(0).map(longest),
+            "date_trunc" => args.first().and_then(unit).map(longest),
             HOP => span(2),
             GAPFILL => {
                 self.unsupported = Some(
@@ -154,7 +155,7 @@ pub(super) fn is_own_time(plan: &LogicalPlan, column: usize) -> bool {
             Expr::Alias(alias) => of(&alias.expr, input),
             Expr::Cast(cast) => of(&cast.expr, input),
             Expr::ScalarFunction(function) => {
-                ["date_bin", "date_trunc", HOP].contains(&function.func.name())
+                ["date_bin", WALL_CLOCK, "date_trunc", HOP].contains(&function.func.name())
             }
             Expr::Column(column) => {
                 let at = input.schema().maybe_index_of_column(column);

@@ -101,7 +101,7 @@ impl WorkerSession {
         let mut snapshot = pool.snapshot(&ReadScope::all()).map_err(external)?;
         // Fail on damage: another recorder may have an intact copy.
         snapshot.diagnostics = Arc::new(Diagnostics::strict());
-        Ok(Self { catalog: Catalog::new(snapshot), state: session(memory, None)?.state() })
+        Ok(Self { catalog: Catalog::new(snapshot), state: session(memory, None, &[])?.state() })
     }
 
     pub(super) fn scan(&self, remote: &RemoteScan) -> Result<Arc<dyn ExecutionPlan>> {

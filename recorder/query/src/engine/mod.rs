@@ -33,7 +33,7 @@ use crate::influxql::Stop;
 use crate::output::{Encoder, Encoding, Format, Table};
 use crate::source::{ReadScope, ReaderPool, TimeRange};
 use crate::sql::limits::Cancellation;
-use crate::sql::{MemoryBudget, column_names, default_memory};
+use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory};
 use crate::{distributed, influxql};
 
 /// Runs SQL and InfluxQL queries on one recording.
@@ -74,8 +74,13 @@ impl Engine {
     pub fn open_within(dir: impl AsRef<Path>, memory: usize) -> Result<Self, QueryError> {
         let dir = dir.as_ref().to_owned();
         let pool = Arc::new(ReaderPool::new(dir.clone()));
-        let shared =
-            Shared { pool, dir, memory: MemoryBudget::new(memory)?, coordinator: OnceLock::new() };
+        let shared = Shared {
+            pool,
+            dir,
+            memory: MemoryBudget::new(memory)?,
+            coordinator: OnceLock::new(),
+            disabled: OnceLock::new(),
+        };
         shared.catalog(&ReadScope::all())?;
         Ok(Self { shared: Arc::new(shared), runtime: OnceLock::new(), worker_runtime: None })
     }
@@ -107,6 +112,13 @@ impl Engine {
     #[doc(hidden)]
     pub fn by_samples(self) -> Self {
         self.shared.pool.by_samples.store(true, Ordering::Relaxed);
+        self
+    }
+
+    /// Turns some optimisations of SQL off, for tests. Only the first call counts.
+    #[doc(hidden)]
+    pub fn without(self, shortcuts: &[Shortcut]) -> Self {
+        self.shared.disabled.get_or_init(|| shortcuts.to_vec());
         self
     }
 

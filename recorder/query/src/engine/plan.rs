@@ -42,8 +42,9 @@ impl Shared {
         let known: Vec<String> = tables.iter().map(|table| table.name().to_owned()).collect();
         let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
 
+        let disabled = self.disabled.get().map_or(&[][..], Vec::as_slice);
         let mut context =
-            session(self.memory.runtime.clone(), scope.time_range()).map_err(failed)?;
+            session(self.memory.runtime.clone(), scope.time_range(), disabled).map_err(failed)?;
         rollup::register(&mut context).map_err(failed)?;
         let state = context.state();
         let mut statement = limits::parse(&state, sql).map_err(failed)?;
@@ -64,8 +65,8 @@ impl Shared {
         }
 
         if let Some(sql) = names::inner(&mut statement) {
-            zone::check(sql)?;
             rewrite::translate(sql)?;
+            zone::check(sql)?;
         }
         let columns_of = |name: &str| {
             let table = tables.iter().find(|table| table.name() == name);

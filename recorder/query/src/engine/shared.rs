@@ -8,7 +8,7 @@ use tidewire_store::StoreError;
 use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::source::{Catalog, ReadScope, ReaderPool};
-use crate::sql::MemoryBudget;
+use crate::sql::{MemoryBudget, Shortcut};
 
 pub(super) struct Shared {
     pub dir: PathBuf,
@@ -16,6 +16,8 @@ pub(super) struct Shared {
     pub memory: MemoryBudget,
     /// Set if the engine has peers.
     pub coordinator: OnceLock<Coordinator>,
+    /// Set by tests.
+    pub disabled: OnceLock<Vec<Shortcut>>,
 }
 
 impl Shared {

@@ -10,9 +10,11 @@ mod filter;
 mod id;
 mod live;
 mod rows;
+mod scan;
 mod scope;
 mod snapshot;
 mod store;
+mod summary;
 mod table;
 mod topic;
 
@@ -24,9 +26,9 @@ pub(crate) use id::TableId;
 pub use live::{Live, LiveRows};
 pub(crate) use rows::FieldTypeChanged;
 pub use rows::ROLLUP;
+pub(crate) use scan::{BatchScan, BatchSink, Partition, Run, ScanRequest};
 pub use scope::{ReadScope, TimeRange};
 pub(crate) use snapshot::{ReaderPool, Snapshot};
 pub(crate) use store::{LazyCatalog, OpenStore};
-pub(crate) use table::{
-    BatchScan, BatchSink, Role, ScanRequest, TableSource, TableSummary, time_literal, time_type,
-};
+pub(crate) use summary::{BlockSummary, ColumnSummary, Number};
+pub(crate) use table::{Role, TableSource, TableSummary, time_literal, time_type};

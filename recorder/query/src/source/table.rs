@@ -7,10 +7,8 @@
 //! Planning does not depend on where the data is: [`TableId`] and [`ScanRequest`] are plain values that can be sent to another node.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
-use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 use datafusion::catalog::Session;
 use datafusion::common::ScalarValue;
@@ -19,9 +17,8 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use tidewire_influxql::{SourceError, Table as SeriesReader};
 use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{Rollup, StoreError};
-use tokio::sync::mpsc::Sender;
 
-use crate::source::{Extent, TableId};
+use crate::source::{BatchScan, Extent, ScanRequest, TableId};
 
 /// One topic or row table of one snapshot. Creating it is cheap: it reads nothing until a method is called.
 pub(crate) trait TableSource: Send + Sync {
@@ -120,62 +117,6 @@ pub(crate) enum Role {
     Field,
     /// A value that is decoded or renamed when it is read.
     Derived,
-}
-
-/// What to read of a table.
-#[derive(Clone, Debug)]
-pub(crate) struct ScanRequest {
-    /// Indices into [`TableSource::schema`].
-    pub projection: Vec<usize>,
-    /// Applied as far as [`TableSource::push_down`] says.
-    pub filters: Vec<Expr>,
-    /// Rows after which each partition may stop.
-    pub limit: Option<usize>,
-    pub max_partitions: usize,
-}
-
-/// A planned read of Arrow batches.
-pub(crate) trait BatchScan: Send + Sync {
-    /// Its name in `EXPLAIN`.
-    fn name(&self) -> &'static str;
-
-    /// Writes the filters that it applies, for `EXPLAIN`, each after a space.
-    fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
-
-    /// At least 1.
-    fn partitions(&self) -> usize;
-
-    /// The first and last time that its filters allow.
-    fn times(&self) -> (i64, i64);
-
-    /// Exact statistics of its rows, ignoring the limit. `None` if it filters.
-    fn extent(&self) -> Option<Extent>;
-
-    /// First time, last time and approximate row count of each block or file that it reads.
-    fn estimate(&self) -> Vec<(i64, i64, u64)>;
-
-    /// Reads one partition. It blocks until all batches are sent or the sink is closed.
-    fn read(&self, partition: usize, sink: &BatchSink) -> Result<()>;
-}
-
-/// Receives the batches of one partition.
-pub(crate) struct BatchSink {
-    /// The projected columns.
-    pub schema: SchemaRef,
-    /// The largest number of rows in a batch.
-    pub batch_rows: usize,
-    pub sender: Sender<Result<RecordBatch>>,
-}
-
-impl BatchSink {
-    /// Waits until the consumer takes the batch. Returns `false` if it wants no more.
-    pub fn send(&self, batch: RecordBatch) -> bool {
-        self.sender.blocking_send(Ok(batch)).is_ok()
-    }
-
-    pub fn is_closed(&self) -> bool {
-        self.sender.is_closed()
-    }
 }
 
 /// A line of `SHOW TABLES`.

@@ -6,10 +6,17 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Ident, ObjectName, ObjectNamePart, Query, Statement as SqlStatement,
-    Subscript, TableFactor, Value, VisitMut, VisitorMut, visit_relations_mut,
+    AccessExpr, BinaryOperator, Expr, Ident, ObjectName, ObjectNamePart, Query,
+    Statement as SqlStatement, Subscript, TableFactor, Value, VisitMut, VisitorMut,
+    visit_expressions_mut, visit_relations_mut,
 };
 use tidewire_qos::names::is_called;
+
+/// The schema of all tables.
+pub(crate) const SCHEMA: &str = "topics";
+
+/// Another name of that schema: Grafana's InfluxDB source looks for tables only here.
+const INFLUXDB_SCHEMA: &str = "iox";
 
 /// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
 ///
@@ -24,12 +31,21 @@ pub(crate) fn resolve(
     };
     let mut scope = Scope::default();
     let _ = sql.visit(&mut scope);
-    let (mut used, mut notes) = (Vec::new(), Vec::new());
+    let (mut used, mut notes, mut reads_catalog) = (Vec::new(), Vec::new(), false);
     let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
         if scope.is_common_table(name) {
             return ControlFlow::Continue(());
         }
-        if let Some(topic) = topic_of(name, topics, &mut notes) {
+        let schema = name.0.first().and_then(ObjectNamePart::as_ident).filter(|_| name.0.len() > 1);
+        let is_in = |wanted| schema.is_some_and(|schema| alike(&schema.value, wanted));
+        reads_catalog |= is_in("information_schema");
+        let topic = match topic_of(name, topics, &mut notes) {
+            None if is_in(INFLUXDB_SCHEMA) => {
+                topic_of(&ObjectName(name.0[1..].to_vec()), topics, &mut notes)
+            }
+            topic => topic,
+        };
+        if let Some(topic) = topic {
             *name = ObjectName(vec![ObjectNamePart::Identifier(Ident::with_quote('"', topic))]);
             if !used.contains(topic) {
                 used.push(topic.clone());
@@ -37,9 +53,25 @@ pub(crate) fn resolve(
         }
         ControlFlow::Continue(())
     });
+    if reads_catalog {
+        let _ = visit_expressions_mut(sql, own_schema);
+    }
     let columns = used.iter().flat_map(|topic| columns_of(topic)).collect();
     let _ = sql.visit(&mut Columns { columns, topics: &used, scope: &scope });
     (used, notes)
+}
+
+/// Makes `table_schema = 'iox'` select our schema.
+fn own_schema(expr: &mut Expr) -> ControlFlow<()> {
+    if let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = expr
+        && path(left)
+            .is_some_and(|path| path.last().is_some_and(|it| alike(&it.text, "table_schema")))
+        && let Expr::Value(value) = &mut **right
+        && value.value == Value::SingleQuotedString(INFLUXDB_SCHEMA.into())
+    {
+        value.value = Value::SingleQuotedString(SCHEMA.into());
+    }
+    ControlFlow::Continue(())
 }
 
 /// The SQL statement, through any EXPLAIN of the planner's own.

@@ -1,15 +1,15 @@
-//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, and `locf` without OVER.
+//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `locf` without OVER, and the functions of [`macros`].
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, JoinConstraint, JoinOperator, ObjectName, Query, Select, SelectItem,
-    SetExpr, Statement, VisitMut, VisitorMut, WindowSpec, WindowType,
+    BinaryOperator, Expr, Function, Ident, JoinConstraint, JoinOperator, ObjectName, Query, Select,
+    SelectItem, SetExpr, Statement, VisitMut, VisitorMut, WindowSpec, WindowType,
 };
 
 use crate::error::QueryError;
 use crate::sql::asof::ASOF;
+use crate::sql::macros;
 use crate::sql::series::FILL_FUNCTIONS;
 
 /// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition.
@@ -30,6 +30,13 @@ impl VisitorMut for Rewriter {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
+        if let Expr::Function(call) = expr {
+            match macros::expand(call) {
+                Ok(Some(expanded)) => *expr = expanded,
+                Ok(None) => {}
+                Err(why) => return ControlFlow::Break(why),
+            }
+        }
         if let Expr::Function(call) = expr
             && is_fill_call(call)
         {
@@ -47,11 +54,7 @@ impl VisitorMut for Rewriter {
 
 /// Whether a call fills gaps between the query's buckets.
 fn is_fill_call(call: &Function) -> bool {
-    call.over.is_none() && FILL_FUNCTIONS.iter().any(|name| is_called(call, name))
-}
-
-fn is_called(call: &Function, name: &str) -> bool {
-    matches!(&call.name.0[..], [part] if part.as_ident().is_some_and(|it| it.value.eq_ignore_ascii_case(name)))
+    call.over.is_none() && macros::name_among(call, &FILL_FUNCTIONS).is_some()
 }
 
 fn joins(body: &mut SetExpr) -> ControlFlow<String> {
@@ -68,11 +71,11 @@ fn joins(body: &mut SetExpr) -> ControlFlow<String> {
     }
 }
 
-/// Names such a column as it was written, without OVER.
+/// Names such a column as it was written.
 fn named(item: &mut SelectItem) {
     if let SelectItem::UnnamedExpr(expr) = item
         && let Expr::Function(call) = &*expr
-        && is_fill_call(call)
+        && (is_fill_call(call) || macros::is_aggregate(call))
     {
         let alias = Ident::with_quote('"', expr.to_string());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
@@ -85,7 +88,7 @@ fn joins_of(select: &mut Select) -> ControlFlow<String> {
         let JoinOperator::AsOf { match_condition, constraint } = &join.join_operator else {
             continue;
         };
-        let condition = marked(match_condition.clone());
+        let condition = Expr::Function(macros::call(ASOF, [match_condition.clone()]));
         let on = match constraint {
             JoinConstraint::On(on) => Some(on.clone()),
             JoinConstraint::Using(columns) => match equal(match_condition, columns) {
@@ -108,26 +111,7 @@ fn joins_of(select: &mut Select) -> ControlFlow<String> {
 }
 
 fn both(one: Expr, other: Expr) -> Expr {
-    let one = Expr::Nested(one.into()).into();
-    Expr::BinaryOp { left: one, op: BinaryOperator::And, right: Expr::Nested(other.into()).into() }
-}
-
-fn marked(condition: Expr) -> Expr {
-    let none = FunctionArguments::None;
-    Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(ASOF)]),
-        uses_odbc_syntax: false,
-        parameters: none,
-        args: FunctionArguments::List(FunctionArgumentList {
-            duplicate_treatment: None,
-            args: vec![FunctionArg::Unnamed(FunctionArgExpr::Expr(condition))],
-            clauses: Vec::new(),
-        }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    })
+    macros::binary(one, BinaryOperator::And, other)
 }
 
 /// `a.pump = b.pump` for USING (pump), with the tables of the condition.

@@ -3,28 +3,38 @@
 use std::fmt;
 use std::sync::Arc;
 
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::Session;
 use datafusion::common::Statistics;
 use datafusion::common::stats::Precision;
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::EquivalenceProperties;
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalSortExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
 };
+use tokio::sync::mpsc::Sender;
 
-use crate::source::{BatchScan, BatchSink, Extent, Role, ScanRequest, TableSource, time_literal};
+use super::top_k::{Threshold, TopK};
+use crate::source::{
+    BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableSource,
+    time_literal,
+};
 
 /// Batches that a partition reads ahead of its consumer.
 const PREFETCH_BATCHES: usize = 2;
 
+#[derive(Clone)]
 pub(crate) struct ScanExec {
     pub table: Arc<dyn TableSource>,
     pub request: ScanRequest,
     pub scan: Arc<dyn BatchScan>,
+    /// The plan may have more, which are empty.
+    partitions: Vec<Partition>,
+    top_k: Option<TopK>,
     properties: Arc<PlanProperties>,
 }
 
@@ -36,7 +46,34 @@ impl ScanExec {
     ) -> Result<Self> {
         let schema = Arc::new(table.schema().project(&request.projection)?);
         let scan: Arc<dyn BatchScan> = table.scan(session, &request)?.into();
-        Ok(Self { properties: properties(&schema, scan.partitions()), table, request, scan })
+        let partitions = Partition::shares(&*scan, scan.series(), request.max_partitions);
+        let properties = properties(&schema, partitions.len());
+        Ok(Self { table, request, scan, partitions, top_k: None, properties })
+    }
+
+    /// Whether it reads all rows that its filters allow, in no particular order.
+    pub fn is_plain(&self) -> bool {
+        self.request.limit.is_none()
+            && self.top_k.is_none()
+            && self.properties.output_ordering().is_none()
+    }
+
+    /// May leave out rows that are not among the first of a sort.
+    pub fn with_top_k(&self, top_k: TopK) -> Self {
+        Self { top_k: Some(top_k), ..self.clone() }
+    }
+
+    /// Reads these partitions, and declares how they are split and ordered.
+    pub fn with_order(
+        &self,
+        partitions: Vec<Partition>,
+        partitioning: Partitioning,
+        order: Vec<PhysicalSortExpr>,
+    ) -> Self {
+        let properties = PlanProperties::clone(&self.properties)
+            .with_eq_properties(EquivalenceProperties::new_with_orderings(self.schema(), [order]))
+            .with_partitioning(partitioning);
+        Self { partitions, properties: Arc::new(properties), ..self.clone() }
     }
 
     /// Adds empty partitions up to [`ScanRequest::max_partitions`], for a plan that another recorder has made.
@@ -67,6 +104,10 @@ impl DisplayAs for ScanExec {
         let columns: Vec<&str> = schema.fields().iter().map(|it| it.name().as_str()).collect();
         write!(f, "{}: \"{}\" columns=[{}]", self.name(), self.table.name(), columns.join(", "))?;
         self.scan.explain(f)?;
+        self.top_k
+            .iter()
+            .try_for_each(|it| write!(f, " top={} by {}", it.rows, columns[it.column]))?;
+        self.properties.output_ordering().iter().try_for_each(|it| write!(f, " order=[{it}]"))?;
         self.request.limit.map_or(Ok(()), |limit| write!(f, " limit={limit}"))
     }
 }
@@ -97,11 +138,16 @@ impl ExecutionPlan for ScanExec {
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema(), PREFETCH_BATCHES);
-        if partition < self.scan.partitions() {
-            let (scan, batch_rows) = (self.scan.clone(), context.session_config().batch_size());
-            let sink = BatchSink { schema: self.schema(), batch_rows, sender: stream.tx() };
+        if let Some(mut partition) = self.partitions.get(partition).cloned() {
+            let (scan, columns, top_k) =
+                (self.scan.clone(), self.request.projection.clone(), self.top_k);
+            let (batch_rows, sender) = (context.session_config().batch_size(), stream.tx());
             // Reading and decoding block, so they must not run on an async worker.
-            stream.spawn_blocking(move || scan.read(partition, &sink));
+            stream.spawn_blocking(move || {
+                let threshold = top_k.and_then(|it| it.threshold(&*scan, &partition, &columns));
+                threshold.iter().for_each(|threshold| threshold.narrow(&mut partition));
+                scan.read(&partition, &columns, &mut ChannelSink { batch_rows, sender, threshold })
+            });
         }
         Ok(stream.build())
     }
@@ -113,6 +159,7 @@ impl ExecutionPlan for ScanExec {
         let is_whole = partition.is_none() || self.properties.partitioning.partition_count() == 1;
         if is_whole
             && self.request.limit.is_none()
+            && self.top_k.is_none()
             && let Some(Extent { rows, times }) = self.scan.extent()
         {
             statistics.num_rows =
@@ -130,5 +177,34 @@ impl ExecutionPlan for ScanExec {
             }
         }
         Ok(Arc::new(statistics))
+    }
+}
+
+/// Passes batches to the next operator.
+struct ChannelSink {
+    batch_rows: usize,
+    sender: Sender<Result<RecordBatch>>,
+    threshold: Option<Threshold>,
+}
+
+impl BatchSink for ChannelSink {
+    fn batch_rows(&self) -> usize {
+        self.batch_rows
+    }
+
+    fn send(&mut self, batch: RecordBatch, _: &[Run]) -> Result<bool> {
+        Ok(self.sender.blocking_send(Ok(batch)).is_ok())
+    }
+
+    fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    fn takes_summaries(&self) -> bool {
+        self.threshold.is_some()
+    }
+
+    fn offer(&mut self, block: &BlockSummary) -> Result<bool> {
+        Ok(self.threshold.as_ref().is_some_and(|threshold| threshold.excludes(block)))
     }
 }

@@ -17,4 +17,5 @@ mod recordings;
 mod rollups;
 mod rows;
 mod series;
+mod shortcuts;
 mod sql;

@@ -275,13 +275,13 @@ fn errors_show_the_usage() {
         ("SELECT moving_average(v) OVER (ORDER BY time) FROM net", "moving_average(value, 5)"),
         ("SELECT locf(v) FROM net", "locf(value) OVER"),
         (
-            "SELECT time_bucket_gapfill(INTERVAL '1 month', time) AS t, count(*) FROM net GROUP BY t",
+            "SELECT time_bucket_gapfill(INTERVAL '1 month 1 day', time) AS t, count(*) FROM net GROUP BY t",
             "INTERVAL '5 minutes'",
         ),
         ("SELECT time_bucket_gapfill(INTERVAL '1 hour', time) FROM net", "GROUP BY"),
         ("SELECT * FROM l ASOF JOIN r ON l.k = r.k", "MATCH_CONDITION (a.time >= b.time)"),
         (
-            "SELECT * FROM l ASOF JOIN r MATCH_CONDITION (l.time <= r.time) ON l.k = r.k",
+            "SELECT * FROM l ASOF JOIN r MATCH_CONDITION (l.time <> r.time) ON l.k = r.k",
             "MATCH_CONDITION",
         ),
         (
@@ -367,4 +367,111 @@ fn many_rows_match_a_plain_loop() {
     let sql = "SELECT k, to_unixtime(t), coalesce(n, 0) FROM (SELECT time_bucket_gapfill(INTERVAL '10 seconds', time) AS t, k, count(*) AS n \
                FROM few GROUP BY t, k) ORDER BY k, t";
     assert_eq!(query(&engine, sql), counts.collect::<Json>());
+}
+
+#[test]
+fn asof_joins_find_the_first_row_after() {
+    let (_dir, _store, engine) = recording();
+    let times = |condition: &str, more: &str| {
+        let join = format!("l ASOF JOIN r MATCH_CONDITION ({condition}) ON l.k = r.k {more}");
+        query(&engine, &format!("SELECT array_agg(to_unixtime(r.time) ORDER BY l.n) FROM {join}"))
+            [0][0]
+            .take()
+    };
+    assert_eq!(times("l.time <= r.time", ""), json!([10, 10, 12, null, 40, null, null, null]));
+    assert_eq!(times("r.time > l.time", ""), json!([10, 20, 12, null, null, null, null, null]));
+    let near = "l.time < r.time AND r.time - l.time <= INTERVAL '5 seconds'";
+    assert_eq!(times(near, "WHERE l.time <= to_timestamp(10)"), json!([10, null, 12]));
+    assert_eq!(times("l.time < r.time", "WHERE l.time <= to_timestamp(10)"), json!([10, 20, 12]));
+}
+
+#[test]
+fn ends_extremes_and_weighted_means_skip_nulls() {
+    let (_dir, _store, engine) = recording();
+    let sql = "SELECT first(v), last(v), last(v, n), arg_min(n, v), arg_max(n, v), vwap(v, n + 1) \
+               FROM net WHERE k = 'a' AND n < 3";
+    assert_eq!(query(&engine, sql), json!([[10.0, 30.0, 30.0, 0, 1, 70.0 / 3.0]]));
+    let table = engine.sql_blocking("SELECT last(v), vwap(v, n) FROM net WHERE n = 2").unwrap();
+    assert_eq!(table.to_json(), json!([{ "last(v)": null, "vwap(v, n)": null }]));
+    assert!(fails(&engine, "SELECT vwap(v) FROM net").contains("vwap(price, size)"));
+    assert!(
+        fails(&engine, "SELECT last(v) OVER (PARTITION BY k) FROM net").contains("ORDER BY time")
+    );
+    let nested = (0..40).fold("v".to_owned(), |inner, _| format!("vwap({inner}, n)"));
+    assert!(fails(&engine, &format!("SELECT {nested} FROM net")).contains("vwap"));
+}
+
+#[test]
+fn a_frame_without_values_has_no_minimum() {
+    let (_dir, _store, engine) = recording();
+    let sql = "SELECT min(x) OVER w, max(x) OVER w \
+               FROM (VALUES (1, 5), (2, 7), (3, NULL), (4, NULL), (5, 9)) t(i, x) \
+               WINDOW w AS (ORDER BY i ROWS 1 PRECEDING) ORDER BY i";
+    assert_eq!(query(&engine, sql), json!([[5, 5], [5, 7], [7, 7], [null, null], [9, 9]]));
+}
+
+#[test]
+fn is_distinct_from_binds_tighter_than_and() {
+    let (_dir, _store, engine) = recording();
+    for (condition, rows) in [
+        ("k IS DISTINCT FROM 'a' AND n > 2", 3),
+        ("n > 2 AND k IS NOT DISTINCT FROM 'b' OR n = 0", 2),
+        ("NOT n IS DISTINCT FROM 1 + 1 AND k = 'b'", 1),
+        ("k IS NULL OR n IS DISTINCT FROM (CASE WHEN n > 0 AND n < 7 THEN n END)", 2),
+    ] {
+        let sql = format!("SELECT count(*) FROM l WHERE {condition}");
+        assert_eq!(query(&engine, &sql), json!([[rows]]), "{condition}");
+    }
+}
+
+#[test]
+fn buckets_follow_the_clocks_of_a_zone() {
+    let (_dir, store, engine) = recording();
+    // Hourly rows of 25 to 27 October 2025 in Berlin, and one on 1 January.
+    let hours = (0..73).map(|hour| 1_761_343_200 + hour * 3600).chain([1_767_222_000]);
+    write(&store, "hours", &hours.map(|time| (time, "a", None)).collect::<Vec<_>>());
+    store.sync().unwrap();
+    let counts = |bucket: &str, condition: &str| {
+        let buckets =
+            format!("SELECT {bucket} AS t, count(*) AS n FROM hours WHERE {condition} GROUP BY t");
+        query(&engine, &format!("SELECT array_agg(n ORDER BY t) FROM ({buckets})"))[0][0].take()
+    };
+    let (local, october) = ("time AT TIME ZONE 'Europe/Berlin'", "time < '2025-10-27T23:00:00Z'");
+    for name in ["date_bin", "time_bucket", "time_bucket_gapfill", "date_bin_gapfill"] {
+        assert_eq!(
+            counts(&format!("{name}(INTERVAL '1 day', {local})"), october),
+            json!([24, 25, 24])
+        );
+        assert_eq!(
+            counts(&format!("{name}('1 day', time, 'Europe/Berlin')"), october),
+            json!([24, 25, 24])
+        );
+        let shifts = format!("{name}(INTERVAL '8 hours', {local}, '2025-01-01 06:00:00')");
+        assert_eq!(counts(&shifts, "time < '2025-10-26T13:00:00Z'"), json!([6, 8, 8, 9, 8]));
+    }
+    let months = format!("time_bucket_gapfill(INTERVAL '1 month', {local})");
+    assert_eq!(counts(&months, "true"), json!([73, null, null, 1]));
+    assert_eq!(counts(&months, "time >= '2025-09-30T21:59:00Z'"), json!([null, 73, null, null, 1]));
+    assert_eq!(counts(&months, &format!("{local} < '2026-02-01'")), json!([73, null, null, 1]));
+    assert_eq!(counts("time_bucket('1 day', time, '+02:00')", october), json!([24, 24, 24, 1]));
+    let misspelt = "SELECT time_bucket('1 day', time, 'Europe/Berln') FROM hours";
+    assert!(fails(&engine, misspelt).contains("no time zone 'Europe/Berln'"));
+    let shifts = "SELECT count(n) FROM hours WHERE time >= '2025-10-24T22:00:00Z' AND time < '2025-10-26T13:00:00Z' \
+                  GROUP BY time(8h, 6h) tz('Europe/Berlin')";
+    let shifts = engine.influxql_past_damage(shifts).unwrap();
+    assert_eq!(
+        shifts.rows().map(|mut row| row.pop().unwrap()).collect::<Json>(),
+        json!([6, 8, 8, 9, 8])
+    );
+}
+
+#[test]
+fn grafana_finds_tables_and_columns_in_the_schema_of_influxdb() {
+    let (_dir, _store, engine) = recording();
+    let tables = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'iox' ORDER BY table_name";
+    assert_eq!(query(&engine, tables), json!([["l"], ["net"], ["r"]]));
+    let columns = "SELECT column_name FROM information_schema.columns \
+                   WHERE table_schema = 'iox' AND table_name = 'net' ORDER BY column_name";
+    assert_eq!(query(&engine, columns), json!([["k"], ["n"], ["time"], ["v"]]));
+    assert_eq!(query(&engine, "SELECT count(*) FROM iox.net"), json!([[7]]));
 }

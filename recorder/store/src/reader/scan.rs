@@ -75,7 +75,6 @@ impl Range {
 pub struct Chunk {
     topic: Arc<TopicMeta>,
     point: Arc<str>,
-    header: BlockHeader,
     range: Range,
     source: Source,
 }
@@ -87,13 +86,14 @@ enum Source {
         snapshot: Arc<Snapshot>,
         shard: ShardKey,
         key: BlockKey,
+        header: Arc<BlockHeader>,
     },
     File {
         snapshot: Arc<Snapshot>,
         file: Arc<SampleFile>,
         block: usize,
     },
-    Tail(Arc<Vec<TailSample>>),
+    Tail(Arc<Vec<TailSample>>, Arc<BlockHeader>),
 }
 
 impl Chunk {
@@ -108,18 +108,37 @@ impl Chunk {
     /// Count, time range and statistics, without decoding. They cover the whole chunk, including samples outside the scan's time
     /// range: see [`Self::is_whole`].
     pub fn header(&self) -> &BlockHeader {
-        &self.header
+        match &self.source {
+            Source::File { file, block, .. } => &file.directory.blocks[*block].header,
+            Source::Block { header, .. } | Source::Tail(_, header) => header,
+        }
     }
 
     /// Whether the scan's time range covers the chunk, so that the header describes exactly [`Self::samples`].
     pub fn is_whole(&self) -> bool {
-        self.range.covers(self.header.min_time, self.header.max_time)
+        self.range.covers(self.header().min_time, self.header().max_time)
     }
 
     /// Statistics by column, nested members as `a.b` and array elements as `a[0]`; empty for the journal's tail and for raw blocks.
     pub fn stats(&self) -> Vec<(String, Stats)> {
         let Some(plan) = self.plan() else { return Vec::new() };
-        plan.stat_names().map(str::to_owned).zip(self.header.stats.iter().copied()).collect()
+        plan.stat_names().map(str::to_owned).zip(self.header().stats.iter().copied()).collect()
+    }
+
+    /// Whether every sample decodes as its type, so that [`Self::stats`] count no value that a decoder would refuse. The first call
+    /// reads the block.
+    pub fn decodes(&self) -> bool {
+        let plan = self.plan().filter(|_| self.header().encoding == Encoding::Columnar);
+        plan.is_some_and(|plan| match &self.source {
+            Source::File { file, block, .. } => file.decodes(*block, plan),
+            _ => self.read(|data| pick::decodes(self.header(), data, plan)).unwrap_or(false),
+        })
+    }
+
+    /// One entry of [`Self::stats`].
+    pub fn stat(&self, name: &str) -> Option<Stats> {
+        let at = self.plan()?.stat_names().position(|own| own == name)?;
+        self.header().stats.get(at).copied()
     }
 
     /// The samples inside the scan's time range, by (source time, arrival).
@@ -128,13 +147,13 @@ impl Chunk {
     /// [`StoreError::Damaged`] with file and offset where the block's checksum or content is wrong.
     pub fn samples(&self) -> Result<Vec<Sample>, StoreError> {
         let mut samples = match &self.source {
-            Source::Tail(tail) => {
+            Source::Tail(tail, _) => {
                 let mut samples: Vec<Sample> = tail.iter().map(|t| t.sample.clone()).collect();
                 samples.sort_by_key(|s| s.info.source_time);
                 samples
             }
             _ => self
-                .read(|data| decode::rows(&self.header, data, self.plan()))?
+                .read(|data| decode::rows(self.header(), data, self.plan()))?
                 .into_samples(&self.point),
         };
         if !self.is_whole() {
@@ -149,14 +168,14 @@ impl Chunk {
     /// `None` means that the caller has to use [`Self::samples`]: for the journal's tail, and for a block that is damaged, has
     /// disposes, or may have a payload that does not decode as its type.
     pub fn leaves(&self, names: &[&str]) -> Option<Leaves> {
-        let (header, plan) = (&self.header, self.plan());
+        let (header, plan) = (self.header(), self.plan());
         let has = |plan: &Plan| header.encoding == Encoding::Columnar && plan.has(names);
         if header.alive != header.count || !(names.is_empty() || plan.is_some_and(has)) {
             return None;
         }
         // Damage is reported when the caller falls back to the samples.
         let mut leaves = match &self.source {
-            Source::Tail(_) => return None,
+            Source::Tail(..) => return None,
             _ => self.read(|data| pick::leaves(header, data, plan, names)).ok()??,
         };
         if !self.is_whole() {
@@ -168,23 +187,23 @@ impl Chunk {
     /// The source times of the whole chunk, ascending. Of a block nothing else is decoded.
     pub fn times(&self) -> Result<Vec<i64>, StoreError> {
         match &self.source {
-            Source::Tail(tail) => {
+            Source::Tail(tail, _) => {
                 let mut times: Vec<i64> = tail.iter().map(|t| t.sample.info.source_time).collect();
                 times.sort_unstable();
                 Ok(times)
             }
-            _ => self.read(|data| decode::times(&self.header, data)),
+            _ => self.read(|data| decode::times(self.header(), data)),
         }
     }
 
     /// The first and the last reception time of the whole chunk.
     pub(super) fn receptions(&self) -> Result<(i64, i64), StoreError> {
-        let decode = |data: &[u8]| decode::receptions(&self.header, data);
+        let decode = |data: &[u8]| decode::receptions(self.header(), data);
         let times = match &self.source {
-            Source::Tail(tail) => tail.iter().map(|it| it.sample.info.reception_time).collect(),
-            Source::Block { snapshot, shard, key } => read_block(snapshot, shard, key, decode)?,
+            Source::Tail(tail, _) => tail.iter().map(|it| it.sample.info.reception_time).collect(),
+            Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode)?,
             Source::File { file, block, .. } => {
-                file.read_start(*block, decode::times_len(&self.header), |_, data| decode(data))?
+                file.read_start(*block, decode::times_len(self.header()), |_, data| decode(data))?
             }
         };
         Ok(times.iter().map(|time| (*time, *time)).fold((i64::MAX, i64::MIN), super::order::hull))
@@ -193,11 +212,11 @@ impl Chunk {
     /// The writer and sequence number of each sample in the whole chunk. No payload is decoded.
     pub fn writers(&self) -> Result<Vec<(Guid, u64)>, StoreError> {
         match &self.source {
-            Source::Tail(tail) => {
+            Source::Tail(tail, _) => {
                 let info = tail.iter().map(|tail| &tail.sample.info);
                 Ok(info.map(|info| (info.writer, info.sequence)).collect())
             }
-            _ => self.read(|data| decode::writers(&self.header, data)),
+            _ => self.read(|data| decode::writers(self.header(), data)),
         }
     }
 
@@ -207,7 +226,7 @@ impl Chunk {
             Source::File { snapshot, file, block } => {
                 (snapshot, file.directory.blocks[*block].series)
             }
-            Source::Tail(_) => return None,
+            Source::Tail(..) => return None,
         };
         let topic = snapshot.series.get(series as usize)?.topic;
         snapshot.topics.get(topic.0 as usize)?.plan.as_deref()
@@ -219,9 +238,9 @@ impl Chunk {
         decode: impl FnOnce(&[u8]) -> Result<R, DecodeError>,
     ) -> Result<R, StoreError> {
         match &self.source {
-            Source::Block { snapshot, shard, key } => read_block(snapshot, shard, key, decode),
+            Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode),
             Source::File { file, block, .. } => file.read(*block, |_, data| decode(data)),
-            Source::Tail(_) => unreachable!("the journal's tail has no block"),
+            Source::Tail(..) => unreachable!("the journal's tail has no block"),
         }
     }
 }
@@ -336,9 +355,13 @@ pub fn shard_chunks(
                 let header =
                     BlockHeader::read(value).map_err(|e| StoreError::damaged(&file, 0, e))?;
                 if header.last_seq <= mark.seq && range.overlaps(header.min_time, header.max_time) {
-                    let source =
-                        Source::Block { snapshot: snapshot.clone(), shard: shard.clone(), key };
-                    chunks.extend(chunk(snapshot, series, header, range, source));
+                    let source = Source::Block {
+                        snapshot: snapshot.clone(),
+                        shard: shard.clone(),
+                        key,
+                        header: header.into(),
+                    };
+                    chunks.extend(chunk(snapshot, series, range, source));
                 }
                 Ok(())
             })?;
@@ -382,7 +405,7 @@ pub fn file_chunks(
             let header = &file.directory.blocks[block].header;
             if range.overlaps(header.min_time, header.max_time) {
                 let source = Source::File { snapshot: snapshot.clone(), file: file.clone(), block };
-                chunks.extend(chunk(snapshot, series, header.clone(), range, source));
+                chunks.extend(chunk(snapshot, series, range, source));
             }
         }
     }
@@ -406,24 +429,18 @@ pub fn tail_chunks(
         for (_, samples) in snapshot.tail.range(keys) {
             let header = tail_header(samples);
             if range.overlaps(header.min_time, header.max_time) {
-                let source = Source::Tail(samples.clone());
-                chunks.extend(chunk(snapshot, series, header, range, source));
+                let source = Source::Tail(samples.clone(), header.into());
+                chunks.extend(chunk(snapshot, series, range, source));
             }
         }
     }
     chunks
 }
 
-fn chunk(
-    snapshot: &Snapshot,
-    series: u32,
-    header: BlockHeader,
-    range: Range,
-    source: Source,
-) -> Option<Chunk> {
+fn chunk(snapshot: &Snapshot, series: u32, range: Range, source: Source) -> Option<Chunk> {
     let series = snapshot.series.get(series as usize)?;
     let topic = snapshot.topics.get(series.topic.0 as usize)?.meta.clone();
-    Some(Chunk { topic, point: series.point.clone(), header, range, source })
+    Some(Chunk { topic, point: series.point.clone(), range, source })
 }
 
 fn tail_header(samples: &[TailSample]) -> BlockHeader {

@@ -4,12 +4,14 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use tidewire_table::part::{ReadAt, Repaired};
 
 use super::block::decode::{self, Decoded};
 use super::block::encode::Sealed;
+use super::block::pick;
 use super::block::plan::Plan;
 use super::directory::{Block, Directory, Total};
 use crate::base::StoreError;
@@ -37,6 +39,8 @@ pub struct SampleFile {
     pub totals: Vec<Total>,
     /// Held open if compaction may soon remove the file.
     file: Option<Arc<dyn ReadAt>>,
+    /// Of each block: whether all its payloads were found to decode.
+    decodes: OnceLock<Box<[AtomicBool]>>,
 }
 
 /// The bytes of a file, and the first and last time in it.
@@ -94,7 +98,7 @@ impl SampleFile {
         let file = File::open(&path).map_err(StoreError::io(&path, "open"))?;
         let directory = read_directory(&path, &file)?;
         let (file, totals) = (hold.then(|| Arc::new(file) as _), directory.totals());
-        Ok(Arc::new(Self { entry, path, directory, totals, file }))
+        Ok(Arc::new(Self { entry, path, directory, totals, file, decodes: OnceLock::new() }))
     }
 
     /// Opens an unlisted file and derives its index entry from its directory.
@@ -108,7 +112,14 @@ impl SampleFile {
         let rows = totals.iter().map(|total| total.samples).sum();
         let entry =
             Entry { kind: Kind::Samples, number, seq: directory.seq, min, max, rows, bytes };
-        Ok(Self { entry, path: path.to_owned(), directory, totals, file: Some(Arc::new(file)) })
+        Ok(Self {
+            entry,
+            path: path.to_owned(),
+            directory,
+            totals,
+            file: Some(Arc::new(file)),
+            decodes: OnceLock::new(),
+        })
     }
 
     /// Opens a file of another recording. `number` maps its series to local ids.
@@ -135,7 +146,7 @@ impl SampleFile {
         let place = |block: &Block| (block.series, block.header.min_time, block.header.first_seq);
         directory.blocks.sort_by_key(place);
         let totals = directory.totals();
-        Ok(Self { entry, path, directory, totals, file: Some(file) })
+        Ok(Self { entry, path, directory, totals, file: Some(file), decodes: OnceLock::new() })
     }
 
     pub fn read<R>(
@@ -172,6 +183,18 @@ impl SampleFile {
             }
             Err(e) => Err(StoreError::io(&self.path, "read")(e)),
         }
+    }
+
+    /// Whether a block is intact and all its payloads decode. Once that is known, the block is not read again.
+    pub fn decodes(&self, block: usize, plan: &Plan) -> bool {
+        let all = self
+            .decodes
+            .get_or_init(|| self.directory.blocks.iter().map(|_| false.into()).collect());
+        if !all[block].load(Ordering::Relaxed) {
+            let decodes = self.read(block, |block, data| pick::decodes(&block.header, data, plan));
+            all[block].store(decodes.unwrap_or(false), Ordering::Relaxed);
+        }
+        all[block].load(Ordering::Relaxed)
     }
 
     /// Reads a block without decoding it, and verifies its checksum.

@@ -96,7 +96,8 @@ pub struct Piece<'a> {
     pub rows: Range<usize>,
     /// One for each of [`Want::fields`], in the field's kind; `None` if no row has a value.
     pub cells: &'a [Option<&'a Cells>],
-    /// The statistics of each field, in place of its rows. Then `cells` is empty, and `times` has the first and last time.
+    /// The statistics of each field, in place of its rows. Then `cells` is empty, `times` has the first and last time,
+    /// and `rows` only counts them.
     pub known: Option<&'a [ColumnStats<'a>]>,
 }
 

@@ -34,6 +34,20 @@ impl TableView {
         debug_assert!(result.is_ok(), "no error ends it");
     }
 
+    /// Passes on the statistics of each block that has them, as [`Piece::known`]. It reads no file.
+    pub fn read_statistics(&self, want: &Want<'_>, take: &mut dyn FnMut(u32, &Piece<'_>)) {
+        for series in want.series {
+            for group in self.segments(*series, &want.times) {
+                if let [segment] = &group[..]
+                    && let Some((rows, known)) = self.known(segment, want)
+                {
+                    let times = &[segment.min, segment.max];
+                    take(*series, &Piece { times, rows: 0..rows, cells: &[], known: Some(&known) });
+                }
+            }
+        }
+    }
+
     fn read_or(
         &self,
         want: &Want<'_>,
@@ -66,11 +80,11 @@ impl TableView {
         fail: &mut Fail<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
         if let ([segment], Some(together)) = (group, want.together)
-            && let Some(known) = self.known(segment, want)
+            && let Some((rows, known)) = self.known(segment, want)
             && together(&(segment.min..=segment.max))
         {
             let times = [segment.min, segment.max];
-            let piece = Piece { times: &times, rows: 0..0, cells: &[], known: Some(&known) };
+            let piece = Piece { times: &times, rows: 0..rows, cells: &[], known: Some(&known) };
             if take(series, &piece).is_continue() {
                 return Ok(ControlFlow::Continue(()));
             }
@@ -195,8 +209,8 @@ impl TableView {
         Run { spans: vec![Span { series, start: 0, end: times.len() as u32 }], times, columns }
     }
 
-    /// The statistics of all requested fields, for a block of one series that is within the range.
-    fn known(&self, segment: &Segment, want: &Want<'_>) -> Option<Vec<ColumnStats<'_>>> {
+    /// The row count and the statistics of all requested fields, for a block of one series that is within the range.
+    fn known(&self, segment: &Segment, want: &Want<'_>) -> Option<(usize, Vec<ColumnStats<'_>>)> {
         let (Layer::Part(part), Some((block, _))) = (&self.layers[segment.layer], segment.block)
         else {
             return None;
@@ -210,6 +224,6 @@ impl TableView {
             [column] => Some(part.known(block, column).unwrap_or(nothing)),
             _ => None,
         });
-        known.collect()
+        Some((part.block_len(block) as usize, known.collect::<Option<_>>()?))
     }
 }

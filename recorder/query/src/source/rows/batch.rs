@@ -4,9 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    ArrayRef, BooleanBuilder, Float64Builder, Int64Builder, RecordBatch, RecordBatchOptions,
-    StringBuilder, TimestampNanosecondBuilder, UInt64Builder,
+    ArrayRef, BooleanArray, BooleanBuilder, Float64Builder, Int64Builder, RecordBatch,
+    RecordBatchOptions, StringBuilder, TimestampNanosecondBuilder, UInt64Builder,
 };
+use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 use tidewire_store::{Cells, Kind, Piece, TableView, Value, Values};
@@ -128,6 +129,10 @@ impl RowBatchBuilder {
         rows
     }
 
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.rows == self.max_rows
     }
@@ -186,14 +191,15 @@ impl Builder {
             Self::Float(builder) => numbers!(builder, Float),
             Self::Integer(builder) => numbers!(builder, Integer),
             Self::Unsigned(builder) => numbers!(builder, Unsigned),
-            Self::Boolean(builder) => {
-                for row in rows {
-                    builder.append_option(match cells.and_then(|cells| cells.get(row)) {
-                        Some(Value::Boolean(value)) => Some(value),
-                        _ => None,
-                    });
+            Self::Boolean(builder) => match cells.map(|cells| &cells.values) {
+                Some(Values::Boolean(values)) => {
+                    let pack =
+                        |flags: &[bool]| BooleanBuffer::collect_bool(flags.len(), |at| flags[at]);
+                    let nulls = valid.map(|valid| pack(valid).into());
+                    builder.append_array(&BooleanArray::new(pack(&values[rows]), nulls));
                 }
-            }
+                _ => builder.append_nulls(rows.len()),
+            },
             Self::Text(builder) => {
                 for row in rows {
                     builder.append_option(match cells.and_then(|cells| cells.get(row)) {

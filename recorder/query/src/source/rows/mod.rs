@@ -42,7 +42,7 @@ const DAY: i64 = 86_400_000_000_000;
 pub(super) struct RowSource {
     tables: Arc<Tables>,
     named: Named,
-    layout: OnceLock<RowSchema>,
+    layout: OnceLock<Arc<RowSchema>>,
     diagnostics: Arc<Diagnostics>,
 }
 
@@ -51,8 +51,8 @@ impl RowSource {
         Self { tables, named, layout: OnceLock::new(), diagnostics }
     }
 
-    fn layout(&self) -> &RowSchema {
-        self.layout.get_or_init(|| RowSchema::new(self.view(&NO_TIME).as_ref()))
+    fn layout(&self) -> &Arc<RowSchema> {
+        self.layout.get_or_init(|| RowSchema::new(self.view(&NO_TIME).as_ref()).into())
     }
 
     /// `None` also if a file in that time is damaged.

@@ -14,8 +14,8 @@ use tidewire_table::part::ColumnStats;
 use super::batch::RowBatchBuilder;
 use super::schema::{ColumnSource, RowSchema};
 use crate::source::{
-    BatchScan, BatchSink, Bound, Diagnostics, Extent, Filter, ScanRequest, depends_only_on,
-    matching_rows,
+    BatchScan, BatchSink, BlockSummary, Bound, ColumnSummary, Diagnostics, Extent, Filter,
+    Partition, Run, ScanRequest, depends_only_on, matching_rows,
 };
 
 /// How a scan applies a filter.
@@ -50,12 +50,9 @@ impl Pushed {
 /// Applies filters on time and tags exactly, and skips blocks by their statistics.
 pub(super) struct RowScan {
     view: TableView,
-    /// One for each projected column.
-    sources: Vec<ColumnSource>,
+    layout: Arc<RowSchema>,
     filter: Filter,
-    /// Each partition reads an equal share of these.
     series: Vec<u32>,
-    partitions: usize,
     bounds: Vec<Bound>,
     limit: Option<usize>,
     is_filtered: bool,
@@ -65,7 +62,7 @@ pub(super) struct RowScan {
 impl RowScan {
     /// `open` returns a view of the table for a time range.
     pub(super) fn new(
-        layout: &RowSchema,
+        layout: &Arc<RowSchema>,
         open: &dyn Fn(&RangeInclusive<i64>) -> Result<TableView>,
         session: &dyn Session,
         request: &ScanRequest,
@@ -83,24 +80,15 @@ impl RowScan {
         let view = open(&filter.times())?;
         let (all, mut series) = (view.all_series(), view.series_in(&filter.times()));
         for expr in &on_tags {
-            let values = |column: &str| {
-                let tag = match layout.source(column) {
-                    Some(ColumnSource::Tag(name)) => all.tag(name),
-                    _ => None,
-                };
-                let value =
-                    |series: &u32| Some(all.value(*series, tag?)).filter(|it| !it.is_empty());
-                Arc::new(series.iter().map(value).collect::<StringArray>()) as ArrayRef
-            };
+            let values = |column: &str| tag_values(&view, layout.source(column), &series);
             series =
                 matching_rows(session, expr, values)?.into_iter().map(|row| series[row]).collect();
         }
         // In file order each block is opened once.
         all.sort(&mut series);
         Ok(Self {
-            sources: request.projection.iter().map(|at| layout.sources[*at].clone()).collect(),
+            layout: layout.clone(),
             is_filtered: !(filter.is_everything() && on_tags.is_empty() && bounds.is_empty()),
-            partitions: request.max_partitions.clamp(1, series.len().max(1)),
             limit: request.limit,
             view,
             filter,
@@ -108,6 +96,32 @@ impl RowScan {
             bounds,
             diagnostics,
         })
+    }
+
+    /// `fields` are the statistics of those columns that are fields.
+    fn summary(
+        &self,
+        columns: &[usize],
+        series: u32,
+        piece: &Piece<'_>,
+        fields: &[ColumnStats<'_>],
+    ) -> BlockSummary {
+        let (first, last, rows) = (piece.times[0], piece.times[1], piece.rows.len() as u64);
+        let mut fields = fields.iter();
+        let column = |at: &usize| match self.layout.sources[*at] {
+            ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
+            ColumnSource::Tag(_) => None,
+            ColumnSource::Field(_) => fields.next().map(field_summary),
+        };
+        BlockSummary { series, first, last, rows, columns: columns.iter().map(column).collect() }
+    }
+
+    /// A builder for these columns, and the view's indices of those that are fields.
+    fn builder(&self, columns: &[usize], rows: usize) -> Result<(RowBatchBuilder, Vec<usize>)> {
+        let schema = Arc::new(self.layout.schema.project(columns)?);
+        let sources: Vec<_> = columns.iter().map(|at| self.layout.sources[*at].clone()).collect();
+        let mut fields = Vec::new();
+        Ok((RowBatchBuilder::new(&self.view, schema, &sources, &mut fields, rows)?, fields))
     }
 
     /// The bounds of the fields that are read, each with its index in `fields`.
@@ -129,8 +143,16 @@ impl BatchScan for RowScan {
         self.filter.explain(&self.bounds, f)
     }
 
-    fn partitions(&self) -> usize {
-        self.partitions
+    fn series(&self) -> &[u32] {
+        &self.series
+    }
+
+    fn tag(&self, column: usize, series: &[u32]) -> ArrayRef {
+        tag_values(&self.view, self.layout.sources.get(column), series)
+    }
+
+    fn can_order(&self) -> bool {
+        true
     }
 
     fn times(&self) -> (i64, i64) {
@@ -153,47 +175,71 @@ impl BatchScan for RowScan {
         self.view.layer_extents().into_iter().filter_map(selected).collect()
     }
 
-    fn read(&self, partition: usize, sink: &BatchSink) -> Result<()> {
-        let start = |partition| self.series.len() * partition / self.partitions;
-        let series = &self.series[start(partition)..start(partition + 1)];
-        let mut fields = Vec::new();
-        let mut batch = RowBatchBuilder::new(
-            &self.view,
-            sink.schema.clone(),
-            &self.sources,
-            &mut fields,
-            sink.batch_rows,
-        )?;
-        let bounds = self.bounds(&fields);
-        let mut left = self.limit.unwrap_or(usize::MAX);
+    fn summaries(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        visit: &mut dyn FnMut(&BlockSummary),
+    ) {
+        let Ok((_, fields)) = self.builder(columns, 0) else { return };
+        let want = Want { times: partition.times.clone(), ..Want::new(&partition.series, &fields) };
+        self.view.read_statistics(&want, &mut |series, piece| {
+            visit(&self.summary(columns, series, piece, piece.known.unwrap_or_default()));
+        });
+    }
+
+    fn read(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        sink: &mut dyn BatchSink,
+    ) -> Result<()> {
+        let series = &partition.series;
+        let (mut batch, fields) = self.builder(columns, sink.batch_rows())?;
+        let (bounds, takes_summaries) = (self.bounds(&fields), sink.takes_summaries());
+        let (mut left, mut runs) = (self.limit.unwrap_or(usize::MAX), Vec::new());
         // Start with few series, so that a limit opens no more than it needs.
         let (mut at, mut some) = (0, 1);
-        while at < series.len() && left > 0 {
+        while at < series.len() && left > 0 && !sink.is_closed() {
             let end = series.len().min(at + some);
             let want = Want {
-                times: self.filter.times(),
-                together: (!bounds.is_empty()).then_some(&|_| true),
+                times: partition.times.clone(),
+                together: (takes_summaries || !bounds.is_empty()).then_some(&|_| true),
                 ..Want::new(&series[at..end], &fields)
             };
             let mut failure = None;
             let mut take = |series: u32, piece: &Piece<'_>| {
                 if let Some(known) = piece.known {
+                    let is_done =
+                        match bounds.iter().all(|(at, bound)| may_hold(bound, &known[*at])) {
+                            true if left == 0 => Ok(true),
+                            true if takes_summaries => {
+                                sink.offer(&self.summary(columns, series, piece, known))
+                            }
+                            may_hold => Ok(!may_hold),
+                        };
                     // `Break` requests the rows; `Continue` skips the block.
-                    return match bounds.iter().all(|(at, bound)| may_hold(bound, &known[*at])) {
-                        true => ControlFlow::Break(()),
-                        false => ControlFlow::Continue(()),
+                    return match is_done {
+                        Ok(false) => ControlFlow::Break(()),
+                        Ok(true) => ControlFlow::Continue(()),
+                        Err(error) => {
+                            (failure, left) = (Some(error), 0);
+                            ControlFlow::Continue(())
+                        }
                     };
                 }
                 let mut from = 0;
                 while from < piece.times.len() && left > 0 {
                     let rows = batch.push(&self.view, series, piece, from, left);
                     (from, left) = (from + rows, left - rows);
+                    Run::close(&mut runs, series, batch.rows());
                     if rows == 0 || batch.is_full() {
-                        match batch.finish().map(|batch| sink.send(batch)) {
+                        match batch.finish().and_then(|batch| sink.send(batch, &runs)) {
                             Ok(true) => {}
                             Ok(false) => left = 0,
                             Err(error) => (failure, left) = (Some(error), 0),
                         }
+                        runs.clear();
                     }
                 }
                 if left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -207,9 +253,36 @@ impl BatchScan for RowScan {
             (at, some) = (end, (2 * some).min(1 << 10));
         }
         if !batch.is_empty() {
-            sink.send(batch.finish()?);
+            sink.send(batch.finish()?, &runs)?;
         }
         self.diagnostics.check()
+    }
+}
+
+/// The values of a tag. A series without it has NULL.
+fn tag_values(view: &TableView, column: Option<&ColumnSource>, series: &[u32]) -> ArrayRef {
+    let all = view.all_series();
+    let tag = match column {
+        Some(ColumnSource::Tag(name)) => all.tag(name),
+        _ => None,
+    };
+    let value = |series: &u32| Some(all.value(*series, tag?)).filter(|it| !it.is_empty());
+    Arc::new(series.iter().map(value).collect::<StringArray>())
+}
+
+fn field_summary(field: &ColumnStats<'_>) -> ColumnSummary {
+    let ColumnStats { count, sum, .. } = *field;
+    match field.least.zip(field.most) {
+        Some((Value::Float(min), Value::Float(max))) => {
+            ColumnSummary::of_floats(count, min, max, sum)
+        }
+        Some((Value::Integer(min), Value::Integer(max))) => {
+            ColumnSummary::of_integers(count, min.into(), max.into(), sum)
+        }
+        Some((Value::Unsigned(min), Value::Unsigned(max))) => {
+            ColumnSummary::of_integers(count, min.into(), max.into(), sum)
+        }
+        _ => ColumnSummary { count, ..ColumnSummary::default() },
     }
 }
 

@@ -4,6 +4,7 @@ mod batch;
 mod scan;
 mod schema;
 mod series;
+mod summary;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

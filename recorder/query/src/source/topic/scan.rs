@@ -1,6 +1,8 @@
 //! Scans a topic into Arrow batches, chunk by chunk.
 
+use std::collections::{HashMap, HashSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -8,14 +10,16 @@ use datafusion::arrow::array::{ArrayRef, StringArray};
 use datafusion::catalog::Session;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
-use tidewire_idl::InstanceState;
-use tidewire_store::{Chunk, Leaves, Scan};
+use tidewire_idl::{InstanceState, Sample};
+use tidewire_store::{Chunk, Chunks, Leaves, Scan, StoreError};
 
 use super::Topic;
 use super::batch::{BatchBuilder, Selection};
-use super::schema::Variants;
+use super::schema::{Variant, Variants};
+use super::summary::Summaries;
 use crate::source::{
-    BatchScan, BatchSink, Bound, Extent, Filter, ScanRequest, depends_only_on, matching_rows,
+    BatchScan, BatchSink, BlockSummary, Bound, Extent, Filter, Partition, Run, ScanRequest,
+    depends_only_on, matching_rows,
 };
 
 /// A batch ends when its payloads exceed this size, so that large images do not fill memory.
@@ -24,11 +28,10 @@ pub(crate) const MAX_BATCH_BYTES: usize = 32 << 20;
 /// Applies filters on time and point exactly, and skips blocks by their statistics.
 pub(super) struct TopicScan {
     topic: Arc<Topic>,
-    projection: Vec<usize>,
     filter: Filter,
     bounds: Vec<Bound>,
-    /// The points that each partition reads; `None` reads all.
-    partitions: Vec<Option<Vec<String>>>,
+    /// Indices into the topic's points.
+    series: Vec<u32>,
     limit: Option<usize>,
 }
 
@@ -47,40 +50,46 @@ impl TopicScan {
                 filter = filter.and(Filter { points, ..Filter::default() });
             }
         }
-        let partitions = partitions(&topic.points, &filter, request.max_partitions);
-        Self {
-            topic,
-            projection: request.projection.clone(),
-            filter,
-            bounds,
-            partitions,
-            limit: request.limit,
-        }
+        let selected: Option<HashSet<&String>> =
+            filter.points.as_ref().map(|it| it.iter().collect());
+        let series = (0..).zip(&topic.points);
+        let series =
+            series.filter(|(_, point)| selected.as_ref().is_none_or(|all| all.contains(point)));
+        let series = series.map(|(at, _)| at).collect();
+        Self { topic, filter, bounds, series, limit: request.limit }
     }
 
-    fn store_scan(&self, points: Option<Vec<String>>) -> Scan {
+    /// The chunks of some series, in storage order.
+    fn chunks(&self, series: &[u32], times: &RangeInclusive<i64>) -> Result<Chunks, StoreError> {
+        // A damaged file may have points that the topic does not list.
+        let points = match series.len() == self.series.len() {
+            true => self.filter.points.clone(),
+            false => {
+                Some(series.iter().map(|at| self.topic.points[*at as usize].clone()).collect())
+            }
+        };
         // The store's end is exclusive; nothing comes after the last ns of an i64.
-        let (start, end) = (self.filter.start, self.filter.end.and_then(|end| end.checked_add(1)));
-        Scan { topic: self.topic.layout.topic.clone(), start, end, points }
+        let (start, end) = (Some(*times.start()), times.end().checked_add(1));
+        self.topic.snapshot.scan(&Scan {
+            topic: self.topic.layout.topic.clone(),
+            start,
+            end,
+            points,
+        })
+    }
+
+    /// The chunks that can be listed. Reading reports the others.
+    fn intact_chunks(
+        &self,
+        series: &[u32],
+        times: &RangeInclusive<i64>,
+    ) -> impl Iterator<Item = Chunk> + use<> {
+        self.chunks(series, times).into_iter().flatten().flatten()
     }
 }
 
 pub(super) fn is_on_point(filter: &Expr) -> bool {
     depends_only_on(filter, |column| column == "point")
-}
-
-/// Assigns the points to at most `max` partitions. The chunks of a point stay together.
-fn partitions(points: &[String], filter: &Filter, max: usize) -> Vec<Option<Vec<String>>> {
-    let is_selected =
-        |point: &&String| filter.points.as_ref().is_none_or(|all| all.contains(point));
-    let points: Vec<&String> = points.iter().filter(is_selected).collect();
-    let count = max.min(points.len());
-    if count <= 1 {
-        return vec![filter.points.clone()];
-    }
-    let every_nth =
-        |first| points.iter().skip(first).step_by(count).map(|it| (*it).clone()).collect();
-    (0..count).map(|first| Some(every_nth(first))).collect()
 }
 
 impl BatchScan for TopicScan {
@@ -92,8 +101,14 @@ impl BatchScan for TopicScan {
         self.filter.explain(&self.bounds, f)
     }
 
-    fn partitions(&self) -> usize {
-        self.partitions.len()
+    fn series(&self) -> &[u32] {
+        &self.series
+    }
+
+    fn tag(&self, _: usize, series: &[u32]) -> ArrayRef {
+        let points =
+            series.iter().map(|at| self.topic.points.get(*at as usize).map_or("", |it| it));
+        Arc::new(StringArray::from_iter_values(points))
     }
 
     fn times(&self) -> (i64, i64) {
@@ -105,8 +120,7 @@ impl BatchScan for TopicScan {
     }
 
     fn estimate(&self) -> Vec<(i64, i64, u64)> {
-        let scan = self.store_scan(self.filter.points.clone());
-        let chunks = self.topic.snapshot.scan(&scan).into_iter().flatten().flatten();
+        let chunks = self.intact_chunks(&self.series, &self.filter.times());
         let size = |chunk: Chunk| {
             let header = chunk.header();
             (header.min_time, header.max_time, header.alive.into())
@@ -114,130 +128,179 @@ impl BatchScan for TopicScan {
         chunks.map(size).collect()
     }
 
-    fn read(&self, partition: usize, sink: &BatchSink) -> Result<()> {
-        let job = Job {
-            topic: self.topic.clone(),
-            scan: self.store_scan(self.partitions[partition].clone()),
-            bounds: self.bounds.clone(),
+    /// Late samples are in chunks of their own, which overlap earlier ones.
+    fn can_order(&self) -> bool {
+        let mut ends = HashMap::new();
+        self.intact_chunks(&self.series, &self.filter.times()).all(|chunk| {
+            let end = ends.insert(chunk.point().clone(), chunk.header().max_time);
+            end.is_none_or(|end| end <= chunk.header().min_time)
+        })
+    }
+
+    fn summaries(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        visit: &mut dyn FnMut(&BlockSummary),
+    ) {
+        let mut summaries = Summaries::new(&self.topic, columns);
+        let chunks = self.intact_chunks(&partition.series, &partition.times);
+        chunks.filter_map(|chunk| summaries.of(&chunk)).for_each(|block| visit(&block));
+    }
+
+    fn read(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        sink: &mut dyn BatchSink,
+    ) -> Result<()> {
+        let topic = &*self.topic;
+        let mut job = Job {
+            topic,
+            bounds: &self.bounds,
+            summaries: Summaries::new(topic, columns),
             left: self.limit.unwrap_or(usize::MAX),
             bytes: 0,
-            batch_rows: sink.batch_rows,
-            rows: BatchBuilder::new(
-                self.topic.layout.clone(),
-                sink.schema.clone(),
-                &self.projection,
-            ),
+            rows: BatchBuilder::of(&topic.layout, columns),
+            series: 0,
+            runs: Vec::new(),
+            sink,
         };
-        job.run(sink)
+        let scans: Vec<&[u32]> = match partition.is_ordered {
+            true => partition.series.chunks(1).collect(),
+            false => vec![&partition.series],
+        };
+        for series in scans {
+            if !job.read(self.chunks(series, &partition.times).map_err(failed)?)? {
+                break;
+            }
+        }
+        job.finish()
     }
 }
 
-struct Job {
-    topic: Arc<Topic>,
-    scan: Scan,
-    bounds: Vec<Bound>,
+fn failed(error: StoreError) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+struct Job<'a> {
+    topic: &'a Topic,
+    bounds: &'a [Bound],
+    summaries: Summaries<'a>,
     left: usize,
     /// Payload bytes in the current batch.
     bytes: usize,
-    batch_rows: usize,
     rows: BatchBuilder,
+    /// Of the current chunk.
+    series: u32,
+    runs: Vec<Run>,
+    sink: &'a mut dyn BatchSink,
 }
 
-impl Job {
-    fn run(mut self, sink: &BatchSink) -> Result<()> {
-        let failed = |e| DataFusionError::External(Box::new(e));
-        let topic = self.topic.clone();
+/// The methods return `false` if no more rows are wanted.
+impl Job<'_> {
+    fn read(&mut self, chunks: Chunks) -> Result<bool> {
+        let topic = self.topic;
         let mut variants = Variants::default();
         let names = self.rows.leaves(&topic.layout);
         // With payloads below this size, the row count alone ends a batch.
-        let small = (MAX_BATCH_BYTES - 1) / self.batch_rows;
-        'chunks: for chunk in topic.snapshot.scan(&self.scan).map_err(failed)? {
+        let small = (MAX_BATCH_BYTES - 1) / self.sink.batch_rows();
+        for chunk in chunks {
             let diagnostics = &topic.snapshot.diagnostics;
             let Some(chunk) = diagnostics.skip_damaged(chunk).map_err(failed)? else { continue };
-            if self.left == 0 || sink.is_closed() {
-                break;
+            if self.left == 0 || self.sink.is_closed() {
+                return Ok(false);
             }
-            if !self.may_hold(&chunk) {
+            if !self.may_hold(&chunk) || self.is_summarised(&chunk)? {
                 continue;
             }
-            if chunk.is_whole() && !self.rows.needs_samples() {
-                let count = (chunk.header().alive as usize).min(self.left);
-                self.rows.count(count);
-                self.left -= count;
-                continue;
-            }
+            Run::close(&mut self.runs, self.series, self.rows.rows());
+            self.series = self.summaries.series(&chunk);
             let variant = variants.of(&topic.layout, chunk.topic());
             let names = names.as_ref().filter(|_| variant.is_none());
-            if let Some(leaves) = names.and_then(|n| topic.snapshot.leaves(&chunk, n, small)) {
-                match self.fill(&chunk, &leaves, sink)? {
-                    true => continue,
-                    false => break,
-                }
-            }
-            let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
-            for sample in samples.iter().flatten() {
-                if sample.info.state != InstanceState::Alive {
-                    continue;
-                }
-                self.rows.push(sample, variant);
-                self.bytes += sample.payload.len();
-                self.left -= 1;
-                if self.left == 0 {
-                    break 'chunks;
-                }
-                if !self.send_if_full(sink)? {
-                    break 'chunks;
-                }
-            }
-        }
-        if self.rows.rows() > 0 {
-            sink.send(self.rows.finish()?);
-        }
-        let undecodable = self.rows.undecodable();
-        self.topic.undecodable.fetch_add(undecodable, Ordering::Relaxed);
-        if undecodable > 0 {
-            // A worker cannot return warnings, so the coordinator must run the query itself.
-            topic.snapshot.diagnostics.report_if_strict("some samples did not decode");
-        }
-        topic.snapshot.diagnostics.check()
-    }
-
-    /// Returns `false` if the consumer wants no more.
-    fn send_if_full(&mut self, sink: &BatchSink) -> Result<bool> {
-        if self.rows.rows() < self.batch_rows && self.bytes < MAX_BATCH_BYTES {
-            return Ok(true);
-        }
-        self.bytes = 0;
-        Ok(sink.send(self.rows.finish()?))
-    }
-
-    /// Appends a chunk's rows from its leaves. Returns `false` if no more are wanted.
-    fn fill(&mut self, chunk: &Chunk, leaves: &Leaves, sink: &BatchSink) -> Result<bool> {
-        let header = chunk.header();
-        let size = header.payload_bytes as usize / header.count.max(1) as usize;
-        let mut rows = Selection::Range(0..leaves.times.len());
-        while rows.len() > 0 {
-            let free = self.batch_rows.saturating_sub(self.rows.rows()).max(1);
-            let some = rows.take(free.min(self.left));
-            self.rows.fill(chunk.point(), &leaves.times, &leaves.values, &some);
-            self.bytes += some.len() * size;
-            self.left -= some.len();
-            if self.left == 0 || !self.send_if_full(sink)? {
+            let wants_more = if chunk.is_whole() && !self.rows.needs_samples() {
+                let count = (chunk.header().alive as usize).min(self.left);
+                self.rows.count(count);
+                self.added(count, 0)?
+            } else if let Some(leaves) =
+                names.and_then(|it| topic.snapshot.leaves(&chunk, it, small))
+            {
+                self.fill(&chunk, &leaves)?
+            } else {
+                let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
+                self.push(&samples.unwrap_or_default(), variant)?
+            };
+            if !wants_more {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
+    fn finish(mut self) -> Result<()> {
+        if self.rows.rows() > 0 {
+            self.send()?;
+        }
+        let (undecodable, diagnostics) =
+            (self.rows.undecodable(), &self.topic.snapshot.diagnostics);
+        self.topic.undecodable.fetch_add(undecodable, Ordering::Relaxed);
+        if undecodable > 0 {
+            // A worker cannot return warnings, so the coordinator must run the query itself.
+            diagnostics.report_if_strict("some samples did not decode");
+        }
+        diagnostics.check()
+    }
+
+    /// Counts rows that were added to the batch, and sends it if it is full.
+    fn added(&mut self, rows: usize, bytes: usize) -> Result<bool> {
+        (self.left, self.bytes) = (self.left - rows, self.bytes + bytes);
+        let is_full = self.rows.rows() >= self.sink.batch_rows() || self.bytes >= MAX_BATCH_BYTES;
+        Ok(self.left > 0 && (!is_full || self.send()?))
+    }
+
+    fn send(&mut self) -> Result<bool> {
+        Run::close(&mut self.runs, self.series, self.rows.rows());
+        self.bytes = 0;
+        self.sink.send(self.rows.finish()?, &std::mem::take(&mut self.runs))
+    }
+
+    fn push(&mut self, samples: &[Sample], variant: Option<&Variant>) -> Result<bool> {
+        for sample in samples.iter().filter(|it| it.info.state == InstanceState::Alive) {
+            self.rows.push(sample, variant);
+            if !self.added(1, sample.payload.len())? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Appends a chunk's rows from its leaves.
+    fn fill(&mut self, chunk: &Chunk, leaves: &Leaves) -> Result<bool> {
+        let header = chunk.header();
+        let size = header.payload_bytes as usize / header.count.max(1) as usize;
+        let mut rows = Selection::Range(0..leaves.times.len());
+        while rows.len() > 0 {
+            let free = self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1);
+            let some = rows.take(free.min(self.left));
+            self.rows.fill(chunk.point(), &leaves.times, &leaves.values, &some);
+            if !self.added(some.len(), some.len() * size)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the sink has taken the chunk's summary in place of its rows.
+    fn is_summarised(&mut self, chunk: &Chunk) -> Result<bool> {
+        let block = self.sink.takes_summaries().then(|| self.summaries.of(chunk)).flatten();
+        block.map_or(Ok(false), |block| self.sink.offer(&block))
+    }
+
     /// Whether a row may pass, by the chunk's statistics.
     fn may_hold(&self, chunk: &Chunk) -> bool {
-        if self.bounds.is_empty() {
-            return true;
-        }
-        let stats = chunk.stats();
-        self.bounds.iter().all(|bound| {
-            let stat = stats.iter().find(|(name, _)| *name == bound.column);
-            stat.is_none_or(|(_, stat)| bound.may_hold(stat.min, stat.max))
-        })
+        let may_hold = |bound: &Bound| {
+            chunk.stat(&bound.column).is_none_or(|it| bound.may_hold(it.min, it.max))
+        };
+        self.bounds.iter().all(may_hold)
     }
 }

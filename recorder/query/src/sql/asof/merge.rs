@@ -1,14 +1,17 @@
 //! The merge join that executes `ASOF JOIN`.
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array,
+    Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, TimestampNanosecondArray,
+    UInt32Array, new_null_array,
 };
-use datafusion::arrow::compute::{concat, take};
-use datafusion::arrow::datatypes::{SchemaRef, TimestampNanosecondType};
-use datafusion::arrow::row::{RowConverter, Rows, SortField};
+use datafusion::arrow::compute::{concat, partition, take, take_arrays};
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::row::{Row, RowConverter, Rows, SortField};
 use datafusion::common::plan_err;
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -31,6 +34,17 @@ pub enum Side {
     Right(usize),
 }
 
+/// Which row of the right side matches.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Condition {
+    /// The first row after the left one, in place of the last one before it.
+    pub is_forward: bool,
+    /// A row with the same time does not match.
+    pub is_strict: bool,
+    /// The largest time difference, in ns.
+    pub max_gap: Option<i64>,
+}
+
 /// Joins two sides, whose last columns are their keys and their time.
 #[derive(Debug)]
 pub struct AsOfJoinExec {
@@ -38,8 +52,7 @@ pub struct AsOfJoinExec {
     keys: usize,
     columns: Vec<Side>,
     schema: SchemaRef,
-    strict: bool,
-    max_gap: Option<i64>,
+    condition: Condition,
     properties: Arc<PlanProperties>,
 }
 
@@ -49,12 +62,11 @@ impl AsOfJoinExec {
         keys: usize,
         columns: Vec<Side>,
         schema: SchemaRef,
-        strict: bool,
-        max_gap: Option<i64>,
+        condition: Condition,
     ) -> Self {
         let partitions = sides[0].output_partitioning().partition_count();
         let properties = properties(&schema, partitions);
-        Self { sides, keys, columns, schema, strict, max_gap, properties }
+        Self { sides, keys, columns, schema, condition, properties }
     }
 
     fn order(&self, side: &Arc<dyn ExecutionPlan>) -> Vec<Arc<dyn PhysicalExpr>> {
@@ -107,7 +119,7 @@ impl ExecutionPlan for AsOfJoinExec {
             return plan_err!("AsOfJoin needs two children");
         };
         let (columns, schema) = (self.columns.clone(), self.schema.clone());
-        Ok(Arc::new(Self::new(sides, self.keys, columns, schema, self.strict, self.max_gap)))
+        Ok(Arc::new(Self::new(sides, self.keys, columns, schema, self.condition)))
     }
 
     fn execute(
@@ -126,10 +138,10 @@ impl ExecutionPlan for AsOfJoinExec {
             order: Order { keys: self.keys, converter: RowConverter::new(keys.collect())? },
             columns: self.columns.clone(),
             schema: self.schema.clone(),
-            strict: self.strict,
-            max_gap: self.max_gap.unwrap_or(i64::MAX),
-            ahead: None,
-            last: None,
+            condition: self.condition,
+            current: None,
+            next: 0,
+            previous: None,
         };
         let joined = stream::try_unfold(state, async |mut state| {
             let Some(batch) = state.left.try_next().await? else { return Ok(None) };
@@ -146,39 +158,44 @@ struct Order {
     converter: RowConverter,
 }
 
-/// A batch whose rows can be compared with those of the other side.
+/// A batch that is not empty, and whose rows can be compared with those of the other side.
 struct Sorted {
     batch: RecordBatch,
+    /// The ranges of rows with equal keys.
+    runs: Vec<Range<usize>>,
+    /// One for each run. `None` if the join has no keys.
     keys: Option<Rows>,
-    /// The key and time columns.
-    order: Vec<ArrayRef>,
+    /// Of each run: whether no key is NULL, which equals nothing.
+    has_keys: Vec<bool>,
+    times: TimestampNanosecondArray,
 }
 
 impl Order {
     fn read(&self, batch: RecordBatch) -> Result<Arc<Sorted>> {
-        let order = batch.columns()[batch.num_columns() - self.keys - 1..].to_vec();
-        let keys = match self.keys {
-            0 => None,
-            keys => Some(self.converter.convert_columns(&order[..keys])?),
+        let (keys, time) =
+            batch.columns()[batch.num_columns() - self.keys - 1..].split_at(self.keys);
+        let runs = match keys {
+            [] => std::iter::once(0..batch.num_rows()).collect(),
+            _ => partition(keys)?.ranges(),
         };
-        Ok(Arc::new(Sorted { batch, keys, order }))
+        let starts = UInt32Array::from_iter_values(runs.iter().map(|run| run.start as u32));
+        let rows = (!keys.is_empty())
+            .then(|| self.converter.convert_columns(&take_arrays(keys, &starts, None)?));
+        let has_keys =
+            runs.iter().map(|run| keys.iter().all(|key| key.is_valid(run.start))).collect();
+        let times = time[0].as_primitive().clone();
+        Ok(Arc::new(Sorted { keys: rows.transpose()?, batch, runs, has_keys, times }))
     }
 }
 
 impl Sorted {
     /// `None` sorts first, as in the input.
     fn time(&self, row: usize) -> Option<i64> {
-        let times = self.order[self.order.len() - 1].as_primitive::<TimestampNanosecondType>();
-        times.is_valid(row).then(|| times.value(row))
+        self.times.is_valid(row).then(|| self.times.value(row))
     }
 
-    fn key(&self, row: usize) -> Option<&[u8]> {
-        self.keys.as_ref().map(|keys| keys.row(row).data())
-    }
-
-    /// Whether no key and no time is NULL: NULL equals nothing.
-    fn is_whole(&self, row: usize) -> bool {
-        self.order.iter().all(|column| column.is_valid(row))
+    fn key(&self, run: usize) -> Option<Row<'_>> {
+        self.keys.as_ref().map(|keys| keys.row(run))
     }
 }
 
@@ -188,55 +205,53 @@ struct JoinState {
     order: Order,
     columns: Vec<Side>,
     schema: SchemaRef,
-    strict: bool,
-    max_gap: i64,
-    /// The next row of the right side.
-    ahead: Option<(Arc<Sorted>, usize)>,
-    /// The one before it.
-    last: Option<(Arc<Sorted>, usize)>,
+    condition: Condition,
+    /// The batch of the right side that is being passed, and its current run.
+    current: Option<(Arc<Sorted>, usize)>,
+    /// Its first row that is not passed yet.
+    next: usize,
+    /// The batch before it.
+    previous: Option<Arc<Sorted>>,
+}
+
+/// The right columns of the rows of one left batch.
+#[derive(Default)]
+struct Matches {
+    /// The right batch that `rows` are in.
+    source: Option<Arc<Sorted>>,
+    rows: Vec<Option<u32>>,
+    /// The columns for the left rows before those.
+    pieces: Vec<Vec<ArrayRef>>,
 }
 
 impl JoinState {
     async fn join(&mut self, batch: RecordBatch) -> Result<RecordBatch> {
-        let own = self.order.read(batch)?;
-        let rows = own.batch.num_rows();
-        // The matches in the current right batch, for the left rows that are not in `pieces` yet.
-        let (mut found, mut pieces) = (Vec::with_capacity(rows), Vec::new());
-        for row in 0..rows {
-            loop {
-                let Some((ahead, next)) = self.ahead.clone() else {
-                    let Some(batch) = self.right.try_next().await? else { break };
-                    if batch.num_rows() > 0 {
-                        self.ahead = Some((self.order.read(batch)?, 0));
-                    }
-                    continue;
-                };
-                let there = (ahead.key(next), ahead.time(next));
-                let here = (own.key(row), own.time(row));
-                if there > here || (self.strict && there == here) {
-                    break;
-                }
-                let is_same = |(last, _): &(Arc<Sorted>, _)| Arc::ptr_eq(last, &ahead);
-                if !found.is_empty() && !self.last.as_ref().is_some_and(is_same) {
-                    pieces.push(self.take(&mut found)?);
-                }
-                let is_last = next + 1 == ahead.batch.num_rows();
-                self.ahead = (!is_last).then(|| (ahead.clone(), next + 1));
-                self.last = Some((ahead, next));
-            }
-            let fits = self.last.as_ref().filter(|(last, at)| {
-                let passed = own.time(row).zip(last.time(*at));
-                own.is_whole(row)
-                    && last.key(*at) == own.key(row)
-                    && passed.is_some_and(|(now, then)| now.saturating_sub(then) <= self.max_gap)
-            });
-            found.push(fits.map(|(_, at)| *at as u32));
+        let (rows, mut matches) = (batch.num_rows(), Matches::default());
+        if rows == 0 {
+            return Ok(RecordBatch::new_empty(self.schema.clone()));
         }
-        pieces.push(self.take(&mut found)?);
+        let own = self.order.read(batch)?;
+        for (run, range) in own.runs.iter().enumerate() {
+            for row in range.clone() {
+                let (key, time) = (own.key(run), own.time(row));
+                while !self.advance(key, time) && self.fetch().await? {}
+                let found =
+                    time.filter(|_| own.has_keys[run]).and_then(|time| self.matching(key, time));
+                if let Some((batch, _)) = found
+                    && matches.source.as_ref().is_none_or(|source| !Arc::ptr_eq(source, batch))
+                {
+                    self.take(&mut matches)?;
+                    matches.source = Some(batch.clone());
+                }
+                matches.rows.push(found.map(|(_, row)| row as u32));
+            }
+        }
+        self.take(&mut matches)?;
         let columns = self.columns.iter().map(|column| match column {
             Side::Left(at) => Ok(own.batch.column(*at).clone()),
             Side::Right(at) => {
-                let pieces: Vec<&dyn Array> = pieces.iter().map(|piece| &*piece[*at]).collect();
+                let pieces: Vec<&dyn Array> =
+                    matches.pieces.iter().map(|piece| &*piece[*at]).collect();
                 Ok(concat(&pieces)?)
             }
         });
@@ -245,15 +260,72 @@ impl JoinState {
         Ok(RecordBatch::try_new_with_options(self.schema.clone(), columns, &options)?)
     }
 
-    /// The columns of the right side for rows that were found.
-    fn take(&self, found: &mut Vec<Option<u32>>) -> Result<Vec<ArrayRef>> {
-        let rows = UInt32Array::from(std::mem::take(found));
+    /// Passes the right rows that sort before a left row. Returns `false` if that ends the current batch.
+    fn advance(&mut self, key: Option<Row<'_>>, time: Option<i64>) -> bool {
+        let Some((batch, run)) = &mut self.current else { return false };
+        // Of rows with the same time, a backward join matches the last and a forward join the first.
+        let passes_equal = self.condition.is_forward == self.condition.is_strict;
+        let is_passed = |row| batch.time(row) < time || passes_equal && batch.time(row) == time;
+        while let Some(rows) = batch.runs.get(*run) {
+            match batch.key(*run).cmp(&key) {
+                Ordering::Greater => return true,
+                Ordering::Less => self.next = rows.end,
+                Ordering::Equal => {
+                    self.next =
+                        (self.next..rows.end).find(|row| !is_passed(*row)).unwrap_or(rows.end);
+                    if self.next < rows.end {
+                        return true;
+                    }
+                }
+            }
+            *run += 1;
+        }
+        false
+    }
+
+    /// Makes the next right batch the current one. Returns `false` at the end.
+    async fn fetch(&mut self) -> Result<bool> {
+        if let Some((batch, _)) = self.current.take() {
+            self.previous = Some(batch);
+        }
+        while let Some(batch) = self.right.try_next().await? {
+            if batch.num_rows() > 0 {
+                (self.current, self.next) = (Some((self.order.read(batch)?, 0)), 0);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The right row for a left one, after [`Self::advance`].
+    fn matching(&self, key: Option<Row<'_>>, time: i64) -> Option<(&Arc<Sorted>, usize)> {
+        let (batch, run, row) = match &self.current {
+            current if self.condition.is_forward => {
+                current.as_ref().map(|(batch, run)| (batch, *run, self.next))?
+            }
+            Some((batch, run)) if self.next > 0 => {
+                (batch, *run - usize::from(self.next == batch.runs[*run].start), self.next - 1)
+            }
+            _ => self
+                .previous
+                .as_ref()
+                .map(|batch| (batch, batch.runs.len() - 1, batch.times.len() - 1))?,
+        };
+        let gap = time.abs_diff(batch.time(row)?);
+        let is_near = self.condition.max_gap.is_none_or(|max| i128::from(gap) <= max.into());
+        (is_near && batch.key(run) == key).then_some((batch, row))
+    }
+
+    /// Copies the columns of the rows that were matched, so that their batch can be freed.
+    fn take(&self, matches: &mut Matches) -> Result<()> {
+        let rows = UInt32Array::from(std::mem::take(&mut matches.rows));
         let schema = self.right.get_ref().schema();
         let columns = 0..schema.fields().len() - self.order.keys - 1;
-        let columns = columns.map(|at| match &self.last {
-            Some((last, _)) => Ok(take(last.batch.column(at), &rows, None)?),
+        let columns = columns.map(|at| match &matches.source {
+            Some(source) => Ok(take(source.batch.column(at), &rows, None)?),
             None => Ok(new_null_array(schema.field(at).data_type(), rows.len())),
         });
-        columns.collect()
+        matches.pieces.push(columns.collect::<Result<_>>()?);
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `ASOF JOIN`: joins each row with the last row of another table at or before its time.
+//! `ASOF JOIN`: joins each row with the last row of another table at or before its time, or the first at or after it.
 //!
 //! `rewrite` turns it into a LEFT JOIN whose condition calls [`ASOF`]. Here such a join becomes a table provider, so that the planner
 //! pushes columns and filters into it. `merge` reads both sides once, in order.
@@ -24,7 +24,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_plan::ExecutionPlan;
 
-use merge::{AsOfJoinExec, Side};
+use merge::{AsOfJoinExec, Condition, Side};
 
 use crate::source::{needs_outer_context, time_type};
 use crate::sql::interval;
@@ -92,10 +92,7 @@ struct AsOf {
     right: LogicalPlan,
     keys: Vec<(Expr, Expr)>,
     times: (Expr, Expr),
-    /// Whether the right time must be less.
-    strict: bool,
-    /// The largest time difference, in ns.
-    max_gap: Option<i64>,
+    condition: Condition,
     /// The columns of both sides, named by index.
     schema: SchemaRef,
 }
@@ -111,7 +108,7 @@ impl AsOf {
                 () => None,
             }
         };
-        let (mut keys, mut times, mut strict, mut max_gap) = (own.on.clone(), None, false, None);
+        let (mut keys, mut times, mut matching) = (own.on.clone(), None, Condition::default());
         for condition in own.filter.iter().flat_map(split_conjunction) {
             let Some(condition) = marked(condition) else {
                 let pair = match condition {
@@ -143,19 +140,22 @@ impl AsOf {
                     _ => None,
                 };
                 let found = match op {
-                    Operator::GtEq | Operator::Gt => sides(one, other).filter(|it| it.0 == **one),
-                    Operator::LtEq | Operator::Lt => sides(one, other).filter(|it| it.1 == **one),
+                    Operator::GtEq | Operator::Gt | Operator::LtEq | Operator::Lt => {
+                        sides(one, other)
+                    }
                     _ => None,
                 };
                 match (span, found) {
-                    (Some((Some(_), span)), _) => max_gap = Some(span),
+                    (Some((Some(_), span)), _) => matching.max_gap = Some(span),
                     (None, Some(found)) if times.is_none() => {
+                        let is_less = matches!(op, Operator::LtEq | Operator::Lt);
+                        matching.is_forward = is_less == (found.0 == **one);
                         times = Some(found);
-                        strict = matches!(op, Operator::Gt | Operator::Lt);
+                        matching.is_strict = matches!(op, Operator::Gt | Operator::Lt);
                     }
                     _ => {
                         return plan_err!(
-                            "{part} does not say which row is the last one before: {USAGE}"
+                            "MATCH_CONDITION takes one comparison of the two times, and a tolerance with <= and an interval without months: {USAGE}"
                         );
                     }
                 }
@@ -171,7 +171,7 @@ impl AsOf {
         let fields =
             fields.map(|(at, it)| Field::new(at.to_string(), it.data_type().clone(), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        let table = Self { left, right, keys, times, strict, max_gap, schema };
+        let table = Self { left, right, keys, times, condition: matching, schema };
         let names = own.schema.iter().enumerate().map(|(at, (table, field))| {
             Expr::Column(Column::new(Some(ASOF), at.to_string()))
                 .alias_qualified(table.cloned(), field.name())
@@ -217,15 +217,18 @@ impl AsOf {
         if **left != self.times.0 || !right.column_refs().is_empty() {
             return None;
         }
-        let time = || self.times.1.clone();
-        match (op, self.max_gap) {
-            (Operator::Lt | Operator::LtEq, _) => Some(binary_expr(time(), *op, (**right).clone())),
-            (Operator::Gt | Operator::GtEq, Some(max_gap)) => {
-                let max_gap = lit(ScalarValue::new_interval_mdn(0, 0, max_gap));
-                Some(time().gt_eq(binary_expr((**right).clone(), Operator::Minus, max_gap)))
-            }
-            _ => None,
+        let is_upper = match op {
+            Operator::Lt | Operator::LtEq => true,
+            Operator::Gt | Operator::GtEq => false,
+            _ => return None,
+        };
+        let (time, bound) = (self.times.1.clone(), (**right).clone());
+        if is_upper != self.condition.is_forward {
+            return Some(binary_expr(time, *op, bound));
         }
+        // In the direction of the search, only the tolerance bounds the right side.
+        let max_gap = lit(ScalarValue::new_interval_mdn(0, 0, self.condition.max_gap?));
+        Some(if is_upper { time.lt_eq(bound + max_gap) } else { time.gt_eq(bound - max_gap) })
     }
 }
 
@@ -299,8 +302,13 @@ impl TableProvider for AsOf {
         };
         let left = state.create_physical_plan(&left).await?;
         let right = state.create_physical_plan(&right).await?;
-        let (keys, strict) = (self.keys.len(), self.strict);
-        Ok(Arc::new(AsOfJoinExec::new([left, right], keys, columns, schema, strict, self.max_gap)))
+        Ok(Arc::new(AsOfJoinExec::new(
+            [left, right],
+            self.keys.len(),
+            columns,
+            schema,
+            self.condition,
+        )))
     }
 }
 

@@ -7,8 +7,10 @@ use std::any::TypeId;
 use std::cell::Cell;
 
 use datafusion::sql::sqlparser::ast::Expr;
-use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect};
+use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+use datafusion::sql::sqlparser::tokenizer::Token;
 
 /// Operands that the parser may begin: so many for each byte of the statement, and some more.
 const STEPS_PER_BYTE: usize = 2;
@@ -17,11 +19,16 @@ const MIN_STEPS: usize = 10_000;
 #[derive(Debug)]
 pub(super) struct BoundedDialect {
     steps_left: Cell<usize>,
+    /// The next expression is the right side of `IS DISTINCT FROM`.
+    is_operand: Cell<bool>,
 }
 
 impl BoundedDialect {
     pub fn for_statement(sql: &str) -> Self {
-        Self { steps_left: Cell::new(MIN_STEPS + STEPS_PER_BYTE * sql.len()) }
+        Self {
+            steps_left: Cell::new(MIN_STEPS + STEPS_PER_BYTE * sql.len()),
+            is_operand: Cell::new(false),
+        }
     }
 
     pub fn is_exhausted(&self) -> bool {
@@ -41,6 +48,34 @@ impl Dialect for BoundedDialect {
     fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         self.steps_left.set(self.steps_left.get().saturating_sub(1));
         self.is_exhausted().then_some(Err(ParserError::RecursionLimitExceeded))
+    }
+
+    fn parse_infix(
+        &self,
+        parser: &mut Parser<'_>,
+        _: &Expr,
+        _: u8,
+    ) -> Option<Result<Expr, ParserError>> {
+        let keyword = |nth| match &parser.peek_nth_token_ref(nth).token {
+            Token::Word(word) => word.keyword,
+            _ => Keyword::NoKeyword,
+        };
+        if keyword(0) == Keyword::IS {
+            let at = 1 + usize::from(keyword(1) == Keyword::NOT);
+            self.is_operand
+                .set((keyword(at), keyword(at + 1)) == (Keyword::DISTINCT, Keyword::FROM));
+        }
+        None
+    }
+
+    /// The parser reads a whole expression after `IS DISTINCT FROM`, and so would take a following `AND` into the operand. It asks
+    /// here for the precedence at which that expression ends.
+    fn prec_unknown(&self) -> u8 {
+        if self.is_operand.take() {
+            self.prec_value(Precedence::Is)
+        } else {
+            GenericDialect.prec_unknown()
+        }
     }
 
     fn dialect(&self) -> TypeId {

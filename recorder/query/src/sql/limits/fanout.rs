@@ -216,7 +216,7 @@ fn of_unnest(batch: &RecordBatch, lists: &[usize]) -> usize {
 }
 
 impl Seen {
-    /// Takes a batch in, and returns the bytes of the largest output.
+    /// Takes a batch in, and returns the bytes of the largest output, which has the input's columns too.
     fn add(
         &mut self,
         batch: &RecordBatch,
@@ -244,7 +244,7 @@ impl Seen {
         }
         Ok(match is_buffered {
             true => row_bytes.saturating_mul(self.rows).saturating_add(self.bytes),
-            false => row_bytes.saturating_mul(batch.num_rows()),
+            false => row_bytes.saturating_mul(batch.num_rows()).saturating_add(batch_bytes(batch)),
         })
     }
 

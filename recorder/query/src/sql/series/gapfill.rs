@@ -6,29 +6,22 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use datafusion::arrow::array::{
-    Array, AsArray, ListBuilder, TimestampNanosecondArray, TimestampNanosecondBuilder,
-};
-use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{DataType, Field, IntervalUnit, TimestampNanosecondType};
+use datafusion::arrow::array::{Array, AsArray, ListBuilder, TimestampNanosecondBuilder};
+use datafusion::arrow::datatypes::{DataType, Field, TimestampNanosecondType};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Result, plan_err};
-use datafusion::execution::registry::FunctionRegistry;
+use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};
 use datafusion::logical_expr::expr::{ScalarFunction, WindowFunction};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
-    Aggregate, BinaryExpr, ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, Operator,
-    ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, Window,
+    Aggregate, BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder,
+    Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, Window,
     WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
 };
 
+use super::bucket::{GAPFILL, bucket_type, buckets, constant, no_length};
 use super::{FILL_FUNCTIONS, usage_error};
-use crate::source::time_type;
-use crate::sql::length;
-
-pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
 
 /// The most empty buckets that a query may add.
 const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
@@ -39,14 +32,6 @@ const BEFORE: &str = "bucket before";
 const FIRST: &str = "first bucket";
 const LAST: &str = "last bucket";
 const BUCKETS: &str = "buckets";
-
-pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    let bin = datafusion::functions::datetime::date_bin();
-    registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;
-    let signature = Signature::user_defined(Volatility::Immutable);
-    registry.register_udf(Arc::new(Bucket { signature }.into()))?;
-    Ok(())
-}
 
 /// The order and partitioning for `locf` and `interpolate`.
 struct Filled {
@@ -93,6 +78,8 @@ pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
 fn call(expr: &Expr) -> Option<&ScalarFunction> {
     match expr {
         Expr::ScalarFunction(call) if call.func.name() == GAPFILL => Some(call),
+        // A call by another name of the function.
+        Expr::Alias(alias) => call(&alias.expr),
         _ => None,
     }
 }
@@ -141,8 +128,23 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     let Some(ScalarFunction { args, .. }) = call(&own.group_expr[at]) else {
         return plan_err!("{GAPFILL} must not be inside an expression in GROUP BY");
     };
-    let stride = stride(args.first())?;
+    let Some(Expr::Literal(stride, _)) = args.first() else { return no_length(GAPFILL) };
+    let ty = bucket_type(&args[1].get_type(own.input.schema())?);
+    buckets(GAPFILL, stride, &ty, None)?;
+    let origin = (args.len() == 3).then(|| args[2].clone());
+    if origin.as_ref().is_some_and(Expr::any_column_refs) {
+        return plan_err!("the origin of {GAPFILL} must be a constant time");
+    }
     let (mut from, mut until) = bounds(&own.input, &args[1]);
+    // WHERE may also bound the time before `AT TIME ZONE`. Then its constants are in that time's zone.
+    if let Expr::Cast(local) = &args[1]
+        && let plain @ DataType::Timestamp(_, Some(_)) = local.expr.get_type(own.input.schema())?
+    {
+        let (more_from, more_until) = bounds(&own.input, &local.expr);
+        let typed = |time| cast_to(time, bucket_type(&plain));
+        from.extend(more_from.into_iter().map(typed));
+        until.extend(more_until.into_iter().map(|(time, open)| (typed(time), open)));
+    }
     if let [_, _, first, last] = &args[..] {
         (from, until) = (vec![first.clone()], vec![(last.clone(), true)]);
     }
@@ -175,10 +177,16 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     let open = until.iter().map(|(_, open)| *open).collect();
     let added = Added::default();
     let signature = Signature::variadic_any(Volatility::Immutable);
-    let list = ScalarUDF::from(Buckets { signature, stride, open, added });
+    let list = ScalarUDF::from(Buckets {
+        signature,
+        stride: stride.clone(),
+        has_origin: origin.is_some(),
+        open,
+        added,
+    });
     let times = [bucket.clone(), col(NEXT), col(BEFORE)].into_iter();
-    let times = times.chain(from).chain(until.into_iter().map(|(time, _)| time));
-    let list = list.call(times.map(|it| cast_to(it, time_type())).collect()).alias(BUCKETS);
+    let times = times.chain(from).chain(until.into_iter().map(|(time, _)| time)).chain(origin);
+    let list = list.call(times.map(|it| cast_to(it, ty.clone())).collect()).alias(BUCKETS);
     let plan = plan.project(columns.iter().cloned().chain([list]))?.unnest_column(BUCKETS)?;
 
     let is_own = binary_expr(col(BUCKETS), Operator::IsNotDistinctFrom, bucket.clone());
@@ -230,72 +238,6 @@ fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>)
     (from, until)
 }
 
-/// The bucket length in ns.
-fn stride(expr: Option<&Expr>) -> Result<i64> {
-    let interval = DataType::Interval(IntervalUnit::MonthDayNano);
-    let value = match expr {
-        Some(Expr::Literal(value, _)) => value.cast_to(&interval).ok(),
-        _ => None,
-    };
-    match value.as_ref().and_then(length).filter(|stride| *stride > 0) {
-        Some(stride) => Ok(stride),
-        None => plan_err!(
-            "{GAPFILL} needs the length of a bucket first, in weeks, days, hours, minutes or seconds: {GAPFILL}(INTERVAL '5 minutes', time)"
-        ),
-    }
-}
-
-/// `time_bucket_gapfill(stride, time)`: the start of a time's bucket.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Bucket {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for Bucket {
-    fn name(&self) -> &str {
-        GAPFILL
-    }
-
-    fn aliases(&self) -> &[String] {
-        static ALIASES: std::sync::LazyLock<[String; 1]> =
-            std::sync::LazyLock::new(|| ["date_bin_gapfill".into()]);
-        &*ALIASES
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        match types {
-            [_, DataType::Timestamp(..)] | [_, DataType::Timestamp(..), _, _] => {
-                let interval = DataType::Interval(IntervalUnit::MonthDayNano);
-                let times = types[1..].iter().map(|_| time_type());
-                Ok(std::iter::once(interval).chain(times).collect())
-            }
-            _ => plan_err!(
-                "{GAPFILL} is written {GAPFILL}(INTERVAL '5 minutes', time); the first and the last time may follow"
-            ),
-        }
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(time_type())
-    }
-
-    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let stride = match &own.args[0] {
-            ColumnarValue::Scalar(value) => stride(Some(&Expr::Literal(value.clone(), None)))?,
-            ColumnarValue::Array(_) => stride(None)?,
-        };
-        let times = own.args[1].to_array(own.number_rows)?;
-        let times = times.as_primitive::<TimestampNanosecondType>();
-        let buckets: TimestampNanosecondArray =
-            times.unary(|time| time.div_euclid(stride).saturating_mul(stride));
-        Ok(ColumnarValue::Array(Arc::new(buckets.with_timezone("UTC"))))
-    }
-}
-
 #[derive(Debug, Default)]
 struct Added(AtomicI64);
 
@@ -313,11 +255,12 @@ impl Hash for Added {
 }
 
 /// Lists a bucket with the empty ones after it, and for a group's first bucket those before it. The arguments are the bucket, the next
-/// one, the previous one, the lower bounds and the upper bounds.
+/// one, the previous one, the lower bounds, the upper bounds and the origin.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Buckets {
     signature: Signature,
-    stride: i64,
+    stride: ScalarValue,
+    has_origin: bool,
     /// Whether each upper bound is exclusive.
     open: Vec<bool>,
     added: Added,
@@ -332,46 +275,45 @@ impl ScalarUDFImpl for Buckets {
         &self.signature
     }
 
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::List(Field::new("item", time_type(), true).into()))
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        Ok(DataType::List(Field::new("item", types[0].clone(), true).into()))
     }
 
     fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let all =
-            own.args.iter().map(|arg| Ok(cast(&arg.to_array(own.number_rows)?, &time_type())?));
+        let (args, origin) = own.args.split_at(own.args.len() - usize::from(self.has_origin));
+        let ty = args[0].data_type();
+        let buckets = buckets(GAPFILL, &self.stride, &ty, origin.first().map(constant))?;
+        let all = args.iter().map(|arg| arg.to_array(own.number_rows));
         let all = all.collect::<Result<Vec<_>>>()?;
         let at = |place: usize, row: usize| {
             let times = all[place].as_primitive::<TimestampNanosecondType>();
             times.is_valid(row).then(|| times.value(row))
         };
         let ends = all.len() - self.open.len();
-        let mut lists =
-            ListBuilder::new(TimestampNanosecondBuilder::new().with_data_type(time_type()));
+        let mut lists = ListBuilder::new(TimestampNanosecondBuilder::new().with_data_type(ty));
         for row in 0..own.number_rows {
             let Some(bucket) = at(0, row) else {
                 lists.values().append_null();
                 lists.append(true);
                 continue;
             };
-            let number = |time: i64| time.div_euclid(self.stride);
-            let own = number(bucket);
-            let first = (3..ends).filter_map(|place| at(place, row)).max().map_or(own, number);
+            let first = (3..ends).filter_map(|place| at(place, row)).max().unwrap_or(bucket);
             let last = self.open.iter().enumerate().filter_map(|(nth, open)| {
                 Some(at(ends + nth, row)?.saturating_sub(i64::from(*open)))
             });
-            let last = last.min().map_or(own, number);
-            let from = if at(2, row).is_none() { first.min(own) } else { own };
-            let until = at(1, row).map_or(last.max(own), |next| number(next) - 1);
-            let added = until - from;
-            if self.added.0.fetch_add(added, Ordering::Relaxed).saturating_add(added)
-                > MAX_EMPTY_BUCKETS
-            {
-                return plan_err!(
-                    "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: use longer buckets, or a shorter time in WHERE"
-                );
-            }
-            for bucket in from..=until {
-                lists.values().append_value(bucket.saturating_mul(self.stride));
+            let from = if at(2, row).is_none() { first.min(bucket) } else { bucket };
+            let until =
+                at(1, row).map_or(last.min().unwrap_or(bucket).max(bucket), |next| next - 1);
+            let mut current = buckets.around(from);
+            lists.values().append_value(current.0);
+            while current.1 <= until && current.1 < i64::MAX {
+                if self.added.0.fetch_add(1, Ordering::Relaxed) >= MAX_EMPTY_BUCKETS {
+                    return plan_err!(
+                        "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: use longer buckets, or a shorter time in WHERE"
+                    );
+                }
+                current = buckets.around(current.1);
+                lists.values().append_value(current.0);
             }
             lists.append(true);
         }

@@ -3,6 +3,8 @@
 //! Each needs the time of its values, which a window function takes from `OVER (… ORDER BY time)`.
 
 mod aggregate;
+mod bucket;
+mod extremes;
 mod gapfill;
 mod sliding_sum;
 mod window;
@@ -11,12 +13,14 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawWindowExpr};
-use datafusion::logical_expr::{Expr, WindowFrame, lit};
+use datafusion::logical_expr::{AggregateUDF, Expr, WindowFrame, WindowFunctionDefinition, lit};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 
 use aggregate::SeriesAggregate;
-pub(crate) use gapfill::{GAPFILL, fill};
+pub(crate) use bucket::{GAPFILL, WALL_CLOCK, buckets};
+use extremes::Extreme;
+pub(crate) use gapfill::fill;
 use window::SeriesWindow;
 
 use crate::source::time_type;
@@ -31,17 +35,22 @@ pub(crate) const FILL_FUNCTIONS: [&str; 2] = ["locf", "interpolate"];
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     SeriesWindow::all().try_for_each(|step| registry.register_udwf(step).map(drop))?;
     SeriesAggregate::all().try_for_each(|total| registry.register_udaf(total).map(drop))?;
-    gapfill::register(registry)?;
+    bucket::register(registry)?;
     registry.register_expr_planner(std::sync::Arc::new(Times))
 }
 
-/// Passes the ORDER BY time of a window to these functions as an argument.
+/// Passes the ORDER BY time of a window to these functions as an argument, and replaces `min` and `max`.
 #[derive(Debug)]
 struct Times;
 
 impl ExprPlanner for Times {
     fn plan_window(&self, mut call: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
         let name = call.func_def.name().to_owned();
+        if let ("min" | "max", WindowFunctionDefinition::AggregateUDF(own)) =
+            (&*name, &call.func_def)
+        {
+            call.func_def = std::sync::Arc::new(AggregateUDF::from(Extreme(own.clone()))).into();
+        }
         let step = SeriesWindow::named(&name);
         if step.is_none() && !SeriesAggregate::is_one(&name) {
             return Ok(PlannerResult::Original(call));

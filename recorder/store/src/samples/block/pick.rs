@@ -108,6 +108,12 @@ pub fn leaves(
     Ok(values.map(|values| Leaves { times, values }))
 }
 
+/// Whether all payloads of a block decode as their type.
+pub fn decodes(header: &BlockHeader, data: &[u8], plan: &Plan) -> Result<bool, DecodeError> {
+    open(header, data)?;
+    Block { header, streams: split_streams(data)? }.decodes(plan)
+}
+
 const SOURCE: usize = 0;
 const KINDS: usize = 6;
 const HEADS: usize = 7;

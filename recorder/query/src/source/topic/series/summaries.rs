@@ -5,11 +5,9 @@ use tidewire_influxql::{SourceError, Summary, Value};
 use tidewire_store::{Chunk, Stats};
 
 use super::chunk::decimal;
+use crate::source::summary::MAX_EXACT_INTEGER;
 use crate::source::topic::Topic;
 use crate::source::topic::schema::ColumnSource;
-
-/// Integers up to this are exact as floats.
-const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
 /// One for each column, if the statistics are those of exactly the rows that InfluxQL sees.
 pub(super) fn summaries(

@@ -1,0 +1,123 @@
+//! The interface of the scans that SQL reads.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use datafusion::arrow::array::{ArrayRef, RecordBatch};
+use datafusion::error::Result;
+use datafusion::logical_expr::Expr;
+
+use super::{BlockSummary, Extent};
+
+/// What to read of a table.
+#[derive(Clone, Debug)]
+pub(crate) struct ScanRequest {
+    /// Indices into the table's schema.
+    pub projection: Vec<usize>,
+    /// Applied as far as the table's `push_down` says.
+    pub filters: Vec<Expr>,
+    /// Rows after which each partition may stop.
+    pub limit: Option<usize>,
+    pub max_partitions: usize,
+}
+
+/// A planned read of Arrow batches.
+pub(crate) trait BatchScan: Send + Sync {
+    /// Its name in `EXPLAIN`.
+    fn name(&self) -> &'static str;
+
+    /// Writes the filters that it applies, for `EXPLAIN`, each after a space.
+    fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+
+    /// The numbers of the series that its filters allow, in storage order. The series of a topic are its collection points.
+    fn series(&self) -> &[u32];
+
+    /// The values of a tag column, one for each of these series.
+    fn tag(&self, column: usize, series: &[u32]) -> ArrayRef;
+
+    /// The first and last time that its filters allow.
+    fn times(&self) -> (i64, i64);
+
+    /// Exact statistics of its rows, ignoring the limit. `None` if it filters.
+    fn extent(&self) -> Option<Extent>;
+
+    /// First time, last time and approximate row count of each block or file that it reads.
+    fn estimate(&self) -> Vec<(i64, i64, u64)>;
+
+    /// Whether it can read a partition with [`Partition::is_ordered`].
+    fn can_order(&self) -> bool;
+
+    /// Visits those blocks of a partition that have a summary. It decodes nothing and reports no damage.
+    fn summaries(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        visit: &mut dyn FnMut(&BlockSummary),
+    );
+
+    /// Reads some columns of the table's schema. It blocks until all batches are sent or the sink is closed.
+    fn read(
+        &self,
+        partition: &Partition,
+        columns: &[usize],
+        sink: &mut dyn BatchSink,
+    ) -> Result<()>;
+}
+
+/// The share of a scan that one thread reads.
+#[derive(Clone, Debug)]
+pub(crate) struct Partition {
+    pub series: Vec<u32>,
+    /// Within the scan's times.
+    pub times: RangeInclusive<i64>,
+    /// The rows must come series by series, each in time order.
+    pub is_ordered: bool,
+}
+
+impl Partition {
+    pub fn of(scan: &dyn BatchScan, series: Vec<u32>) -> Self {
+        let (first, last) = scan.times();
+        Self { series, times: first..=last, is_ordered: false }
+    }
+
+    /// Splits series into equal shares: at least one, and at most `max`.
+    pub fn shares(scan: &dyn BatchScan, series: &[u32], max: usize) -> Vec<Self> {
+        let count = max.clamp(1, series.len().max(1));
+        let start = |share| series.len() * share / count;
+        (0..count).map(|at| Self::of(scan, series[start(at)..start(at + 1)].to_vec())).collect()
+    }
+}
+
+/// Receives the rows of one partition, on the thread that reads them.
+pub(crate) trait BatchSink {
+    /// The largest number of rows in a batch.
+    fn batch_rows(&self) -> usize;
+
+    /// Takes a batch, which consists of these runs. Returns `false` if it wants no more.
+    fn send(&mut self, batch: RecordBatch, runs: &[Run]) -> Result<bool>;
+
+    fn is_closed(&self) -> bool;
+
+    /// Whether [`Self::offer`] is worth calling.
+    fn takes_summaries(&self) -> bool;
+
+    /// Offers the summary of a block. Returns `true` if its rows are then not needed.
+    fn offer(&mut self, block: &BlockSummary) -> Result<bool>;
+}
+
+/// Consecutive rows of a batch that belong to one series and ascend by time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Run {
+    pub series: u32,
+    /// The row after its last one.
+    pub end: usize,
+}
+
+impl Run {
+    /// Ends the current run of a batch at row `end`, unless it is empty.
+    pub fn close(runs: &mut Vec<Self>, series: u32, end: usize) {
+        if end > runs.last().map_or(0, |run| run.end) {
+            runs.push(Self { series, end });
+        }
+    }
+}

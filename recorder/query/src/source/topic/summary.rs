@@ -1,0 +1,68 @@
+//! Summaries of a topic's chunks, for SQL.
+
+use std::cell::LazyCell;
+use std::collections::HashMap;
+
+use tidewire_idl::cdr::ColumnType;
+use tidewire_store::Chunk;
+
+use super::Topic;
+use super::schema::{ColumnSource, Variants};
+use crate::source::summary::MAX_EXACT_INTEGER;
+use crate::source::{BlockSummary, ColumnSummary};
+
+pub(super) struct Summaries<'a> {
+    topic: &'a Topic,
+    /// Indices into the topic's schema.
+    columns: &'a [usize],
+    series: HashMap<&'a str, u32>,
+    variants: Variants,
+}
+
+impl<'a> Summaries<'a> {
+    pub fn new(topic: &'a Topic, columns: &'a [usize]) -> Self {
+        let series = topic.points.iter().map(String::as_str).zip(0..).collect();
+        Self { topic, columns, series, variants: Variants::default() }
+    }
+
+    /// The index of a chunk's point among those of the topic.
+    pub fn series(&self, chunk: &Chunk) -> u32 {
+        self.series.get(&**chunk.point()).copied().unwrap_or(u32::MAX)
+    }
+
+    /// `None` if some of its samples are no rows of the scan.
+    pub fn of(&mut self, chunk: &Chunk) -> Option<BlockSummary> {
+        let (header, layout) = (chunk.header(), &self.topic.layout);
+        if !chunk.is_whole() || header.alive != header.count || header.count == 0 {
+            return None;
+        }
+        let (first, last, rows) = (header.min_time, header.max_time, u64::from(header.count));
+        let has_present_type = self.variants.of(layout, chunk.topic()).is_none();
+        let decodes = LazyCell::new(|| chunk.decodes());
+        let column = |at: &usize| match layout.sources[*at] {
+            ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
+            ColumnSource::Value(value) if has_present_type => {
+                // Columns after those of the present type are NULL here, whatever their name.
+                let own = layout.own.as_ref()?.columns().get(value)?;
+                let stats = chunk
+                    .stat(&own.name)
+                    .filter(|stats| stats.count == header.count && *decodes)?;
+                match layout.values[value].ty {
+                    _ if layout.values[value].ty != own.ty => None,
+                    ColumnType::F32 | ColumnType::F64 => {
+                        Some(ColumnSummary::of_floats(rows, stats.min, stats.max, stats.sum))
+                    }
+                    ColumnType::I64 | ColumnType::U64 => {
+                        let is_exact = stats.min.abs().max(stats.max.abs()) < MAX_EXACT_INTEGER;
+                        let (min, max) = (stats.min as i128, stats.max as i128);
+                        is_exact.then(|| ColumnSummary::of_integers(rows, min, max, stats.sum))
+                    }
+                    _ => None,
+                }
+            }
+            _ => None,
+        };
+        let columns = self.columns.iter().map(column).collect();
+        Some(BlockSummary { series: self.series(chunk), first, last, rows, columns })
+    }
+}

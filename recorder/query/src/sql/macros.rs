@@ -1,0 +1,171 @@
+//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, and buckets with a time zone.
+//!
+//! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what they know.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident,
+    NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value, WindowType, visit_expressions,
+};
+
+use super::zone;
+
+const AGGREGATES: [&str; 5] = ["first", "last", "arg_min", "arg_max", "vwap"];
+const BUCKETS: [&str; 4] = ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
+
+/// A call without any clause.
+pub(super) fn call(name: &str, args: impl IntoIterator<Item = Expr>) -> Function {
+    Function {
+        name: ObjectName::from(vec![Ident::new(name)]),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: arguments(args, Vec::new()),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    }
+}
+
+/// Which of these names a function has.
+pub(super) fn name_among(call: &Function, names: &[&'static str]) -> Option<&'static str> {
+    let [part] = &call.name.0[..] else { return None };
+    let own = &part.as_ident()?.value;
+    names.iter().copied().find(|name| own.eq_ignore_ascii_case(name))
+}
+
+pub(super) fn is_aggregate(call: &Function) -> bool {
+    name_among(call, &AGGREGATES).is_some()
+}
+
+/// Expands a call. `Ok(None)` if it is none of these functions.
+pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
+    if name_among(call, &BUCKETS).is_some() {
+        return Ok(in_zone(call));
+    }
+    let Some(name) = name_among(call, &AGGREGATES) else { return Ok(None) };
+    let usage = || match name {
+        "vwap" => "vwap is written vwap(price, size)".to_owned(),
+        "first" | "last" => format!(
+            "{name} is written {name}(value), {name}(value, time) or {name}(value) OVER (… ORDER BY time)"
+        ),
+        _ => format!("{name} is written {name}(value, key) and takes no OVER"),
+    };
+    let args = plain_arguments(call).ok_or_else(usage)?;
+    // Some arguments are copied, so nested calls would grow exponentially.
+    let is_nested = |expr: &Expr| match expr {
+        Expr::Function(inner) if is_aggregate(inner) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    if visit_expressions(&call.args, is_nested).is_break()
+        || visit_expressions(&call.filter, is_nested).is_break()
+        || visit_expressions(&call.over, is_nested).is_break()
+    {
+        return Err(format!(
+            "{name} cannot contain another of {}: use a subquery in FROM",
+            AGGREGATES.join(", ")
+        ));
+    }
+    let end = if matches!(name, "first" | "arg_min") { "first_value" } else { "last_value" };
+    let like_call = |name: &str, args| Function {
+        args,
+        name: ObjectName::from(vec![Ident::new(name)]),
+        ..call.clone()
+    };
+    let value_by = |value: &Expr, order: Option<Expr>| {
+        let options = OrderByOptions { asc: None, nulls_first: None };
+        let order = order.map(|expr| {
+            FunctionArgumentClause::OrderBy(vec![OrderByExpr { expr, options, with_fill: None }])
+        });
+        let null_treatment = call.null_treatment.or(Some(NullTreatment::IgnoreNulls));
+        Function {
+            null_treatment,
+            ..like_call(end, arguments([value.clone()], order.into_iter().collect()))
+        }
+    };
+    Ok(Some(match (name, &args[..], &call.over) {
+        ("first" | "last", _, Some(WindowType::WindowSpec(window)))
+            if window.order_by.is_empty() && window.window_name.is_none() =>
+        {
+            return Err(usage());
+        }
+        ("first" | "last", [value], Some(_)) => Expr::Function(value_by(value, None)),
+        ("first" | "last", [value], None) => {
+            Expr::Function(value_by(value, Some(Expr::Identifier("time".into()))))
+        }
+        ("vwap", [price, size], _) => {
+            let sum = |arg| Expr::Function(like_call("sum", arguments([arg], Vec::new())));
+            let (price, size) = (double(price), double(size));
+            let turnover = binary(price.clone(), BinaryOperator::Multiply, size.clone());
+            // The size of a row without a price does not count.
+            let has_price = Expr::IsNotNull(price.into());
+            let volume = binary(size, BinaryOperator::Multiply, double(&has_price));
+            let volume =
+                self::call("nullif", [sum(volume), Expr::value(Value::Number("0".into(), false))]);
+            binary(sum(turnover), BinaryOperator::Divide, Expr::Function(volume))
+        }
+        (_, [value, key], None) => {
+            let has_key = Expr::IsNotNull(Expr::Nested((*key).clone().into()).into());
+            // The filter would keep rollups and shortcuts from applying, and no table's time is NULL.
+            let is_time = matches!(name, "first" | "last")
+                && matches!(key, Expr::Identifier(it) if it.value == "time");
+            let filters =
+                call.filter.as_deref().cloned().into_iter().chain((!is_time).then_some(has_key));
+            let filter =
+                filters.reduce(|one, other| binary(one, BinaryOperator::And, other)).map(Box::new);
+            Expr::Function(Function { filter, ..value_by(value, Some((*key).clone())) })
+        }
+        _ => return Err(usage()),
+    }))
+}
+
+/// `time_bucket(length, time, 'Europe/Berlin', …)`, as TimescaleDB and DuckDB have it, becomes `time AT TIME ZONE …`.
+fn in_zone(call: &Function) -> Option<Expr> {
+    let args = plain_arguments(call)?;
+    let [length, time, zone @ Expr::Value(value), more @ ..] = &args[..] else { return None };
+    let Value::SingleQuotedString(name) = &value.value else { return None };
+    // An origin begins with a digit.
+    if !name.starts_with(char::is_alphabetic) && zone::named(name).is_none() {
+        return None;
+    }
+    let time =
+        Expr::AtTimeZone { timestamp: (*time).clone().into(), time_zone: (*zone).clone().into() };
+    let args = [(*length).clone(), time].into_iter().chain(more.iter().copied().cloned());
+    Some(Expr::Function(Function { args: arguments(args, Vec::new()), ..call.clone() }))
+}
+
+fn plain_arguments(call: &Function) -> Option<Vec<&Expr>> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let args = list.args.iter().map(|arg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    });
+    (list.clauses.is_empty() && list.duplicate_treatment.is_none()).then(|| args.collect())?
+}
+
+fn arguments(
+    args: impl IntoIterator<Item = Expr>,
+    clauses: Vec<FunctionArgumentClause>,
+) -> FunctionArguments {
+    let args =
+        args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
+    FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses })
+}
+
+fn double(expr: &Expr) -> Expr {
+    let data_type = DataType::Double(ExactNumberInfo::None);
+    Expr::Cast {
+        kind: CastKind::Cast,
+        expr: expr.clone().into(),
+        data_type,
+        array: false,
+        format: None,
+    }
+}
+
+pub(super) fn binary(one: Expr, op: BinaryOperator, other: Expr) -> Expr {
+    let nested = |expr: Expr| Box::new(Expr::Nested(expr.into()));
+    Expr::BinaryOp { left: nested(one), op, right: nested(other) }
+}

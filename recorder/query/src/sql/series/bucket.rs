@@ -1,0 +1,180 @@
+//! Time buckets by the wall clock of a time zone, and by months.
+
+use std::sync::{Arc, LazyLock};
+
+use datafusion::arrow::array::{Array, AsArray, TimestampNanosecondArray};
+use datafusion::arrow::datatypes::{DataType, IntervalUnit, TimeUnit, TimestampNanosecondType};
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{DFSchema, Result, ScalarValue, plan_datafusion_err, plan_err};
+use datafusion::config::ConfigOptions;
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility,
+};
+use jiff::tz::TimeZone;
+use tidewire_influxql::calendar::{Buckets, Length, to_local};
+
+use crate::sql::{length, zone};
+
+pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
+
+/// What `date_bin` becomes for times that are not in UTC. InfluxDB 3 has it under this name.
+pub(crate) const WALL_CLOCK: &str = "date_bin_wallclock";
+
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    let bin = datafusion::functions::datetime::date_bin();
+    registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;
+    registry.register_udf(Bucket::named(GAPFILL))?;
+    registry.register_udf(Bucket::named(WALL_CLOCK))?;
+    registry.register_function_rewrite(Arc::new(LocalBins))
+}
+
+/// The buckets of a call of `name`, for times of type `time`. Without an origin, one begins at local midnight of 1970-01-01.
+pub(crate) fn buckets(
+    name: &str,
+    stride: &ScalarValue,
+    time: &DataType,
+    origin: Option<&ScalarValue>,
+) -> Result<Buckets> {
+    let length = match stride.cast_to(&DataType::Interval(IntervalUnit::MonthDayNano)) {
+        Ok(ScalarValue::IntervalMonthDayNano(Some(it))) if it.months > 0 => {
+            (it.days == 0 && it.nanoseconds == 0).then_some(Length::Months(it.months))
+        }
+        other => other.ok().as_ref().and_then(length).filter(|it| *it > 0).map(Length::Nanoseconds),
+    };
+    let zone = match time {
+        DataType::Timestamp(_, Some(name)) => zone::named(name)
+            .ok_or_else(|| plan_datafusion_err!("there is no time zone '{name}'"))?,
+        _ => TimeZone::UTC,
+    };
+    let origin = match origin {
+        None => 0,
+        Some(ScalarValue::TimestampNanosecond(Some(origin), _)) => to_local(&zone, *origin),
+        Some(_) => return plan_err!("the origin of {name} must be a constant time"),
+    };
+    match length {
+        Some(length) => Ok(Buckets::new(length, origin, Some(zone))),
+        None => no_length(name),
+    }
+}
+
+pub(super) fn no_length<T>(name: &str) -> Result<T> {
+    plan_err!(
+        "{name} needs the length of a bucket first, in months or in shorter units: {name}(INTERVAL '5 minutes', time)"
+    )
+}
+
+/// The type of the buckets of times of this type.
+pub(super) fn bucket_type(time: &DataType) -> DataType {
+    let zone = match time {
+        DataType::Timestamp(_, Some(zone)) => zone.clone(),
+        _ => "UTC".into(),
+    };
+    DataType::Timestamp(TimeUnit::Nanosecond, Some(zone))
+}
+
+/// The value of an argument that must be the same for all rows. NULL if it is not.
+pub(super) fn constant(arg: &ColumnarValue) -> &ScalarValue {
+    match arg {
+        ColumnarValue::Scalar(value) => value,
+        ColumnarValue::Array(_) => &ScalarValue::Null,
+    }
+}
+
+/// DataFusion's `date_bin` ignores the zone: its days begin at midnight in UTC.
+#[derive(Debug)]
+struct LocalBins;
+
+impl FunctionRewrite for LocalBins {
+    fn name(&self) -> &str {
+        WALL_CLOCK
+    }
+
+    fn rewrite(
+        &self,
+        expr: Expr,
+        schema: &DFSchema,
+        _: &ConfigOptions,
+    ) -> Result<Transformed<Expr>> {
+        let is_local = |time: &Expr| match time.get_type(schema) {
+            Ok(DataType::Timestamp(_, Some(name))) => zone::named(&name) != Some(TimeZone::UTC),
+            _ => false,
+        };
+        Ok(match expr {
+            Expr::ScalarFunction(call)
+                if call.name() == "date_bin" && call.args.get(1).is_some_and(is_local) =>
+            {
+                Transformed::yes(Bucket::named(WALL_CLOCK).call(call.args))
+            }
+            other => Transformed::no(other),
+        })
+    }
+}
+
+/// `NAME(stride, time [, origin])`: the start of a time's bucket. [`GAPFILL`] may have a first and a last time in place of the origin.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Bucket {
+    name: &'static str,
+    signature: Signature,
+}
+
+impl Bucket {
+    fn named(name: &'static str) -> Arc<ScalarUDF> {
+        Arc::new(Self { name, signature: Signature::user_defined(Volatility::Immutable) }.into())
+    }
+}
+
+impl ScalarUDFImpl for Bucket {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn aliases(&self) -> &[String] {
+        static ALIASES: LazyLock<[String; 1]> = LazyLock::new(|| ["date_bin_gapfill".into()]);
+        if self.name == GAPFILL { &*ALIASES } else { &[] }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        let (name, max_more) = (self.name, if self.name == GAPFILL { 2 } else { 1 });
+        match types {
+            [_, time @ DataType::Timestamp(..), more @ ..] if more.len() <= max_more => {
+                let times = types[1..].iter().map(|_| bucket_type(time));
+                Ok(std::iter::once(DataType::Interval(IntervalUnit::MonthDayNano))
+                    .chain(times)
+                    .collect())
+            }
+            _ if name == GAPFILL => plan_err!(
+                "{name} is written {name}(INTERVAL '5 minutes', time); an origin, or the first and the last time, may follow"
+            ),
+            _ => {
+                plan_err!("{name} is written {name}(INTERVAL '1 day', time); an origin may follow")
+            }
+        }
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        Ok(bucket_type(&types[1]))
+    }
+
+    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let origin = (own.args.len() == 3).then(|| constant(&own.args[2]));
+        let buckets = buckets(self.name, constant(&own.args[0]), own.return_type(), origin)?;
+        let times = own.args[1].to_array(own.number_rows)?;
+        let times = times.as_primitive::<TimestampNanosecondType>();
+        let mut current = (0, 0);
+        let starts = times.values().iter().map(|time| {
+            if !(current.0..current.1).contains(time) {
+                current = buckets.around(*time);
+            }
+            current.0
+        });
+        let starts = TimestampNanosecondArray::new(starts.collect(), times.nulls().cloned());
+        Ok(ColumnarValue::Array(Arc::new(starts.with_data_type(own.return_type().clone()))))
+    }
+}

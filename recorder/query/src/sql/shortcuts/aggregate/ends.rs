@@ -1,0 +1,40 @@
+//! Finds the blocks that can have the first or last value of a series.
+
+use std::collections::HashMap;
+
+use super::Aggregation;
+use super::function::End;
+use crate::source::{BlockSummary, Partition};
+
+/// By series: a time at or before which each first value lies, and one at or after which each last value lies.
+pub(super) struct Ends {
+    times: HashMap<u32, (i64, i64)>,
+    needs_first: bool,
+    needs_last: bool,
+}
+
+impl Ends {
+    pub fn new(plan: &Aggregation, partition: &Partition) -> Self {
+        let ends = || plan.functions.iter().filter_map(|function| function.end);
+        let mut times = HashMap::new();
+        plan.input.scan.summaries(partition, &plan.columns, &mut |block| {
+            let has_value = |end: End| match end.column {
+                _ if !end.ignores_nulls => true,
+                column => column.and_then(|at| block.columns[at]).is_some_and(|it| it.count > 0),
+            };
+            if ends().all(has_value) {
+                let (first, last) = times.entry(block.series).or_insert((block.last, block.first));
+                (*first, *last) = (block.last.min(*first), block.first.max(*last));
+            }
+        });
+        let (needs_first, needs_last) =
+            (ends().any(|it| it.is_first), ends().any(|it| !it.is_first));
+        Self { times, needs_first, needs_last }
+    }
+
+    pub fn excludes(&self, block: &BlockSummary) -> bool {
+        self.times.get(&block.series).is_some_and(|(first, last)| {
+            !(self.needs_first && block.first <= *first || self.needs_last && block.last >= *last)
+        })
+    }
+}

@@ -1,0 +1,211 @@
+//! One aggregate function, and what it needs of the rows.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, BooleanArray};
+use datafusion::arrow::compute::filter;
+use datafusion::arrow::datatypes::{DataType, Schema, TimeUnit};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{self, EmitTo, GroupsAccumulator};
+use datafusion::physical_expr::GroupsAccumulatorAdapter;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
+use datafusion::physical_expr::utils::reassign_expr_columns;
+
+use crate::source::{BlockSummary, Number};
+use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
+
+pub(super) struct Function {
+    pub call: Arc<AggregateFunctionExpr>,
+    /// The arguments, then the keys of its `ORDER BY`.
+    pub args: Vec<Expr>,
+    pub filter: Option<Expr>,
+    pub statistic: Option<Statistic>,
+    pub end: Option<End>,
+}
+
+/// A function whose state follows from a block's statistics.
+pub(super) struct Statistic {
+    /// Among the columns that are read. `None` for a constant.
+    column: Option<usize>,
+    /// The fields of the state.
+    state: Vec<(Part, DataType)>,
+}
+
+#[derive(Clone, Copy)]
+enum Part {
+    Count,
+    Sum,
+    Min,
+    Max,
+}
+
+/// A function that returns the first or last value by time.
+#[derive(Clone, Copy)]
+pub(super) struct End {
+    pub is_first: bool,
+    pub ignores_nulls: bool,
+    /// Among the columns that are read, if the value is one of them.
+    pub column: Option<usize>,
+}
+
+impl Function {
+    pub fn of(
+        call: &Arc<AggregateFunctionExpr>,
+        filter: Option<&Expr>,
+        input: &Pipeline<'_>,
+    ) -> Option<Self> {
+        let order = call.order_bys();
+        let args = call.expressions().into_iter().chain(order.iter().map(|it| it.expr.clone()));
+        let args: Vec<Expr> = args.map(|arg| input.resolve(&arg)).collect::<Option<_>>()?;
+        let filter = match filter {
+            Some(filter) => Some(input.resolve(filter)?),
+            None => None,
+        };
+        let end = match (call.fun().name(), &args[..], order) {
+            (name @ ("first_value" | "last_value"), [_, time], [order]) if input.is_time(time) => {
+                let is_first = (name == "first_value") != order.options.descending;
+                Some(End { is_first, ignores_nulls: call.ignore_nulls(), column: None })
+            }
+            _ => None,
+        };
+        Some(Self { call: call.clone(), args, filter, statistic: None, end })
+    }
+
+    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.args.iter().chain(&self.filter)
+    }
+
+    /// Makes its expressions refer to the columns that are read, and decides on its shortcuts.
+    pub fn bind(&mut self, schema: &Schema, by_statistics: bool, by_ends: bool) -> Option<()> {
+        for expr in self.args.iter_mut().chain(&mut self.filter) {
+            *expr = reassign_expr_columns(expr.clone(), schema).ok()?;
+        }
+        let is_plain = self.filter.is_none() && !self.call.is_distinct();
+        self.statistic = (is_plain && by_statistics).then(|| self.as_statistic(schema)).flatten();
+        let column =
+            self.args.first().and_then(|it| it.downcast_ref::<Column>()).map(Column::index);
+        self.end = self.end.filter(|_| is_plain && by_ends).map(|end| End { column, ..end });
+        Some(())
+    }
+
+    fn as_statistic(&self, schema: &Schema) -> Option<Statistic> {
+        let [arg] = &self.args[..] else { return None };
+        let parts: &[Part] = match self.call.fun().name() {
+            "count" => &[Part::Count],
+            "sum" => &[Part::Sum],
+            "avg" => &[Part::Count, Part::Sum],
+            "min" => &[Part::Min],
+            "max" => &[Part::Max],
+            _ => return None,
+        };
+        let widened = arg.downcast_ref::<CastExpr>().filter(|cast| {
+            *cast.cast_type() == DataType::Float64
+                && cast.expr().data_type(schema).is_ok_and(|ty| ty.is_numeric())
+        });
+        let column = match arg.downcast_ref::<Literal>() {
+            Some(value) if matches!(parts, [Part::Count]) && !value.value().is_null() => None,
+            _ => Some(widened.map_or(arg, CastExpr::expr).downcast_ref::<Column>()?.index()),
+        };
+        let fields = self.call.state_fields().ok().filter(|fields| fields.len() == parts.len())?;
+        let types = fields.iter().map(|field| field.data_type().clone());
+        let state: Vec<_> = parts.iter().copied().zip(types).collect();
+        let is_known = state.iter().all(|(_, ty)| scalar(Number::Integer(0), ty).is_some());
+        is_known.then_some(Statistic { column, state })
+    }
+}
+
+impl Statistic {
+    /// The state after the rows of a block. `None` if its summary does not tell.
+    pub fn state(&self, block: &BlockSummary) -> Option<Vec<ScalarValue>> {
+        let Some(column) = self.column else {
+            return Some(vec![scalar(Number::Integer(block.rows.into()), &self.state[0].1)?]);
+        };
+        let column = block.columns[column]?;
+        let value = |(part, ty): &(Part, DataType)| match part {
+            Part::Count => scalar(Number::Integer(column.count.into()), ty),
+            _ if column.count == 0 => ScalarValue::try_from(ty).ok(),
+            Part::Sum => scalar(column.sum?, ty),
+            Part::Min => scalar(column.range?.0, ty),
+            Part::Max => scalar(column.range?.1, ty),
+        };
+        let mut state: Vec<ScalarValue> = self.state.iter().map(value).collect::<Option<_>>()?;
+        // A mean of no values has no count either. A count of 0 would make it 0 / 0.
+        if let ([count, _], 0) = (&mut state[..], column.count) {
+            *count = ScalarValue::try_from(count.data_type()).ok()?;
+        }
+        Some(state)
+    }
+}
+
+fn scalar(number: Number, ty: &DataType) -> Option<ScalarValue> {
+    Some(match (ty, number) {
+        (DataType::Float64, _) => number.to_f64().into(),
+        (DataType::Float32, _) => (number.to_f64() as f32).into(),
+        (DataType::Int64, Number::Integer(value)) => i64::try_from(value).ok()?.into(),
+        (DataType::UInt64, Number::Integer(value)) => u64::try_from(value).ok()?.into(),
+        (DataType::Timestamp(TimeUnit::Nanosecond, zone), Number::Integer(value)) => {
+            ScalarValue::TimestampNanosecond(Some(value.try_into().ok()?), zone.clone())
+        }
+        _ => return None,
+    })
+}
+
+/// DataFusion's accumulator of one function.
+pub(super) enum Accumulator {
+    /// Without `GROUP BY`. It ignores the groups of the rows.
+    Single(Box<dyn logical_expr::Accumulator>),
+    Groups(Box<dyn GroupsAccumulator>),
+}
+
+impl Accumulator {
+    pub fn new(call: &Arc<AggregateFunctionExpr>, is_grouped: bool) -> Result<Self> {
+        let call = call.clone();
+        Ok(match (is_grouped, call.groups_accumulator_supported()) {
+            (false, _) => Self::Single(call.create_accumulator()?),
+            (true, true) => Self::Groups(call.create_groups_accumulator()?),
+            (true, false) => Self::Groups(Box::new(GroupsAccumulatorAdapter::new(move || {
+                call.create_accumulator()
+            }))),
+        })
+    }
+
+    /// `groups` has the group of each row. Each group that is new must be in it.
+    pub fn update(
+        &mut self,
+        args: &[ArrayRef],
+        passes: Option<&BooleanArray>,
+        groups: &[usize],
+        total: usize,
+    ) -> Result<()> {
+        match (self, passes) {
+            (Self::Groups(own), _) => own.update_batch(args, groups, passes, total),
+            (Self::Single(own), None) => own.update_batch(args),
+            (Self::Single(own), Some(passes)) => {
+                let args = args.iter().map(|arg| filter(arg, passes));
+                own.update_batch(&args.collect::<Result<Vec<_>, _>>()?)
+            }
+        }
+    }
+
+    pub fn merge(&mut self, states: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
+        match self {
+            Self::Single(own) => own.merge_batch(states),
+            Self::Groups(own) => own.merge_batch(states, groups, None, total),
+        }
+    }
+
+    pub fn state(&mut self) -> Result<Vec<ArrayRef>> {
+        match self {
+            Self::Single(own) => own.state()?.iter().map(ScalarValue::to_array).collect(),
+            Self::Groups(own) => own.state(EmitTo::All),
+        }
+    }
+
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Single(own) => own.size(),
+            Self::Groups(own) => own.size(),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Physical plans that use what the store knows: series, time order and block statistics.
+//!
+//! Each shortcut replaces a finished part of DataFusion's plan by one with the same result, or leaves it as it is. See
+//! `docs/decisions/0025-sql-shortcuts.md`.
+
+mod aggregate;
+mod order;
+mod pipeline;
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion_distributed::NetworkCoalesceExec;
+
+/// An optimisation of SQL that tests can turn off.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortcut {
+    /// Groups by tags and time buckets are looked up once for each run of rows.
+    Runs,
+    /// Aggregates of whole blocks come from their statistics.
+    Statistics,
+    /// First and last values need only the ends of a run or series.
+    Ends,
+    /// `ORDER BY … LIMIT` skips the blocks that cannot be among the first rows.
+    TopK,
+    /// A scan in the order of series and time replaces a sort.
+    Order,
+}
+
+/// Applies all shortcuts but these.
+#[derive(Debug)]
+pub(crate) struct Shortcuts {
+    pub disabled: Vec<Shortcut>,
+}
+
+impl Shortcuts {
+    fn has(&self, shortcut: Shortcut) -> bool {
+        !self.disabled.contains(&shortcut)
+    }
+
+    fn replace(&self, node: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
+        if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
+            return self.has(Shortcut::Runs).then(|| aggregate::by_runs(aggregate, self))?;
+        }
+        let sort = node.downcast_ref::<SortExec>()?;
+        match sort.fetch() {
+            Some(_) => self.has(Shortcut::TopK).then(|| order::top_k(sort))?,
+            None => self.has(Shortcut::Order).then(|| order::without_sort(sort))?,
+        }
+    }
+}
+
+impl PhysicalOptimizerRule for Shortcuts {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        _: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        plan.transform_down(|node| {
+            // Peers of other releases know only DataFusion's operators.
+            if node.is::<NetworkCoalesceExec>() {
+                return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
+            }
+            Ok(match self.replace(&node) {
+                Some(new) => Transformed::new(new, true, TreeNodeRecursion::Jump),
+                None => Transformed::no(node),
+            })
+        })
+        .data()
+    }
+
+    fn name(&self) -> &str {
+        "Shortcuts"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}

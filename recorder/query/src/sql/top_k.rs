@@ -1,0 +1,79 @@
+//! Finds the blocks that can have one of the first rows of a sort.
+
+use std::cmp::Ordering;
+
+use datafusion::arrow::compute::SortOptions;
+
+use crate::source::{BatchScan, BlockSummary, Number, Partition};
+
+/// A sort with a limit, by its first key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TopK {
+    /// Among the columns that are read.
+    pub column: usize,
+    pub is_time: bool,
+    pub options: SortOptions,
+    pub rows: u64,
+}
+
+/// A value that at least [`TopK::rows`] rows reach. Rows that sort after it cannot matter.
+pub(super) struct Threshold {
+    sort: TopK,
+    value: Number,
+}
+
+impl TopK {
+    /// `None` if the blocks with statistics have too few values.
+    pub(super) fn threshold(
+        self,
+        scan: &dyn BatchScan,
+        partition: &Partition,
+        columns: &[usize],
+    ) -> Option<Threshold> {
+        // One row of a block has its best value, and all others reach its worst.
+        let mut reached = Vec::new();
+        scan.summaries(partition, &columns[self.column..=self.column], &mut |block| {
+            if let Some(column) = block.columns[0].filter(|column| column.count > 0)
+                && let Some((best, worst)) = column.range.map(|range| self.best_first(range))
+            {
+                reached.extend([(best, 1), (worst, column.count - 1)]);
+            }
+        });
+        reached.sort_unstable_by(|a, b| self.compare(a.0, b.0));
+        let mut rows = 0;
+        let (value, _) = reached.into_iter().find(|(_, count)| {
+            rows += count;
+            rows >= self.rows
+        })?;
+        Some(Threshold { sort: self, value })
+    }
+
+    fn best_first(&self, (min, max): (Number, Number)) -> (Number, Number) {
+        if self.options.descending { (max, min) } else { (min, max) }
+    }
+
+    fn compare(&self, one: Number, other: Number) -> Ordering {
+        let order = one.partial_cmp(&other).unwrap_or(Ordering::Equal);
+        if self.options.descending { order.reverse() } else { order }
+    }
+}
+
+impl Threshold {
+    /// Narrows a partition's times, if the sort is by time.
+    pub(super) fn narrow(&self, partition: &mut Partition) {
+        if let (true, Number::Integer(time)) = (self.sort.is_time, self.value) {
+            let (first, last) = partition.times.clone().into_inner();
+            let time = time as i64;
+            partition.times = if self.sort.options.descending { time..=last } else { first..=time };
+        }
+    }
+
+    pub(super) fn excludes(&self, block: &BlockSummary) -> bool {
+        let Some(column) = block.columns[self.sort.column] else { return false };
+        if self.sort.options.nulls_first && column.count < block.rows {
+            return false;
+        }
+        let best = column.range.map(|range| self.sort.best_first(range).0);
+        column.count == 0 || best.is_some_and(|best| self.sort.compare(best, self.value).is_gt())
+    }
+}

@@ -1,0 +1,321 @@
+//! Generated statements have the same results with each shortcut as without any.
+//!
+//! `TIDEWIRE_SQL_SEED` gives other data and statements.
+
+use std::path::Path;
+
+use serde_json::{Value as Json, json};
+use tidewire_idl::{Encoding, TypeRegistry, encode};
+use tidewire_query::{Engine, Shortcut};
+use tidewire_store::{Store, StoreOptions, TableName, TopicMeta, Value};
+
+use crate::common::{MS, NOON, sample};
+
+const ALL: [Shortcut; 5] =
+    [Shortcut::Runs, Shortcut::Statistics, Shortcut::Ends, Shortcut::TopK, Shortcut::Order];
+
+const STATEMENTS: usize = 400;
+
+/// All tables span this many seconds from noon on, and have the columns `point`, `x`, `n` and `up`.
+const SECONDS: i64 = 20_000;
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    fn new() -> Self {
+        Self(std::env::var("TIDEWIRE_SQL_SEED").map_or(1, |seed| seed.parse().unwrap()))
+    }
+
+    fn below(&mut self, end: i64) -> i64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed ^ mixed >> 31) % end as u64) as i64
+    }
+
+    fn of<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as i64) as usize]
+    }
+}
+
+/// Times differ between series, so that first and last values are unambiguous. Sums of the values are exact.
+fn row(random: &mut Random, series: i64, ms: i64) -> (i64, f64, i64, bool) {
+    let x = (ms / 1_000_000 * (series - 1) + random.below(40)) as f64 / 4.0;
+    (NOON + ms * MS + series, x, random.below(2000) - 1000, random.below(4) > 0)
+}
+
+fn write(
+    store: &Store,
+    random: &mut Random,
+    table: &str,
+    series: i64,
+    times: impl Iterator<Item = i64>,
+) {
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new(table));
+    let (point, site) = (format!("p{series}"), ["oslo", "bergen", ""][series as usize % 3]);
+    let number =
+        rows.series([("point", &*point), ("site", site)].into_iter().filter(|it| !it.1.is_empty()));
+    for ms in times {
+        let (time, x, n, up) = row(random, series, ms);
+        // `x` has gaps in one series, and ends early in another.
+        let has_x = !(series == 1 && n % 5 == 0 || series == 2 && ms > 7_000_000);
+        let values = [("n", Value::Integer(n)), ("up", Value::Boolean(up)), ("x", Value::Float(x))];
+        for (name, value) in &values[..2 + usize::from(has_x)] {
+            let column = rows.column(name, value.kind());
+            rows.set(column, *value);
+        }
+        rows.end(number, time);
+    }
+    store.write(batch).unwrap();
+}
+
+fn publish(
+    store: &Store,
+    random: &mut Random,
+    topic: &str,
+    series: i64,
+    times: impl Iterator<Item = i64>,
+) {
+    let mut types = TypeRegistry::new();
+    types.add_str("t.idl", "@final struct T { float x; long n; boolean up; };").unwrap();
+    let ty = types.get("T").unwrap();
+    let meta = TopicMeta { descriptor: Some((*ty).clone()), ..TopicMeta::raw(topic, "T") };
+    let id = store.register_topic(&meta).unwrap();
+    for ms in times {
+        let (time, x, n, up) = row(random, series, ms);
+        let value =
+            tidewire_idl::Value::from_json(&ty, &json!({ "x": x, "n": n, "up": up })).unwrap();
+        let mut payload = encode(&ty, &value, Encoding::XCDR1).unwrap();
+        if (series, ms) == (1, 5_000_000) {
+            // This sample does not decode, though its numbers are in the block's statistics.
+            payload[4..8].copy_from_slice(&1e6_f32.to_le_bytes());
+            payload[12] = 7;
+        }
+        store.append(id, &sample(&format!("p{series}"), time, payload)).unwrap();
+    }
+}
+
+/// Blocks of one series and of many, in several files, with overwritten and late rows, and rows that are in no file yet.
+fn recording(dir: &Path, random: &mut Random) -> Store {
+    let store =
+        Store::open(dir, StoreOptions { block_bytes: 20_000, ..StoreOptions::default() }).unwrap();
+    for (from, until) in [(0, 9000), (9000, 18_500), (18_500, SECONDS)] {
+        store.seal().unwrap();
+        let every = |ms: usize| (from * 1000..until * 1000).step_by(ms);
+        write(&store, random, "single", 0, every(250));
+        for series in 0..3 {
+            write(&store, random, "dense", series, every(1000));
+            publish(&store, random, "topic", series, every(5000));
+            publish(&store, random, "late", series, every(10_000));
+        }
+        for series in 0..20 {
+            write(&store, random, "sparse", series, every(100_000));
+        }
+        if from == 9000 {
+            write(&store, random, "dense", 0, (100_000..110_000).step_by(500));
+            publish(&store, random, "late", 0, (100_001..5_000_000).step_by(100_000));
+        }
+    }
+    store.sync().unwrap();
+    store
+}
+
+const TABLES: [&str; 5] = ["single", "dense", "sparse", "topic", "late"];
+
+fn condition(random: &mut Random, table: &str) -> String {
+    let mut time = |op| {
+        let ns = NOON + random.below(SECONDS) * 1000 * MS + random.below(3);
+        format!("{table}.time {op} to_timestamp_nanos({ns})")
+    };
+    let times = [time(">="), time("<"), format!("{} AND {}", time(">"), time("<="))];
+    let times = random.of(&["true", "true", "true", &times[0], &times[1], &times[2]]);
+    let others = [
+        "T.point = 'p1'",
+        "T.point <> 'p0'",
+        "T.up",
+        "T.x > 9",
+        "(T.n < -990 OR T.point = 'p2')",
+        "T.x > 1e7",
+    ];
+    let other = if random.below(2) == 0 { "true" } else { random.of(&others) };
+    format!("{times} AND {}", other.replace("T.", &format!("{table}.")))
+}
+
+fn aggregate(random: &mut Random, table: &str) -> String {
+    let statistics = [
+        "count(*)",
+        "count(x)",
+        "sum(x)",
+        "sum(n)",
+        "avg(x)",
+        "avg(n)",
+        "min(x)",
+        "max(x)",
+        "min(n)",
+        "max(time)",
+        "min(time)",
+        "count(up)",
+    ];
+    let ends = [
+        "first(x)",
+        "last(x)",
+        "last(up)",
+        "first_value(x ORDER BY time)",
+        "last_value(x ORDER BY time)",
+        "first_value(n ORDER BY time DESC)",
+        "last(x + n)",
+    ];
+    let others = [
+        "sum(x * n)",
+        "count(DISTINCT n)",
+        "max(point)",
+        "median(n)",
+        "sum(n) FILTER (WHERE up)",
+        "last(x) FILTER (WHERE n > 900)",
+        "round(stddev(n), 4)",
+        "vwap(x, abs(n))",
+        "count(*)",
+        "last(x)",
+        "arg_min(n, time)",
+    ];
+    let functions = random.of(&[&statistics[..], &ends, &others]);
+    let functions = (0..=random.below(3)).map(|at| format!("{} AS a{at}", random.of(functions)));
+    let functions: Vec<String> = functions.collect();
+    let bucket = random.of(&[
+        "date_bin(INTERVAL '1 day', time)",
+        "date_bin(INTERVAL '3 hours', time, '2026-01-31T11:30:00Z')",
+        "date_bin(INTERVAL '7 minutes', time)",
+        "date_bin(INTERVAL '3 seconds', time)",
+        "date_bin(INTERVAL '1 month', time)",
+        "date_trunc('hour', time)",
+        "date_trunc('week', time)",
+        "time_bucket(INTERVAL '1 day', time, 'Asia/Tokyo')",
+        "time_bucket_gapfill(INTERVAL '2 hours', time)",
+    ]);
+    let is_rows = TABLES[..3].contains(&table);
+    let tag = random.of(&["point", "upper(point)", "up", if is_rows { "site" } else { "point" }]);
+    let keys: Vec<&str> = [tag, bucket].into_iter().filter(|_| random.below(2) == 0).collect();
+    let group =
+        if keys.is_empty() { String::new() } else { format!("GROUP BY {}", keys.join(", ")) };
+    let columns: Vec<&str> =
+        keys.iter().copied().chain(functions.iter().map(String::as_str)).collect();
+    format!("SELECT {} FROM {table} WHERE {} {group}", columns.join(", "), condition(random, table))
+}
+
+fn statement(random: &mut Random) -> String {
+    let table = random.of(&TABLES);
+    let condition = condition(random, table);
+    match random.below(8) {
+        0..4 => aggregate(random, table),
+        4 | 5 => {
+            let (key, rows) = (random.of(&["x", "n", "time"]), random.of(&[1, 10, 300]));
+            let order = random.of(&["", "DESC", "DESC NULLS LAST", "NULLS FIRST"]);
+            let (more, offset) = (random.of(&["", ", time AS t"]), random.of(&[0, 0, 500]));
+            let then = if more.is_empty() { "" } else { ", t" };
+            format!(
+                "SELECT {key}{more} FROM {table} WHERE {condition} ORDER BY {key} {order}{then} LIMIT {rows} OFFSET {offset}"
+            )
+        }
+        6 => {
+            let function = random.of(&["lag(n)", "lead(n, 3)", "row_number()", "sum(n)"]);
+            let by =
+                random.of(&["PARTITION BY point", "PARTITION BY point", "PARTITION BY up", ""]);
+            let rows = format!(
+                "SELECT point, n, {function} OVER ({by} ORDER BY time) AS w FROM {table} WHERE {condition}"
+            );
+            format!(
+                "SELECT point, count(w), sum(n * CAST(w AS BIGINT)) FROM ({rows}) GROUP BY point"
+            )
+        }
+        _ => {
+            let (other, op) = (random.of(&TABLES), random.of(&[">=", ">", "<=", "<"]));
+            let on = if random.below(4) > 0 {
+                format!("ON {table}.point = b.point")
+            } else {
+                String::new()
+            };
+            let join = format!(
+                "{table} ASOF JOIN {other} b MATCH_CONDITION ({table}.time {op} b.time) {on}"
+            );
+            format!(
+                "SELECT {table}.point, count(b.x), sum({table}.n * b.n) FROM {join} WHERE {condition} GROUP BY 1"
+            )
+        }
+    }
+}
+
+/// The rows, sorted unless the statement orders them.
+fn result(engine: &Engine, sql: &str) -> Vec<String> {
+    let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    let mut rows: Vec<String> = table.rows().map(|row| Json::from(row).to_string()).collect();
+    if !sql.contains(" LIMIT ") {
+        rows.sort_unstable();
+    }
+    rows
+}
+
+#[test]
+fn results_do_not_depend_on_shortcuts() {
+    let (dir, mut random) = (tempfile::tempdir().unwrap(), Random::new());
+    let _store = recording(dir.path(), &mut random);
+    let without = |shortcuts: &[Shortcut]| Engine::open(dir.path()).unwrap().without(shortcuts);
+    let (all, none) = (without(&[]), without(&ALL));
+    let all_but_one = ALL.map(|shortcut| without(&[shortcut]));
+    let mut with_rows = 0;
+    for number in 0..STATEMENTS {
+        let sql = statement(&mut random);
+        let wanted = result(&none, &sql);
+        with_rows += usize::from(!wanted.is_empty());
+        for engine in [&all, &all_but_one[number % ALL.len()]] {
+            let found = result(engine, &sql);
+            let differs = found.iter().zip(&wanted).find(|(found, wanted)| found != wanted);
+            assert!(
+                found == wanted,
+                "{sql}\n{} rows for {}: {differs:?}",
+                found.len(),
+                wanted.len()
+            );
+        }
+    }
+    assert!(with_rows > STATEMENTS * 3 / 4, "only {with_rows} statements have rows");
+}
+
+#[test]
+fn plans_use_the_shortcuts_for_tables_and_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let _store = recording(dir.path(), &mut Random::new());
+    let (all, none) =
+        (Engine::open(dir.path()).unwrap(), Engine::open(dir.path()).unwrap().without(&ALL));
+    let plan = |engine: &Engine, sql: &str| result(engine, &format!("EXPLAIN {sql}")).concat();
+    for table in ["dense", "topic"] {
+        for (sql, mark) in [
+            (
+                "SELECT point, date_bin('1 minute', time), stddev(x) FROM T WHERE up GROUP BY 1, 2",
+                "RunAggregate",
+            ),
+            (
+                "SELECT time_bucket('1 day', time, 'Europe/Berlin'), sum(n) FROM T GROUP BY 1",
+                "blocks=statistics",
+            ),
+            ("SELECT point, last(x) FROM T GROUP BY point", "blocks=ends"),
+            ("SELECT * FROM T ORDER BY time DESC LIMIT 10", "top=10 by time"),
+            ("SELECT time FROM T ORDER BY x LIMIT 10", "top=10 by x"),
+            ("SELECT lag(x) OVER (PARTITION BY point ORDER BY time) FROM T", " order=["),
+            (
+                "SELECT b.x FROM T a ASOF JOIN T b MATCH_CONDITION (a.time > b.time) USING (point)",
+                " order=[",
+            ),
+        ] {
+            let sql = sql
+                .replace(" T ", &format!(" {table} "))
+                .replace("FROM T", &format!("FROM {table}"));
+            let own = plan(&all, &sql);
+            assert!(own.contains(mark) && !plan(&none, &sql).contains(mark), "{sql}\n{own}");
+            assert!(mark != " order=[" || !own.contains("SortExec"), "{sql}\n{own}");
+        }
+    }
+    let late = plan(&all, "SELECT lag(x) OVER (PARTITION BY point ORDER BY time) FROM late");
+    assert!(late.contains("SortExec"), "{late}");
+}
