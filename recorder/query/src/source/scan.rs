@@ -47,12 +47,13 @@ pub(crate) trait BatchScan: Send + Sync {
     /// Whether it can read a partition with [`Partition::is_ordered`].
     fn can_order(&self) -> bool;
 
-    /// Visits those blocks of a partition that have a summary. It decodes nothing and reports no damage.
+    /// Visits those blocks of a partition that have a summary. It decodes nothing and reports no damage, but may read
+    /// files. It may stop once `visit` returns `false`.
     fn summaries(
         &self,
         partition: &Partition,
         columns: &[usize],
-        visit: &mut dyn FnMut(&BlockSummary),
+        visit: &mut dyn FnMut(&BlockSummary) -> bool,
     );
 
     /// Reads some columns of the table's schema. It blocks until all batches are sent or the sink is closed.

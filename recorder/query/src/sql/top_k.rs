@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use datafusion::arrow::compute::SortOptions;
 
+use super::limits::Cancellation;
 use crate::source::{BatchScan, BlockSummary, Number, Partition};
 
 /// A sort with a limit, by its first key.
@@ -38,6 +39,7 @@ impl TopK {
             {
                 reached.extend([(best, 1), (worst, column.count - 1)]);
             }
+            !Cancellation::is_requested()
         });
         reached.sort_unstable_by(|a, b| self.compare(a.0, b.0));
         let mut rows = 0;

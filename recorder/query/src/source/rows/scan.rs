@@ -179,7 +179,7 @@ impl BatchScan for RowScan {
         &self,
         partition: &Partition,
         columns: &[usize],
-        visit: &mut dyn FnMut(&BlockSummary),
+        visit: &mut dyn FnMut(&BlockSummary) -> bool,
     ) {
         let Ok((_, fields)) = self.builder(columns, 0) else { return };
         let want = Want { times: partition.times.clone(), ..Want::new(&partition.series, &fields) };

@@ -141,11 +141,11 @@ impl BatchScan for TopicScan {
         &self,
         partition: &Partition,
         columns: &[usize],
-        visit: &mut dyn FnMut(&BlockSummary),
+        visit: &mut dyn FnMut(&BlockSummary) -> bool,
     ) {
         let mut summaries = Summaries::new(&self.topic, columns);
         let chunks = self.intact_chunks(&partition.series, &partition.times);
-        chunks.filter_map(|chunk| summaries.of(&chunk)).for_each(|block| visit(&block));
+        chunks.filter_map(|chunk| summaries.of(&chunk)).all(|block| visit(&block));
     }
 
     fn read(

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::Aggregation;
 use super::function::End;
 use crate::source::{BlockSummary, Partition};
+use crate::sql::limits::Cancellation;
 
 /// By series: a time at or before which each first value lies, and one at or after which each last value lies.
 pub(super) struct Ends {
@@ -26,6 +27,7 @@ impl Ends {
                 let (first, last) = times.entry(block.series).or_insert((block.last, block.first));
                 (*first, *last) = (block.last.min(*first), block.first.max(*last));
             }
+            !Cancellation::is_requested()
         });
         let (needs_first, needs_last) =
             (ends().any(|it| it.is_first), ends().any(|it| !it.is_first));
