@@ -9,6 +9,7 @@ use super::error::CdrError;
 use super::read::Reader;
 use super::walk;
 use crate::descriptor::{Primitive, TypeDescriptor};
+use crate::value::Value;
 
 /// Arrays of numbers up to this many elements become a column each.
 const MAX_SPREAD_ELEMENTS: usize = 16;
@@ -64,6 +65,10 @@ pub trait ColumnSink {
     fn text(&mut self, column: usize, value: &str);
     /// [`ColumnType::Bytes`].
     fn bytes(&mut self, column: usize, value: &[u8]);
+    /// [`ColumnType::Json`]. By default it passes the JSON text to [`Self::text`].
+    fn nested(&mut self, column: usize, value: &Value) {
+        self.text(column, &value.to_json().to_string());
+    }
 }
 
 /// The flat columns of a type and how to read them from payloads. Cheap to clone.
@@ -326,10 +331,7 @@ fn read(
             }
             _ => {}
         },
-        Action::Json(c) => {
-            let value = decode_node(plan, id, r, Content::Sample)?;
-            out.text(*c, &value.to_json().to_string());
-        }
+        Action::Json(c) => out.nested(*c, &decode_node(plan, id, r, Content::Sample)?),
         Action::Spread { first, primitive, count } => {
             for c in *first..first + count {
                 match primitive {

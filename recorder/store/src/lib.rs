@@ -58,7 +58,8 @@ pub use load::Load;
 pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
 pub use reader::latched::MAX_LATCHED_DEPTH;
 pub use reader::{
-    Chunk, Chunks, Leaf, Leaves, Merged, Order, Position, Scan, StoreReader, Texts, TopicSummary,
+    Chunk, Chunks, Leaf, Leaves, Merged, Order, Position, Scan, SharedLeaves, StoreReader, Texts,
+    TopicSummary,
 };
 pub use rollups::Rollup;
 pub use samples::block::header::{BlockHeader, Encoding, Stats};

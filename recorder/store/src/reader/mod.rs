@@ -53,7 +53,7 @@ use crate::v1::period_ns;
 use refresh::Refresher;
 use snapshot::Snapshot;
 
-pub use crate::samples::block::pick::{Leaf, Leaves, Texts};
+pub use crate::samples::block::pick::{Leaf, Leaves, SharedLeaves, Texts};
 pub use merge::Merged;
 pub use order::{Order, Position};
 pub use scan::{Chunk, Chunks, Scan};

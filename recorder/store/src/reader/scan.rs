@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tidewire_idl::{Guid, InstanceState, Sample};
+use tidewire_table::part::Cache;
 use tidewire_table::stream::DecodeError;
 
 use super::snapshot::{Snapshot, TailSample};
@@ -11,7 +12,8 @@ use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::index::lmdb::DATA;
 use crate::samples::block::decode;
-use crate::samples::block::pick::{self, Leaves};
+use crate::samples::block::pick::{self, Leaf, Leaves, SharedLeaves};
+use crate::samples::block::plan::Count;
 use crate::samples::{BlockHeader, Encoding, Plan, SampleFile, SampleSource, Stats};
 use crate::v1::key::INDEX;
 use crate::v1::{BLOCK, BlockKey, ShardKey, period_of};
@@ -168,20 +170,63 @@ impl Chunk {
     /// `None` means that the caller has to use [`Self::samples`]: for the journal's tail, and for a block that is damaged, has
     /// disposes, or may have a payload that does not decode as its type.
     pub fn leaves(&self, names: &[&str]) -> Option<Leaves> {
-        let (header, plan) = (self.header(), self.plan());
-        let has = |plan: &Plan| header.encoding == Encoding::Columnar && plan.has(names);
-        if header.alive != header.count || !(names.is_empty() || plan.is_some_and(has)) {
-            return None;
-        }
-        // Damage is reported when the caller falls back to the samples.
-        let mut leaves = match &self.source {
-            Source::Tail(..) => return None,
-            _ => self.read(|data| pick::leaves(header, data, plan, names)).ok()??,
+        let is_single = |name: &&str| {
+            self.plan().and_then(|it| it.leaf(name)).is_some_and(|(_, it)| it.count == Count::ONE)
         };
+        let mut leaves = names.iter().all(is_single).then(|| self.decode_leaves(names))??;
         if !self.is_whole() {
             leaves.within(self.range.low, self.range.high);
         }
         Some(leaves)
+    }
+
+    /// As [`Self::leaves`], but of the whole chunk, and through the process's cache of decoded columns.
+    ///
+    /// It also reads sequences, and arrays that are not spread over columns: `a#` has the length of each `a`, and `a[]` or `a[].b`
+    /// the elements of all.
+    pub fn shared_leaves(&self, names: &[&str]) -> Option<SharedLeaves> {
+        const TIMES: u32 = u32::MAX;
+        let numbers = names.iter().map(|name| Some(self.plan()?.leaf(name)?.0 as u32));
+        let numbers: Vec<u32> = numbers.collect::<Option<_>>()?;
+        let (cache, block) = match &self.source {
+            Source::File { file, block, .. } => {
+                (Some(file.cache.get_or_init(Cache::shared)), *block as u64)
+            }
+            _ => (None, 0),
+        };
+        let mut times = cache.and_then(|cache| cache.lookup::<Vec<i64>>((block, TIMES)));
+        let mut values: Vec<Option<Arc<Leaf>>> =
+            numbers.iter().map(|number| cache?.lookup((block, *number))).collect();
+        let missing: Vec<usize> = (0..names.len()).filter(|at| values[*at].is_none()).collect();
+        if times.is_none() || !missing.is_empty() {
+            let names: Vec<&str> = missing.iter().map(|at| names[*at]).collect();
+            let decoded = self.decode_leaves(&names)?;
+            times.get_or_insert_with(|| {
+                let (bytes, times) = (size_of_val(&decoded.times[..]), Arc::new(decoded.times));
+                cache.inspect(|cache| cache.insert((block, TIMES), times.clone(), bytes));
+                times
+            });
+            for (at, leaf) in missing.into_iter().zip(decoded.values) {
+                let leaf = values[at].insert(Arc::new(leaf));
+                cache.inspect(|cache| {
+                    cache.insert((block, numbers[at]), leaf.clone(), leaf.bytes())
+                });
+            }
+        }
+        let (times, values) = (times?, values.into_iter().flatten().collect());
+        let rows = pick::rows_within(&times, self.range.low, self.range.high);
+        Some(SharedLeaves { times, values, rows })
+    }
+
+    /// Leaves of the whole chunk.
+    fn decode_leaves(&self, names: &[&str]) -> Option<Leaves> {
+        let header = self.header();
+        let has_leaves = names.is_empty() || header.encoding == Encoding::Columnar;
+        if header.alive != header.count || !has_leaves || matches!(self.source, Source::Tail(..)) {
+            return None;
+        }
+        // Damage is reported when the caller falls back to the samples.
+        self.read(|data| pick::leaves(header, data, self.plan(), names)).ok()?
     }
 
     /// The source times of the whole chunk, ascending. Of a block nothing else is decoded.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use tidewire_table::part::{ReadAt, Repaired};
+use tidewire_table::part::{Cache, ReadAt, Repaired};
 
 use super::block::decode::{self, Decoded};
 use super::block::encode::Sealed;
@@ -41,6 +41,8 @@ pub struct SampleFile {
     file: Option<Arc<dyn ReadAt>>,
     /// Of each block: whether all its payloads were found to decode.
     decodes: OnceLock<Box<[AtomicBool]>>,
+    /// Decoded leaves, by block. They are evicted with the file.
+    pub(crate) cache: OnceLock<Cache>,
 }
 
 /// The bytes of a file, and the first and last time in it.
@@ -98,7 +100,15 @@ impl SampleFile {
         let file = File::open(&path).map_err(StoreError::io(&path, "open"))?;
         let directory = read_directory(&path, &file)?;
         let (file, totals) = (hold.then(|| Arc::new(file) as _), directory.totals());
-        Ok(Arc::new(Self { entry, path, directory, totals, file, decodes: OnceLock::new() }))
+        Ok(Arc::new(Self {
+            entry,
+            path,
+            directory,
+            totals,
+            file,
+            decodes: OnceLock::new(),
+            cache: OnceLock::new(),
+        }))
     }
 
     /// Opens an unlisted file and derives its index entry from its directory.
@@ -119,6 +129,7 @@ impl SampleFile {
             totals,
             file: Some(Arc::new(file)),
             decodes: OnceLock::new(),
+            cache: OnceLock::new(),
         })
     }
 
@@ -146,7 +157,15 @@ impl SampleFile {
         let place = |block: &Block| (block.series, block.header.min_time, block.header.first_seq);
         directory.blocks.sort_by_key(place);
         let totals = directory.totals();
-        Ok(Self { entry, path, directory, totals, file: Some(file), decodes: OnceLock::new() })
+        Ok(Self {
+            entry,
+            path,
+            directory,
+            totals,
+            file: Some(file),
+            decodes: OnceLock::new(),
+            cache: OnceLock::new(),
+        })
     }
 
     pub fn read<R>(

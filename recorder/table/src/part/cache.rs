@@ -1,5 +1,6 @@
 //! A cache of decoded columns.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -17,6 +18,8 @@ pub type Key = (u64, u32);
 pub enum Decoded {
     Rows(Arc<BlockRows>),
     Cells(Arc<Cells>),
+    /// A column of a sample file, and its size in bytes.
+    Other(Arc<dyn Any + Send + Sync>, usize),
 }
 
 impl Decoded {
@@ -24,6 +27,7 @@ impl Decoded {
         64 + match self {
             Self::Rows(rows) => 8 * rows.times.len() + 12 * rows.ends.len(),
             Self::Cells(cells) => cells.bytes(),
+            Self::Other(_, bytes) => *bytes,
         }
     }
 }
@@ -82,6 +86,17 @@ impl Cache {
 
     pub(super) fn put(&self, key: Key, decoded: Decoded) {
         self.inner.lock().put((self.id, key), decoded);
+    }
+
+    /// What [`Self::insert`] has stored under this key, unless it was evicted.
+    pub fn lookup<T: Any + Send + Sync>(&self, key: (u64, u32)) -> Option<Arc<T>> {
+        let Decoded::Other(value, _) = self.get(key)? else { return None };
+        value.downcast().ok()
+    }
+
+    /// Stores a column of another kind of file. It counts with `bytes` against the limit.
+    pub fn insert<T: Any + Send + Sync>(&self, key: (u64, u32), value: Arc<T>, bytes: usize) {
+        self.put(key, Decoded::Other(value, bytes));
     }
 
     /// Evicts the columns of a file.

@@ -1,11 +1,14 @@
 //! Projection: decodes some leaf fields of a block and skips the other columns.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use tidewire_table::stream::{DecodeError, Streams};
 
 use super::decode::open;
 use super::encode::SPLIT;
 use super::header::BlockHeader;
-use super::plan::{Check, Column, LeafKind, Plan};
+use super::plan::{Check, Column, Count, LeafKind, Plan};
 use crate::journal::record::u32_at;
 
 /// The source times of some samples, ascending, and leaves of theirs.
@@ -15,6 +18,17 @@ pub struct Leaves {
     pub times: Vec<i64>,
     /// In the order of the names that were asked for, each as long as the times.
     pub values: Vec<Leaf>,
+}
+
+/// The source times and some leaves of a whole block, shared with the cache.
+#[derive(Clone, Debug)]
+pub struct SharedLeaves {
+    /// ns since the Unix epoch, ascending.
+    pub times: Arc<Vec<i64>>,
+    /// In the order of the names that were asked for.
+    pub values: Vec<Arc<Leaf>>,
+    /// The samples in the scan's time range.
+    pub rows: Range<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -27,6 +41,19 @@ pub enum Leaf {
     F32(Vec<f32>),
     F64(Vec<f64>),
     Text(Texts),
+}
+
+impl Leaf {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Bool(values) => values.len(),
+            Self::I64(values) => size_of_val(&values[..]),
+            Self::U64(values) => size_of_val(&values[..]),
+            Self::F32(values) => size_of_val(&values[..]),
+            Self::F64(values) => size_of_val(&values[..]),
+            Self::Text(texts) => texts.text.len() + 4 * (texts.ends.len() + texts.numbers.len()),
+        }
+    }
 }
 
 /// Dictionary-encoded strings.
@@ -60,8 +87,7 @@ impl Texts {
 impl Leaves {
     /// Leaves out what is not in an inclusive range of time.
     pub fn within(&mut self, low: i64, high: i64) {
-        let end = self.times.partition_point(|time| *time <= high);
-        let start = self.times.partition_point(|time| *time < low).min(end);
+        let Range { start, end } = rows_within(&self.times, low, high);
         cut(&mut self.times, start, end);
         for leaf in &mut self.values {
             match leaf {
@@ -74,6 +100,12 @@ impl Leaves {
             }
         }
     }
+}
+
+/// The positions of ascending times that are in an inclusive range.
+pub fn rows_within(times: &[i64], low: i64, high: i64) -> Range<usize> {
+    let end = times.partition_point(|time| *time <= high);
+    times.partition_point(|time| *time < low).min(end)..end
 }
 
 fn cut<T>(values: &mut Vec<T>, start: usize, end: usize) {
@@ -153,9 +185,23 @@ impl<'a> Block<'a> {
         Ok(self.over(self.raw(at)?))
     }
 
-    /// How many rows of a stream to decode in order to see all values: one if it is constant.
-    fn rows(&self, at: usize) -> Result<usize, DecodeError> {
-        let rows = self.header.count as usize;
+    /// The number of values of a column.
+    fn count(&self, plan: &Plan, count: Count) -> Result<usize, DecodeError> {
+        let elements = match count.lengths {
+            None => self.header.count as usize,
+            Some(column) => {
+                let sequences = self.count(plan, plan.count(column))?;
+                let lengths: Vec<u32> = self.stream(FIRST + column)?.numbers(sequences)?;
+                lengths.iter().map(|length| *length as usize).sum()
+            }
+        };
+        // Each value has at least one byte in a payload.
+        let total = elements.checked_mul(count.times);
+        total.filter(|total| *total as u64 <= self.header.payload_bytes).ok_or("a list is too long")
+    }
+
+    /// How many of the `rows` of a stream to decode in order to see all values: one if it is constant.
+    fn distinct(&self, at: usize, rows: usize) -> Result<usize, DecodeError> {
         Ok(if self.raw(at)?[0] == CONST { rows.min(1) } else { rows })
     }
 
@@ -165,12 +211,13 @@ impl<'a> Block<'a> {
         if self.streams.len() != FIRST + plan.width() {
             return Ok(false);
         }
-        let kinds = self.stream(KINDS)?.octets(self.rows(KINDS)?)?;
+        let rows = self.header.count as usize;
+        let kinds = self.stream(KINDS)?.octets(self.distinct(KINDS, rows)?)?;
         if kinds.iter().any(|kind| *kind != SPLIT) {
             return Ok(false);
         }
         // A header may declare padding that is absent. Then the decoder lacks the last bytes.
-        let (_, heads) = self.stream(HEADS)?.texts(self.rows(HEADS)?)?;
+        let (_, heads) = self.stream(HEADS)?.texts(self.distinct(HEADS, rows)?)?;
         let padding = |head: &[u8]| usize::from(head[3] & 3);
         let padded = |head: &[u8]| padding(head) == 0 || Some(padding(head)) == plan.lacking();
         if !heads.chunks_exact(4).all(padded) {
@@ -185,16 +232,16 @@ impl<'a> Block<'a> {
     }
 
     fn passes(&self, plan: &Plan, column: usize, check: Check) -> Result<bool, DecodeError> {
-        let at = FIRST + column;
+        let (at, rows) = (FIRST + column, self.count(plan, plan.count(column))?);
         let mut values = plan.empty(column);
         if !matches!(values, Column::Text(..)) {
-            values.read(&mut self.stream(at)?, self.rows(at)?)?;
+            values.read(&mut self.stream(at)?, self.distinct(at, rows)?)?;
         }
         Ok(match (&values, check) {
             (Column::U8(bytes), Check::Flags) => bytes.iter().all(|byte| *byte <= 1),
             (Column::U32(lens), Check::MaxLen(max)) => lens.iter().all(|len| *len as usize <= max),
             (Column::Text(..), check) => {
-                let (ends, bytes) = self.texts(at)?;
+                let (ends, bytes) = self.texts(at, rows)?;
                 each(&ends, &bytes).all(|text| match check {
                     Check::Flags => text.iter().all(|byte| *byte <= 1),
                     Check::MaxLen(max) => text.len() <= max,
@@ -210,10 +257,10 @@ impl<'a> Block<'a> {
     }
 
     /// The different texts of a column, or all: where they end, and their bytes.
-    fn texts(&self, at: usize) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
+    fn texts(&self, at: usize, rows: usize) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
         let stream = self.raw(at)?;
         if stream[0] != DICTIONARY {
-            return self.over(stream).texts(self.rows(at)?);
+            return self.over(stream).texts(self.distinct(at, rows)?);
         }
         let (mut ends, mut bytes) = (Vec::new(), Vec::new());
         for entry in dictionary(stream)?.0 {
@@ -225,10 +272,13 @@ impl<'a> Block<'a> {
 
     /// `None` if the type has no such leaf, or a text is no UTF-8.
     fn leaf(&self, plan: &Plan, name: &str) -> Result<Option<Leaf>, DecodeError> {
-        let Some(leaf) = plan.leaf(name) else { return Ok(None) };
-        let (at, rows) = (FIRST + leaf.column, self.header.count as usize);
+        let Some((_, leaf)) = plan.leaf(name) else { return Ok(None) };
+        let (at, rows) = (FIRST + leaf.column, self.count(plan, leaf.count)?);
+        if let LeafKind::Length(length) = leaf.is {
+            return Ok(Some(Leaf::I64(vec![length.into(); rows])));
+        }
         if leaf.is == LeafKind::Text {
-            let (ends, bytes) = self.texts(at)?;
+            let (ends, bytes) = self.texts(at, rows)?;
             let numbers = match self.raw(at)?[0] {
                 CONST => vec![0; rows],
                 DICTIONARY => {

@@ -1,16 +1,17 @@
-//! Leaves that have one value a sample, and what a payload may hold that does not decode as its type.
+//! The leaves of a type, and what a payload may hold that does not decode as its type.
 
 use tidewire_idl::{Primitive, TypeRef};
 
 use super::values::Column;
 use super::{Kind, Op, Plan};
 
-/// A leaf with one value a sample.
+/// A member that can be read without the payloads.
 #[derive(Clone, Debug)]
 pub struct Leaf {
-    /// Nested members as `a.b`, array elements as `a[0]`.
+    /// As [`Chunk::shared_leaves`](crate::Chunk::shared_leaves) describes.
     pub name: String,
     pub column: usize,
+    pub count: Count,
     pub is: LeafKind,
 }
 
@@ -22,6 +23,30 @@ pub enum LeafKind {
     Signed,
     Bool,
     Text,
+    /// The length of an array. It has no column.
+    Length(u32),
+}
+
+/// The number of values in a column: `times` for each element of a sequence, or else for each sample.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Count {
+    /// The column with the lengths of that sequence.
+    pub lengths: Option<usize>,
+    pub times: usize,
+    /// Whether it is inside a sequence or array.
+    is_nested: bool,
+}
+
+impl Count {
+    pub const ONE: Self = Self { lengths: None, times: 1, is_nested: false };
+
+    pub(super) fn of_sequence(lengths: usize) -> Self {
+        Self { lengths: Some(lengths), times: 1, is_nested: true }
+    }
+
+    pub(super) fn of_array(self, length: usize) -> Self {
+        Self { times: self.times.saturating_mul(length), is_nested: true, ..self }
+    }
 }
 
 /// What the values of a column must be so that each payload decodes.
@@ -37,55 +62,53 @@ pub enum Check {
 
 impl Plan {
     /// Adds a primitive. Characters are not leaves, since no chart uses them.
-    pub(super) fn primitive(&mut self, name: Option<&String>, column: usize, of: Primitive) {
+    pub(super) fn primitive(&mut self, name: &str, column: usize, of: Primitive) {
         let is = match of {
             Primitive::Char => return,
             Primitive::Bool => {
-                self.check(name.is_some(), column, Check::Flags);
+                self.checks.push((column, Check::Flags));
                 LeafKind::Bool
             }
             Primitive::I8 => LeafKind::Signed,
             _ => LeafKind::Number,
         };
-        self.leaves.extend(name.map(|name| Leaf { name: name.clone(), column, is }));
+        self.add_leaf(name.to_owned(), column, is);
     }
 
-    pub(super) fn string(&mut self, name: Option<String>, column: usize, bound: Option<u32>) {
+    pub(super) fn string(&mut self, name: &str, column: usize, bound: Option<u32>) {
         let max = bound.map_or(usize::MAX, |bound| bound as usize);
-        self.check(name.is_some(), column, Check::Text(max));
-        self.leaves.extend(name.map(|name| Leaf { name, column, is: LeafKind::Text }));
+        self.checks.push((column, Check::Text(max)));
+        self.add_leaf(name.to_owned(), column, LeafKind::Text);
     }
 
-    pub(super) fn bytes(
-        &mut self,
-        single: bool,
-        column: usize,
-        element: &TypeRef,
-        bound: Option<u32>,
-    ) {
+    pub(super) fn bytes(&mut self, column: usize, element: &TypeRef, bound: Option<u32>) {
         if matches!(element, TypeRef::Primitive(Primitive::Bool)) {
-            self.check(single, column, Check::Flags);
+            self.checks.push((column, Check::Flags));
         }
-        if let Some(bound) = bound {
-            self.check(single, column, Check::MaxLen(bound as usize));
-        }
+        self.checks.extend(bound.map(|bound| (column, Check::MaxLen(bound as usize))));
     }
 
-    /// Adds a check. Only columns with one value per sample can be checked.
-    pub(super) fn check(&mut self, single: bool, column: usize, check: Check) {
-        match single {
-            true => self.checks.push((column, check)),
-            false => self.is_checkable = false,
-        }
+    pub(super) fn sequence(&mut self, name: &str, lengths: usize, bound: Option<u32>) {
+        self.checks.extend(bound.map(|bound| (lengths, Check::MaxLen(bound as usize))));
+        self.add_leaf(format!("{name}#"), lengths, LeafKind::Number);
     }
 
-    pub fn leaf(&self, name: &str) -> Option<&Leaf> {
-        self.leaves.iter().find(|leaf| leaf.name == name)
+    pub(super) fn array(&mut self, name: &str, count: Count, length: u32) {
+        let (name, is) = (format!("{name}#"), LeafKind::Length(length));
+        self.leaves.push(Leaf { name, column: 0, count, is });
     }
 
-    /// Whether leaves of a block can be read without its payloads.
-    pub fn has(&self, names: &[&str]) -> bool {
-        self.is_checkable && names.iter().all(|name| self.leaf(name).is_some())
+    fn add_leaf(&mut self, name: String, column: usize, is: LeafKind) {
+        self.leaves.push(Leaf { name, column, count: self.counts[column], is });
+    }
+
+    /// A leaf that can be read without the payloads, and its number among those of the type.
+    pub fn leaf(&self, name: &str) -> Option<(usize, &Leaf)> {
+        self.leaves.iter().enumerate().find(|(_, leaf)| self.is_checkable && leaf.name == name)
+    }
+
+    pub fn count(&self, column: usize) -> Count {
+        self.counts[column]
     }
 
     /// The checks, by column, that show whether all payloads of a block decode. `None` if the columns cannot show it.

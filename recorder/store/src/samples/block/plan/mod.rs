@@ -21,7 +21,7 @@ use join::read;
 use split::{Cursor, end_padding, split};
 
 pub use join::Reader;
-pub use leaf::{Check, Leaf, LeafKind};
+pub use leaf::{Check, Count, Leaf, LeafKind};
 pub(in crate::samples::block) use values::Column;
 pub use values::Columns;
 
@@ -76,6 +76,8 @@ struct StatColumn {
 pub struct Plan {
     ops: Vec<Op>,
     kinds: Vec<Kind>,
+    /// How many values each column has.
+    counts: Vec<Count>,
     stats: Vec<StatColumn>,
     leaves: Vec<Leaf>,
     checks: Vec<(usize, Check)>,
@@ -97,7 +99,7 @@ impl Plan {
         let mut plan = Self { is_checkable: true, ..Self::default() };
         let root = TypeRef::Named(descriptor.name.clone());
         let mut ops = Vec::new();
-        plan.compile(descriptor, &root, Some(String::new()), 0, &mut ops)?;
+        plan.compile(descriptor, &root, "", Count::ONE, 0, &mut ops)?;
         plan.ops = ops;
         Some(plan)
     }
@@ -107,17 +109,18 @@ impl Plan {
         self.stats.iter().map(|named| named.name.as_str())
     }
 
-    fn column(&mut self, kind: Kind) -> Option<usize> {
+    fn column(&mut self, kind: Kind, count: Count) -> Option<usize> {
         self.kinds.push(kind);
+        self.counts.push(count);
         (self.kinds.len() <= MAX_COLUMNS).then_some(self.kinds.len() - 1)
     }
 
-    /// `name` is `None` where a column holds several values a sample.
     fn compile(
         &mut self,
         types: &TypeDescriptor,
         ty: &TypeRef,
-        name: Option<String>,
+        name: &str,
+        count: Count,
         depth: usize,
         ops: &mut Vec<Op>,
     ) -> Option<()> {
@@ -126,31 +129,31 @@ impl Plan {
         }
         match ty {
             TypeRef::Primitive(primitive) => {
-                let column = self.column(kind(*primitive)?)?;
-                self.primitive(name.as_ref(), column, *primitive);
-                let number = !matches!(primitive, Primitive::Bool | Primitive::Char);
-                self.stats.extend(name.filter(|_| number).map(|name| StatColumn { name, column }));
+                let column = self.column(kind(*primitive)?, count)?;
+                self.primitive(name, column, *primitive);
+                if count == Count::ONE && !matches!(primitive, Primitive::Bool | Primitive::Char) {
+                    self.stats.push(StatColumn { name: name.to_owned(), column });
+                }
                 ops.push(Op::Number { column });
             }
             TypeRef::String { bound } => {
-                let column = self.column(Kind::Text)?;
+                let column = self.column(Kind::Text, count)?;
                 self.string(name, column, *bound);
                 ops.push(Op::Text { column });
             }
             // Vendors differ in what a wide string's length counts.
             TypeRef::WString { .. } => return None,
             TypeRef::Sequence { element, bound } if is_octet(element) => {
-                let column = self.column(Kind::Text)?;
-                self.bytes(name.is_some(), column, element, *bound);
+                let column = self.column(Kind::Text, count)?;
+                self.bytes(column, element, *bound);
                 ops.push(Op::Text { column });
             }
             TypeRef::Sequence { element, bound } => {
                 self.xcdr1_only |= !matches!(**element, TypeRef::Primitive(_));
-                let length = self.column(Kind::U32)?;
-                let max = bound.map(|bound| Check::MaxLen(bound as usize));
-                max.into_iter().for_each(|max| self.check(name.is_some(), length, max));
-                let mut body = Vec::new();
-                self.compile(types, element, None, depth + 1, &mut body)?;
+                let length = self.column(Kind::U32, count)?;
+                self.sequence(name, length, *bound);
+                let (mut body, count) = (Vec::new(), Count::of_sequence(length));
+                self.compile(types, element, &format!("{name}[]"), count, depth + 1, &mut body)?;
                 ops.push(Op::Sequence { length, body });
             }
             TypeRef::Array { element, dims } => {
@@ -158,18 +161,22 @@ impl Plan {
                 let primitive = matches!(**element, TypeRef::Primitive(_));
                 self.xcdr1_only |= !primitive;
                 if is_octet(element) {
-                    let column = self.column(Kind::Text)?;
-                    self.bytes(name.is_some(), column, element, None);
+                    let column = self.column(Kind::Text, count)?;
+                    self.bytes(column, element, None);
                     ops.push(Op::Octets { len: usize::try_from(times).ok()?, column });
                 } else if primitive && times <= MAX_UNROLLED {
                     for i in 0..times {
-                        let name = name.as_ref().map(|name| format!("{name}{}", indices(i, dims)));
-                        self.compile(types, element, name, depth + 1, ops)?;
+                        let name = format!("{name}{}", indices(i, dims));
+                        self.compile(types, element, &name, count, depth + 1, ops)?;
                     }
                 } else {
-                    let mut body = Vec::new();
-                    self.compile(types, element, None, depth + 1, &mut body)?;
-                    ops.push(Op::Repeat { times: usize::try_from(times).ok()?, body });
+                    let (mut body, times) = (Vec::new(), usize::try_from(times).ok()?);
+                    if let [length] = dims[..] {
+                        self.array(name, count, length);
+                    }
+                    let (name, count) = (format!("{name}[]"), count.of_array(times));
+                    self.compile(types, element, &name, count, depth + 1, &mut body)?;
+                    ops.push(Op::Repeat { times, body });
                 }
             }
             TypeRef::Named(type_name) => match types.get(type_name)? {
@@ -180,17 +187,17 @@ impl Plan {
                     self.xcdr1_only |= *extensibility == Extensibility::Appendable;
                     if let Some(base) = base {
                         let base = TypeRef::Named(base.clone());
-                        self.compile(types, &base, name.clone(), depth + 1, ops)?;
+                        self.compile(types, &base, name, count, depth + 1, ops)?;
                     }
                     for member in members {
                         if member.optional {
                             return None;
                         }
-                        let name = name.as_ref().map(|outer| match outer.as_str() {
+                        let name = match name {
                             "" => member.name.clone(),
                             outer => format!("{outer}.{}", member.name),
-                        });
-                        self.compile(types, &member.ty, name, depth + 1, ops)?;
+                        };
+                        self.compile(types, &member.ty, &name, count, depth + 1, ops)?;
                     }
                 }
                 Definition::Enum { bit_bound, .. } | Definition::Bitmask { bit_bound, .. } => {
@@ -202,7 +209,7 @@ impl Plan {
                         17..=32 => Kind::U32,
                         _ => Kind::U64,
                     };
-                    let column = self.column(kind)?;
+                    let column = self.column(kind, count)?;
                     ops.push(Op::Number { column });
                 }
                 Definition::Union { .. } => return None,
