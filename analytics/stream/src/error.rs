@@ -17,7 +17,9 @@ pub enum StreamError {
         known: Vec<String>,
     },
     /// The type has nothing a detector could look at.
-    #[error("type {type_name} has no numeric fields outside its key: nothing to analyse")]
+    #[error(
+        "type {type_name} has no numeric fields outside its key: nothing to analyse, unless you name an element of a sequence, such as `position[0]`"
+    )]
     NoNumericField { type_name: String },
     /// The window's length or hop is invalid.
     #[error("window of {length} rows with hop {hop}: both must be at least 1")]

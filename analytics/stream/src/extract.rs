@@ -33,10 +33,13 @@
 
 use std::fmt::Write;
 
-use tidewire_idl::{CdrError, ColumnSink, ColumnType, Columns, TypeHandle, TypeSupport};
+use tidewire_idl::{
+    CdrError, Column, ColumnSink, ColumnType, Columns, TypeHandle, TypeSupport, Value,
+};
 use tidewire_types::line;
 
 use crate::StreamError;
+use crate::elements::Elements;
 use crate::line::Line;
 
 /// Reads chosen numeric fields and the sub-series key out of payloads of one type.
@@ -52,6 +55,7 @@ pub struct Extractor {
     roles: Vec<Role>,
     sink: Sink,
     line: Option<Line>,
+    elements: Option<Elements>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -78,7 +82,7 @@ pub struct Extracted<'a> {
 impl Extractor {
     /// Chooses fields of a type: `None` takes every numeric one; a name takes that column or, for a
     /// struct or an array, all columns below it (`position` takes `position[0]`, `position[1]`,
-    /// ...). The type of lines knows no fields: they have to be named.
+    /// ...). In a sequence, a name takes one number: `effort[2]`, `poses[0].position.x`. The type of lines knows no fields: they have to be named.
     ///
     /// # Errors
     /// When a name matches no numeric column, or when the type has none at all.
@@ -94,17 +98,35 @@ impl Extractor {
             .filter(|(_, c)| !c.key && is_numeric(c.ty))
             .map(|(i, c)| (i, c.name.as_str()))
             .collect();
-        let known = || numeric.iter().map(|(_, n)| n.to_string()).collect::<Vec<_>>();
-        let mut chosen: Vec<(usize, String)> = Vec::new();
+        let known = || {
+            let lists = columns.columns().iter().filter(|c| c.ty == ColumnType::Json && !c.key);
+            let firsts = lists.map(|c| format!("{}[0]", c.name));
+            let firsts = firsts.filter(|name| Elements::add(&mut None, ty, name, 0).is_some());
+            numeric.iter().map(|(_, n)| n.to_string()).chain(firsts).collect::<Vec<_>>()
+        };
+        let mut chosen: Vec<(Option<usize>, String)> = Vec::new();
+        let mut elements: Option<Elements> = None;
         match fields {
-            None => chosen.extend(numeric.iter().map(|(i, n)| (*i, n.to_string()))),
+            None => chosen.extend(numeric.iter().map(|(i, n)| (Some(*i), n.to_string()))),
             Some(names) => {
                 for name in names {
                     let before = chosen.len();
                     for (i, column) in &numeric {
-                        if is_at_or_below(column, name) && !chosen.iter().any(|(c, _)| c == i) {
-                            chosen.push((*i, column.to_string()));
+                        if is_at_or_below(column, name)
+                            && !chosen.iter().any(|(c, _)| *c == Some(*i))
+                        {
+                            chosen.push((Some(*i), column.to_string()));
                         }
+                    }
+                    let in_sequence = |c: &Column| {
+                        c.ty == ColumnType::Json && !c.key && is_at_or_below(name, &c.name)
+                    };
+                    if chosen.len() == before
+                        && columns.columns().iter().any(in_sequence)
+                        && chosen.iter().all(|(_, own)| own != name)
+                        && Elements::add(&mut elements, ty, name, before).is_some()
+                    {
+                        chosen.push((None, name.clone()));
                     }
                     if chosen.len() == before {
                         return Err(StreamError::UnknownField {
@@ -127,7 +149,9 @@ impl Extractor {
             }
         }
         for (slot, (i, _)) in chosen.iter().enumerate() {
-            roles[*i] = Role::Value(slot);
+            if let Some(i) = i {
+                roles[*i] = Role::Value(slot);
+            }
         }
         let fields: Vec<String> = chosen.into_iter().map(|(_, name)| name).collect();
         let sink = Sink {
@@ -136,7 +160,7 @@ impl Extractor {
             point: String::new(),
             group: String::new(),
         };
-        Ok(Self { type_name: ty.name.clone(), columns, fields, roles, sink, line: None })
+        Ok(Self { type_name: ty.name.clone(), columns, fields, roles, sink, line: None, elements })
     }
 
     fn of_lines(columns: Columns, names: &[String]) -> Self {
@@ -148,7 +172,7 @@ impl Extractor {
         }
         let line = Some(Line::new(fields.len()));
         let (type_name, roles) = (line::Row::TYPE_NAME.to_owned(), Vec::new());
-        Self { type_name, columns, fields, roles, sink: Sink::default(), line }
+        Self { type_name, columns, fields, roles, sink: Sink::default(), line, elements: None }
     }
 
     /// The type's name, as DDS writes it.
@@ -189,6 +213,9 @@ impl Extractor {
         self.sink.group.clear();
         self.sink.values.fill(f64::NAN);
         self.columns.read(payload, &mut self.sink).map_err(failed)?;
+        if let Some(elements) = &self.elements {
+            elements.read(payload, &mut self.sink.values).map_err(failed)?;
+        }
         let point = self.roles.contains(&Role::Point).then_some(self.sink.point.as_str());
         let Sink { group, values, .. } = &self.sink;
         Ok(Extracted { point, group, values, concerned: true })
@@ -266,4 +293,10 @@ impl ColumnSink for Sink {
     }
 
     fn bytes(&mut self, _col: usize, _v: &[u8]) {}
+
+    fn nested(&mut self, col: usize, v: &Value) {
+        if self.roles[col] == Role::Group {
+            self.key(&v.to_json());
+        }
+    }
 }

@@ -23,6 +23,7 @@
 //! ```
 
 pub mod carry;
+mod elements;
 mod error;
 pub mod extract;
 mod line;
