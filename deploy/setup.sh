@@ -159,7 +159,7 @@ cyclone)
 lint)
   install_page
   install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0 numpy==2.4.6 \
-    pyarrow-stubs==20.0.0.20260819
+    pyarrow-stubs==20.0.0.20260819 duckdb==2.0.1 mcap==1.6.0
   install_tool cargo-deny 0.19.0
   install_tool actionlint 1.7.12
   ;;
@@ -186,7 +186,8 @@ test)
   install_python cyclonedds==11.0.1 eclipse-zenoh==1.10.2 influxdb==5.3.2 influxdb-client==1.50.0 \
     influxdb3-python==0.21.0 adbc-driver-flightsql==1.13.0 pyarrow==26.0.1 websockets==17.4 \
     grpcio-tools==1.86.0 schemathesis==4.32.5 mcap==1.6.0 mcap-ros2-support==0.6.0 rosbags==0.11.9 \
-    'moto[s3]==5.2.7' flask==3.1.3 flask-cors==6.0.5 asammdf==8.8.35 rerun-sdk==0.36.3 robo-ws-bridge==0.11.0
+    'moto[s3]==5.2.7' flask==3.1.3 flask-cors==6.0.5 asammdf==8.8.35 rerun-sdk==0.36.3 robo-ws-bridge==0.11.0 \
+    duckdb==2.0.1
   command -v cargo-nextest >/dev/null || [[ -e $venv/bin/cargo-nextest ]] ||
     env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" cargo-nextest@0.9.143
   # rosidl compiles against it.

@@ -385,3 +385,15 @@ fn viewers_and_bridges_use_the_discovery_options() {
         }
     }
 }
+
+#[test]
+fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut bench = command(&["--json", "bench", "sql", "--rows", "20000"]);
+    let output =
+        bench.env("PATH", tidewire_skip::venv().join("bin")).current_dir(&dir).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let figures = String::from_utf8(output.stdout).unwrap();
+    // Load, size, the statements and their mean.
+    assert_eq!(figures.lines().count(), 2 + 16 + 1, "{figures}");
+}

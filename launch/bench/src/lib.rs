@@ -31,9 +31,11 @@ mod port;
 mod process;
 pub mod python;
 pub mod robot;
+mod script;
 pub mod server;
 mod side;
 pub mod sites;
+pub mod sql;
 pub mod store;
 pub mod tsdb;
 

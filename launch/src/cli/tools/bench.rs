@@ -26,7 +26,7 @@ pub struct Args {
     /// Interleaved runs, at least 5
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, python)
+    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, sql, python)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
@@ -35,7 +35,10 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, python); its disk is what is measured
+    /// Rows of the plant (sql); the market has three fifths as many, and the robot a fifth
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(10_000..))]
+    pub rows: u32,
+    /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -71,6 +74,8 @@ pub enum Name {
     Detect,
     /// HTTP writes and queries against VictoriaMetrics and InfluxDB (`apt-get install victoria-metrics influxdb`)
     Tsdb,
+    /// SQL against DuckDB and ClickHouse: `pip install duckdb chdb mcap numpy pyarrow`
+    Sql,
     /// The Python package against `cyclonedds` and `duckdb`: `pip install tidewire cyclonedds duckdb pandas`
     Python,
 }
@@ -142,6 +147,18 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
         Name::Path => tidewire_bench::path::run(&this, dir, runs, only, &mut progress, &mut note)?,
         Name::Detect => tidewire_bench::detect::run(&args.data, runs, only, &mut progress)?,
         Name::Tsdb => return tsdb::run(args, &this, json),
+        Name::Sql => {
+            let python = crate::kinds::python::interpreter();
+            tidewire_bench::sql::run(
+                &this,
+                &python,
+                dir,
+                args.rows as usize,
+                runs,
+                only,
+                &mut progress,
+            )?
+        }
         Name::Python => return python(args, json),
     };
     line.clear();
