@@ -1,5 +1,8 @@
+import contextlib
 import datetime
+import json
 import os
+import socket
 from pathlib import Path
 
 import duckdb
@@ -11,8 +14,9 @@ import pytest
 from mcap_ros2.writer import Writer
 
 import tidewire
-from helpers import run
+from helpers import run, until
 from tidewire.types.sensor import Temperature
+from tidewire.types.sensor_msgs.msg import JointState
 
 EPOCH = 1_800_000_000 * 10**9
 BEGIN = datetime.datetime(2027, 1, 15, 8, tzinfo=datetime.timezone.utc)
@@ -131,3 +135,55 @@ def test_recorded_samples_that_are_not_of_their_type_are_reported():
         bus.writer("pump", older).write(older("a"))
     with pytest.warns(tidewire.Note, match="pump"):
         assert tidewire.open("run")["pump"]["speed"].to_pylist() == [None]
+
+
+def test_parameters_are_values(recording):
+    count = 'SELECT count(*) AS n FROM "plant/""heat""" WHERE '
+    ten = datetime.timedelta(seconds=10)
+    for condition, values, wanted in [
+        ("point = ? AND celsius < ?", ["o'ven", np.float32(10)], 5),
+        ("time < $2 + $1", (ten, BEGIN), 10),
+        ("time <= $end AND point = ANY($points)", {"points": ["oven"], "end": pd.Timestamp(BEGIN + ten) - pd.Timedelta(1)}, 5),
+        ("time < ?", [np.datetime64("2027-01-15T08:00:10")], 10),
+        ("point = ?", [None], 0),
+        ("true", [], 1000),
+    ]:
+        assert recording.sql(count + condition, values)["n"].to_pylist() == [wanted], condition
+    assert [it.num_rows for it in recording.batches("SELECT $a", {"a": 2**63})] == [1]
+    for values in ([], [1, 2], [object()], [{"a": 1}]):
+        with pytest.raises(tidewire.QueryError, match="parameter"):
+            recording.sql("SELECT ?", values)
+
+
+def test_sequences_are_text_or_lists(bus):
+    with tidewire.record("arm"):
+        bus.writer("/joint_states", JointState).write(JointState(name=["hip", "knee"], position=[0.25, 0.5]))
+    arm = tidewire.open("arm")
+    assert arm["/joint_states"]["position"].to_pylist() == ["[0.25,0.5]"]
+    assert pl.from_arrow(arm.table("/joint_states", lists=True))["position"].to_list() == [[0.25, 0.5]]
+    run("tidewire", "export", "arm", "--sql", 'SELECT * FROM "/joint_states" SETTINGS lists = true', "-o", "arm.parquet")
+    assert duckdb.sql("SELECT name[2], list_sum(position) FROM 'arm.parquet'").fetchall() == [("knee", 0.75)]
+
+
+def test_a_server_is_opened_like_a_folder(recording, start):
+    token = json.loads(run("tidewire", "--json", "token", "add", "-d", "run", "reader", "--read").stdout)["token"]
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        place = f"127.0.0.1:{probe.getsockname()[1]}"
+    with pytest.raises(tidewire.RecordingError, match=place):
+        tidewire.open(f"http://{place}")
+    start("tidewire", "serve", "-d", "run", "--http", place)
+
+    def opened():
+        with contextlib.suppress(tidewire.RecordingError):
+            return [tidewire.open(f"http://{place}", token=token)]
+
+    (server,), (name,) = until(opened), recording
+    assert list(server) == [name] and server[name].equals(recording[name])
+    assert server.table(name, start=datetime.timedelta(seconds=-5)).num_rows == 6
+    assert sum(it.num_rows for it in server.batches("SELECT * FROM range(?)", [500_000])) == 500_000
+    with pytest.raises(tidewire.QueryError, match="nothing"):
+        server.sql("SELECT * FROM nothing")
+    with pytest.raises(tidewire.QueryError, match="incomplete"):
+        server.sql("SELECT 1 / (2000000 - value) FROM range(3000000)")
+    with pytest.raises(tidewire.RecordingError, match="token"):
+        tidewire.open(f"http://{place}", token="wrong")

@@ -13,6 +13,7 @@ mod fork_safe;
 mod memory;
 mod recording;
 mod sample;
+mod server;
 mod wait;
 
 #[pyo3::pymodule]
@@ -24,9 +25,11 @@ mod _native {
     #[pymodule_export]
     use crate::fork_safe::forked;
     #[pymodule_export]
-    use crate::recording::{Answer, Engine, Import};
+    use crate::recording::{Answer, Engine, Import, bind};
     #[pymodule_export]
     use crate::sample::{Sample, Type, describe};
+    #[pymodule_export]
+    use crate::server::{Server, ServerAnswer};
 
     #[pymodule_init]
     fn init(module: &pyo3::Bound<'_, pyo3::types::PyModule>) -> pyo3::PyResult<()> {

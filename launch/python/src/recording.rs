@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use arrow::array::{RecordBatch, RecordBatchIterator};
 use arrow::datatypes::SchemaRef;
 use arrow::ffi_stream::FFI_ArrowArrayStream;
+use arrow::ipc::reader::StreamReader;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
@@ -18,7 +19,7 @@ use crate::fork_safe::ForkSafe;
 use crate::wait::{self, Task};
 
 /// How long, and up to how many, rows are batched before Python gets them.
-const MAX_BATCH_DELAY: Duration = Duration::from_millis(100);
+pub const MAX_BATCH_DELAY: Duration = Duration::from_millis(100);
 const MAX_BATCH_ROWS: usize = 1 << 20;
 
 /// The import of a file into the cache of recordings.
@@ -81,6 +82,15 @@ impl Engine {
     }
 }
 
+/// A statement with its parameters bound. `values` is an Arrow IPC stream of one row.
+#[pyfunction]
+pub fn bind(sql: &str, values: &[u8]) -> PyResult<String> {
+    let mut batches = StreamReader::try_new(values, None).raise::<QueryError>()?;
+    let row = batches.next().transpose().raise::<QueryError>()?;
+    let row = row.unwrap_or_else(|| RecordBatch::new_empty(batches.schema()));
+    tidewire_query::bind_parameters(sql, &row).raise::<QueryError>()
+}
+
 /// A running query.
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Answer(ForkSafe<Mutex<Running>>);
@@ -122,7 +132,7 @@ impl Answer {
 }
 
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Rows(SchemaRef, Vec<RecordBatch>);
+pub struct Rows(pub SchemaRef, pub Vec<RecordBatch>);
 
 #[pymethods]
 impl Rows {

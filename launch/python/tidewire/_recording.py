@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     Time = datetime.datetime | np.datetime64 | datetime.timedelta | np.timedelta64 | str | int
+    Parameters = Sequence[object] | Mapping[str, object]
 
 
 class Recording(Closing):
@@ -31,18 +32,20 @@ class Recording(Closing):
     def __init__(self, path: Path, folder: str | os.PathLike[str], *, partial: bool = False) -> None:
         #: What was opened.
         self.path = path
-        self._engine, self._partial = _native.Engine(folder), partial
+        self._name, self._folder, self._partial = path.name, str(path), partial
+        self._engine: _native.Engine | _native.Server = _native.Engine(folder)
 
-    def sql(self, statement: str, *, progress: bool | None = None) -> pa.Table:
+    def sql(self, statement: str, parameters: Parameters | None = None, *, progress: bool | None = None) -> pa.Table:
         """The result of a SQL statement. Its columns are the memory that the statement has filled, not a copy.
 
+        `parameters` is a sequence of values for `?` or `$1`, or a mapping for `$name`.
         Progress is shown if it takes a while; `progress` says always or never. Raises `QueryError` for a wrong statement.
         """
-        return self._collect(statement, Progress(progress))
+        return self._collect(_bind(statement, parameters), Progress(progress))
 
-    def batches(self, statement: str) -> Iterator[pa.RecordBatch]:
+    def batches(self, statement: str, parameters: Parameters | None = None) -> Iterator[pa.RecordBatch]:
         """The same in batches, for a result that is larger than memory."""
-        for part in self._parts(statement):
+        for part in self._parts(_bind(statement, parameters)):
             yield from part.to_batches()
 
     def table(
@@ -53,12 +56,14 @@ class Recording(Closing):
         start: Time | None = None,
         end: Time | None = None,
         points: str | Sequence[str] | None = None,
+        lists: bool = False,
         progress: bool | None = None,
     ) -> pa.Table:
         """A topic or table in order of time: all its columns, or `time` and these.
 
         Rows are from `start` on and before `end`, and of these collection points. A time is a datetime, ISO 8601 text or ns since
         the Unix epoch, in UTC unless it says otherwise. A timedelta counts from the first row, a negative one from the last.
+        Sequences are JSON text, or with `lists` Arrow lists.
         """
         about = self._about(name)
         conditions = [f"time {sign} {_instant(it, about)}" for sign, it in ((">=", start), ("<", end)) if it is not None]
@@ -67,7 +72,8 @@ class Recording(Closing):
         chosen = ", ".join(map(_name, dict.fromkeys(["time", *words(columns)]))) if columns else "*"
         where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
         total = None if conditions else about.get("samples")
-        return _in_order(self._collect(f"SELECT {chosen} FROM {_name(about['topic'])}{where}", Progress(progress, total)))
+        settings = " SETTINGS lists = true" if lists else ""
+        return _in_order(self._collect(f"SELECT {chosen} FROM {_name(about['topic'])}{where}{settings}", Progress(progress, total)))
 
     def topics(self) -> pa.Table:
         """One row for each topic and table: its name, type, number of samples, bytes, first and last time, and points."""
@@ -94,7 +100,7 @@ class Recording(Closing):
             for part in self._parts(statement):
                 parts.append(part)
                 rows += part.num_rows
-                progress.show(f"{self.path.name}: {f'{rows:,} rows' if rows else 'running'}", rows)
+                progress.show(f"{self._name}: {f'{rows:,} rows' if rows else 'running'}", rows)
         return pa.concat_tables(parts)
 
     def _parts(self, statement: str) -> Iterator[pa.Table]:
@@ -110,7 +116,7 @@ class Recording(Closing):
         finally:
             query.close()
         if damaged and not self._partial:
-            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self.path}` repairs it"
+            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self._folder}` repairs it"
             raise RecordingError(f"a part of the recording is damaged: {'; '.join(damaged)}. {remedy}")
         for text in (*notes, *damaged):
             note(text)
@@ -132,11 +138,38 @@ class Recording(Closing):
         return f"<tidewire.Recording {str(self.path)!r}>"
 
 
-def open(path: str | os.PathLike[str], *, partial: bool = False, progress: bool | None = None) -> Recording:
-    """The recording in a folder, or what `read` makes of a file.
+class _Served(Recording):
+    """The recording of a server."""
 
+    def __init__(self, address: str, token: str | None, ca_file: str | os.PathLike[str] | None, partial: bool) -> None:
+        self.path, self._name, self._folder, self._partial = Path(address), address, "DIR", partial
+        self._engine = _native.Server(address, token, ca_file)
+        try:
+            self.sql("SELECT 1", progress=False)
+        except QueryError as error:
+            raise RecordingError(f"{address} refuses queries: {error}") from None
+
+    def __repr__(self) -> str:
+        return f"<tidewire.Recording {self._name!r}>"
+
+
+def open(
+    path: str | os.PathLike[str],
+    *,
+    token: str | None = None,
+    ca_file: str | os.PathLike[str] | None = None,
+    partial: bool = False,
+    progress: bool | None = None,
+) -> Recording:
+    """The recording in a folder or of a server such as `http://plant.example:8080`, or what `read` makes of a file.
+
+    A server gets `token`, by default `TIDEWIRE_TOKEN`. `ca_file` has the certificates that may sign its own.
     A query that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning.
     """
+    if isinstance(path, str) and re.match(r"[a-z]+://", path) and not os.path.exists(path):
+        return _Served(path, os.environ.get("TIDEWIRE_TOKEN") if token is None else token, ca_file, partial)
+    if token is not None or ca_file is not None:
+        raise RecordingError(f"`token` and `ca_file` are for a server, and {path} is no address: write http://HOST:8080")
     place = Path(path).expanduser()
     if not place.exists():
         raise RecordingError(f"there is no {place} (looked in {os.getcwd()}): give the folder of a recording, or a file")
@@ -162,6 +195,36 @@ def read(path: str | os.PathLike[str], *, progress: bool | None = None) -> Recor
     The file is imported once, into a cache. Raises `RecordingError` if it cannot be read.
     """
     return open(path, progress=progress)
+
+
+def _bind(statement: str, parameters: Parameters | None) -> str:
+    import pyarrow as pa
+
+    if parameters is None:
+        return statement
+    if isinstance(parameters, str | bytes):
+        raise TypeError(f"parameters are a sequence or mapping of values: write [{parameters!r}]")
+    values = parameters if isinstance(parameters, Mapping) else {str(at): it for at, it in enumerate(parameters, 1)}
+    row = pa.table({name: _column(name, value) for name, value in values.items()})
+    stream = pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, row.schema) as writer:
+        writer.write_table(row)
+    return _native.bind(statement, stream.getvalue().to_pybytes())
+
+
+def _column(name: str, value: object) -> pa.Array[Any]:
+    """A parameter as an array of one value."""
+    import numpy as np
+    import pyarrow as pa
+
+    # Inferred types would drop the nanoseconds of pandas.
+    value = value.to_numpy() if type(value).__name__ in ("Timestamp", "Timedelta") and hasattr(value, "to_numpy") else value
+    try:
+        if isinstance(value, np.datetime64 | np.timedelta64):
+            return pa.array(np.array([value], f"{value.dtype.kind}8[ns]"))
+        return pa.array([value], pa.uint64() if isinstance(value, int) and value >= 1 << 63 else None)
+    except (pa.ArrowException, OverflowError) as error:
+        raise QueryError(f"the parameter ${name} cannot be bound: {error}") from None
 
 
 def _in_order(table: pa.Table) -> pa.Table:

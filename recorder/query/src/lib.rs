@@ -65,7 +65,7 @@ pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
 pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
 #[doc(hidden)]
-pub use sql::Shortcut;
+pub use sql::{Shortcut, bind_parameters, parameter_names};
 
 /// The Arrow that [`Table::batches`] is made of.
 pub use datafusion::arrow;

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tidewire_query::arrow::array::RecordBatch;
-use tidewire_query::arrow::datatypes::SchemaRef;
+use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
+use tidewire_query::influxql::DAMAGE;
 use tidewire_query::{QueryError, ReadScope, Running};
 use tidewire_store::StoreError;
 use tokio::task::spawn_blocking;
@@ -70,6 +71,14 @@ impl Shared {
         Ok(Rows { running, deadline, _permit: permit })
     }
 
+    /// The names and types of a SQL query's parameters.
+    pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, ApiError> {
+        let _permit = self.queries.acquire().await?;
+        let deadline = Instant::now() + self.options.max_query_time;
+        self.publish_writes().await?;
+        with_deadline(deadline, self.engine.parameters(sql, scope)).await
+    }
+
     /// SQL reads the recording's files. A cluster acknowledges rows before they are visible there.
     async fn publish_writes(&self) -> Result<(), ApiError> {
         if self.store.is_replicated() {
@@ -103,7 +112,7 @@ impl Rows {
         match self.running.damaged() {
             [] => Ok(()),
             damaged => {
-                let text = format!("the result lacks what is damaged: {}", damaged.join("; "));
+                let text = format!("{DAMAGE}{}", damaged.join("; "));
                 Err(ApiError::new(500, text))
             }
         }

@@ -24,7 +24,7 @@ use super::nodes::RemoteScan;
 use super::{PEER_TIMEOUT, POSITION_HEADER, Peers, external};
 use crate::rollup;
 use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest, time_literal};
-use crate::sql::{ScanExec, register_functions, session};
+use crate::sql::{ScanExec, Sessions, register_functions};
 
 /// Accepts connections from peers for as long as the engine exists.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ pub fn listen(
             let builder =
                 context.builder.with_distributed_user_codec(Codec(Some(Arc::new(worker))));
             let mut state = builder.build();
-            register_functions(&mut state, None)?;
+            register_functions(&mut state)?;
             rollup::register(&mut state)?;
             Ok(state)
         }
@@ -101,7 +101,10 @@ impl WorkerSession {
         let mut snapshot = pool.snapshot(&ReadScope::all()).map_err(external)?;
         // Fail on damage: another recorder may have an intact copy.
         snapshot.diagnostics = Arc::new(Diagnostics::strict());
-        Ok(Self { catalog: Catalog::new(snapshot), state: session(memory, None, &[])?.state() })
+        Ok(Self {
+            catalog: Catalog::new(snapshot),
+            state: Sessions::new(memory, &[])?.start(None)?,
+        })
     }
 
     pub(super) fn scan(&self, remote: &RemoteScan) -> Result<Arc<dyn ExecutionPlan>> {
@@ -130,7 +133,7 @@ impl WorkerSession {
         let Some(table) = self.catalog.open(&remote.table) else {
             return plan_err!("this recorder does not have {:?}", remote.table);
         };
-        let (schema, mut filters) = (table.schema(), remote.filters.clone());
+        let (schema, mut filters) = (table.scan_schema(), remote.filters.clone());
         let projection =
             remote.columns.iter().map(|name| schema.index_of(name)).collect::<Result<_, _>>()?;
         filters.push(col("time").gt_eq(lit(time_literal(first))));

@@ -13,7 +13,7 @@ use crate::error::QueryError;
 use crate::output::Table;
 use crate::source::{Diagnostics, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
-use crate::sql::{asof, batch_bytes, buffer_start, column_names, limits, series};
+use crate::sql::{asof, batch_bytes, buffer_start, column_names, limits, lists, series};
 
 /// How often a query starts again after a file has moved or its recorder has failed.
 const MAX_RETRIES: usize = 3;
@@ -93,21 +93,30 @@ impl Shared {
     }
 
     async fn attempt(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
-        let Plan { context, logical, catalog, tables, used, known, mut notes } =
+        let Plan { context, logical, catalog, tables, used, known, mut notes, has_lists } =
             match self.plan(sql, scope).await? {
                 Planned::Table(table) => return Ok(Outcome::Table(table)),
                 Planned::Plan(plan) => *plan,
             };
+        if sql.contains(['$', '?'])
+            && let Some(name) =
+                logical.get_parameter_names().ok().and_then(|all| all.into_iter().min())
+        {
+            return Err(QueryError::Plan(format!(
+                "the parameter {name} has no value: Flight SQL and Python take parameters, elsewhere write the value itself"
+            )));
+        }
         let memory = self.memory.bytes;
         let failed = |error| QueryError::from_datafusion(error, sql, &known, memory);
         let plan = match scope.time_range() {
             Some(range) => continuous::narrow(logical, range).map_err(failed)?,
             None => logical,
         };
-        let plan = series::fill(plan).and_then(asof::join).map_err(failed)?;
-        let frame = context.execute_logical_plan(plan).await.map_err(failed)?;
-        let names = column_names(frame.schema(), &used);
-        let (restart, plan) = (Restart::allow(&context), frame.logical_plan().clone());
+        let plan = series::fill(plan)
+            .and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
+        let plan = plan.and_then(asof::join).map_err(failed)?;
+        let names = column_names(plan.schema(), &used);
+        let restart = Restart::allow(&context);
         let stream = match self.coordinator.get() {
             Some(coordinator) => coordinator.run(&context, &plan).await,
             None => limits::execute(&context, &plan).await,

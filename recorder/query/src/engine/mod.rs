@@ -8,12 +8,14 @@ mod running;
 mod runtime;
 mod shared;
 
+use std::collections::HashMap;
 use std::fmt;
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, mpsc};
 
+use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use futures::executor::block_on;
 use tidewire_store::replication::Replicator;
 use tidewire_store::{StoreError, TopicSummary};
@@ -23,7 +25,7 @@ pub use check::{check_influxql, check_sql};
 pub use handle::TableHandle;
 use plan::Planned;
 pub use running::Running;
-use runtime::{QueryThreads, new_runtime, shut_down};
+use runtime::{IdleThreads, new_runtime, shut_down};
 use shared::Shared;
 
 use crate::continuous::{ContinuousQuery, TimedRow};
@@ -33,7 +35,7 @@ use crate::influxql::Stop;
 use crate::output::{Encoder, Encoding, Format, Table};
 use crate::source::{ReadScope, ReaderPool, TimeRange};
 use crate::sql::limits::Cancellation;
-use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory};
+use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory, numbered, parameter_names};
 use crate::{distributed, influxql};
 
 /// Runs SQL and InfluxQL queries on one recording.
@@ -57,6 +59,7 @@ use crate::{distributed, influxql};
 pub struct Engine {
     shared: Arc<Shared>,
     runtime: OnceLock<Runtime>,
+    idle: Arc<IdleThreads>,
     /// The threads that serve peers.
     worker_runtime: Option<Runtime>,
 }
@@ -80,9 +83,15 @@ impl Engine {
             memory: MemoryBudget::new(memory)?,
             coordinator: OnceLock::new(),
             disabled: OnceLock::new(),
+            sessions: OnceLock::new(),
         };
         shared.catalog(&ReadScope::all())?;
-        Ok(Self { shared: Arc::new(shared), runtime: OnceLock::new(), worker_runtime: None })
+        Ok(Self {
+            shared: Arc::new(shared),
+            runtime: OnceLock::new(),
+            idle: Arc::default(),
+            worker_runtime: None,
+        })
     }
 
     /// Shares large aggregate queries with peers, in both directions. Pass the connections of [`Peers::visit`] to the [`PeerListener`].
@@ -175,10 +184,12 @@ impl Engine {
 
     /// Runs one statement on threads of its own, which stop when the future is dropped. It skips damaged data: see [`Table::damaged`].
     pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
-        let threads = QueryThreads::new()?;
+        let threads = self.idle.take()?;
         let (shared, sql) = (self.shared.clone(), sql.to_owned());
         let result = threads.spawn(async move { shared.collect(&sql, &ReadScope::all()).await });
-        result.await.map_err(|_| QueryError::task_died())?
+        let table = result.await.map_err(|_| QueryError::task_died())??;
+        self.idle.give_back(threads);
+        Ok(table)
     }
 
     /// As [`Engine::sql`], but runs on the engine's threads and blocks.
@@ -275,7 +286,31 @@ impl Engine {
 
     /// Starts a statement on threads of its own, within a read scope. Rows are computed on demand, until the result is dropped.
     pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Running, QueryError> {
-        Running::start(self.shared.clone(), sql, scope).await
+        Running::start(self.shared.clone(), &self.idle, sql, scope).await
+    }
+
+    /// The parameters of a statement, as [`parameter_names`] lists them, with the types that their places suggest. Others are strings.
+    pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, QueryError> {
+        let (shared, numbered, scope) = (self.shared.clone(), numbered(sql)?, scope.clone());
+        let threads = self.idle.take()?;
+        let types = threads.spawn(async move {
+            match shared.plan(&numbered, &scope).await {
+                Ok(Planned::Plan(plan)) => {
+                    Ok(plan.logical.get_parameter_types().unwrap_or_default())
+                }
+                Err(error @ (QueryError::Syntax { .. } | QueryError::UnknownTable { .. })) => {
+                    Err(error)
+                }
+                // Without its values, a valid statement may have no plan.
+                _ => Ok(HashMap::new()),
+            }
+        });
+        let types = types.await.map_err(|_| QueryError::task_died())??;
+        let fields = parameter_names(sql)?.into_iter().map(|name| {
+            let ty = types.get(&format!("${name}")).cloned().flatten();
+            Field::new(name, ty.unwrap_or(DataType::Utf8), true)
+        });
+        Ok(Schema::new(fields.collect::<Vec<_>>()))
     }
 
     /// Prepares a continuous query.

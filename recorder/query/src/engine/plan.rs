@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::FieldRef;
 use datafusion::common::TableReference;
 use datafusion::execution::context::{SQLOptions, SessionContext};
 use datafusion::logical_expr::LogicalPlan;
@@ -11,10 +12,11 @@ use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 use super::shared::Shared;
 use crate::error::{QueryError, verb};
 use crate::output::Table;
-use crate::rollup;
 use crate::rollup::UseRollups;
+use crate::source::lists::list_type;
 use crate::source::{Catalog, ReadScope, TableSource};
-use crate::sql::{Provider, limits, names, rewrite, session, show_tables, zone};
+use crate::sql::names::{Resolved, TableColumns};
+use crate::sql::{Provider, limits, lists, names, rewrite, show_tables, zone};
 
 /// A statement before any row is read.
 pub(super) enum Planned {
@@ -33,6 +35,8 @@ pub(super) struct Plan {
     /// The names of all visible tables, for error messages.
     pub known: Vec<String>,
     pub notes: Vec<String>,
+    /// Whether the plan needs [`lists::plan`].
+    pub has_lists: bool,
 }
 
 impl Shared {
@@ -42,11 +46,8 @@ impl Shared {
         let known: Vec<String> = tables.iter().map(|table| table.name().to_owned()).collect();
         let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
 
-        let disabled = self.disabled.get().map_or(&[][..], Vec::as_slice);
-        let mut context =
-            session(self.memory.runtime.clone(), scope.time_range(), disabled).map_err(failed)?;
-        rollup::register(&mut context).map_err(failed)?;
-        let state = context.state();
+        let sessions = self.sessions().map_err(failed)?;
+        let mut state = sessions.start(scope.time_range()).map_err(failed)?;
         let mut statement = limits::parse(&state, sql).map_err(failed)?;
         match &statement {
             Statement::Statement(ast) => match **ast {
@@ -64,22 +65,30 @@ impl Shared {
             _ => return Err(read_only(sql)),
         }
 
+        let mut wants_lists = false;
         if let Some(sql) = names::inner(&mut statement) {
             rewrite::translate(sql)?;
             zone::check(sql)?;
+            wants_lists = lists::wants_lists(sql)?;
         }
         let columns_of = |name: &str| {
-            let table = tables.iter().find(|table| table.name() == name);
-            table.map(|table| table.columns()).unwrap_or_default()
+            let table = tables.iter().find(|table| table.name() == name)?;
+            Some(TableColumns { visible: table.schema(), all: table.scan_schema() })
         };
-        let (used, notes) = names::resolve(&mut statement, &known, columns_of);
+        let Resolved { used, hidden, notes } = names::resolve(&mut statement, &known, columns_of);
         for table in &tables {
-            let provider = Arc::new(Provider(table.clone()));
-            context.register_table(TableReference::bare(table.name()), provider).map_err(failed)?;
+            let (name, provider) =
+                (TableReference::bare(table.name()), Provider::new(table.clone(), &hidden));
+            let schema = state.schema_for_ref(name).map_err(failed)?;
+            schema.register_table(table.name().to_owned(), Arc::new(provider)).map_err(failed)?;
         }
         tables.retain(|table| used.iter().any(|name| name == table.name()));
-        if !catalog.store().rollups().is_empty() || !catalog.store().marks().is_empty() {
-            context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
+        // Only sequences and arrays spread over columns become lists of a topic.
+        let is_list = |field: &FieldRef| list_type(field).is_some() || field.name().ends_with(']');
+        let has_lists = tables.iter().any(|table| table.schema().fields().iter().any(is_list));
+        if has_lists {
+            lists::accept_text(&mut state).map_err(failed)?;
+            names::inner(&mut statement).into_iter().for_each(lists::wrap_operands);
         }
         for reference in state.resolve_table_references(&statement).map_err(failed)? {
             let written = written(&reference);
@@ -90,14 +99,30 @@ impl Shared {
             }
         }
 
-        let logical = context.state().statement_to_plan(statement).await.map_err(failed)?;
+        let mut logical = state.statement_to_plan(statement).await.map_err(failed)?;
         SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)
             .with_allow_statements(false)
             .verify_plan(&logical)
             .map_err(|_| read_only(sql))?;
-        Ok(Planned::Plan(Box::new(Plan { context, logical, catalog, tables, used, known, notes })))
+        if wants_lists {
+            logical = lists::with_lists(logical).map_err(failed)?;
+        }
+        let context = SessionContext::new_with_state(state);
+        if !catalog.store().rollups().is_empty() || !catalog.store().marks().is_empty() {
+            context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
+        }
+        Ok(Planned::Plan(Box::new(Plan {
+            context,
+            logical,
+            catalog,
+            tables,
+            used,
+            known,
+            notes,
+            has_lists,
+        })))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Streaming results.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::compute::cast;
@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use tokio::sync::{mpsc, oneshot};
 
 use super::execute::Outcome;
-use super::runtime::QueryThreads;
+use super::runtime::{IdleThreads, QueryThreads};
 use super::shared::Shared;
 use crate::error::QueryError;
 use crate::source::ReadScope;
@@ -45,7 +45,9 @@ pub struct Running {
     damaged: Vec<String>,
     /// The end or an error was received.
     is_finished: bool,
-    _threads: QueryThreads,
+    /// `None` after the last row.
+    threads: Option<QueryThreads>,
+    idle: Weak<IdleThreads>,
 }
 
 enum Message {
@@ -62,13 +64,14 @@ struct Header {
 impl Running {
     pub(super) async fn start(
         shared: Arc<Shared>,
+        idle: &Arc<IdleThreads>,
         sql: &str,
         scope: &ReadScope,
     ) -> Result<Self, QueryError> {
         let (header, started) = oneshot::channel();
         let (sender, messages) = mpsc::channel(PREFETCH_BATCHES);
         let (sql, scope) = (sql.to_owned(), scope.clone());
-        let threads = QueryThreads::new()?;
+        let threads = idle.take()?;
         threads.spawn(async move {
             let outcome = match shared.run(&sql, &scope).await {
                 Ok(outcome) => outcome,
@@ -105,6 +108,7 @@ impl Running {
                         notes: execution.last_notes(),
                         damaged: execution.diagnostics.damaged(),
                     };
+                    drop(execution);
                     let _ = sender.send(Ok(end)).await;
                 }
             }
@@ -118,7 +122,8 @@ impl Running {
             messages,
             damaged: Vec::new(),
             is_finished: false,
-            _threads: threads,
+            threads: Some(threads),
+            idle: Arc::downgrade(idle),
         })
     }
 
@@ -153,6 +158,9 @@ impl Running {
             Message::End { notes, damaged } => {
                 self.notes.extend(notes);
                 self.damaged = damaged;
+                if let (Some(idle), Some(threads)) = (self.idle.upgrade(), self.threads.take()) {
+                    idle.give_back(threads);
+                }
                 Ok(None)
             }
         }

@@ -1,5 +1,7 @@
 //! The threads that run queries.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
@@ -7,14 +9,42 @@ use crate::error::QueryError;
 use crate::sql::limits;
 use crate::sql::limits::Cancellation;
 
+/// More are ended when their query ends.
+const MAX_IDLE_RUNTIMES: usize = 2;
+
+/// The threads of queries that have ended. Starting and ending threads takes longer than a small query.
+#[derive(Debug, Default)]
+pub(super) struct IdleThreads(Mutex<Vec<QueryThreads>>);
+
+impl IdleThreads {
+    pub(super) fn take(&self) -> Result<QueryThreads, QueryError> {
+        let idle = self.list().pop();
+        idle.map_or_else(QueryThreads::new, Ok)
+    }
+
+    /// Keeps the threads of a query that has delivered its last row, unless a part of it still runs.
+    pub(super) fn give_back(&self, threads: QueryThreads) {
+        // The task that delivered the row may not have returned yet.
+        let is_idle = threads.0.as_ref().is_some_and(|it| it.metrics().num_alive_tasks() <= 1);
+        let mut idle = self.list();
+        if is_idle && idle.len() < MAX_IDLE_RUNTIMES {
+            idle.push(threads);
+        }
+    }
+
+    fn list(&self) -> MutexGuard<'_, Vec<QueryThreads>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The threads of one query. Dropping this cancels it.
 ///
-/// IMPORTANT: no other statement may run on them: they are cancelled as a whole.
+/// IMPORTANT: no other statement may run on them meanwhile: they are cancelled as a whole.
 #[derive(Debug)]
 pub(super) struct QueryThreads(Option<Runtime>, Cancellation);
 
 impl QueryThreads {
-    pub(super) fn new() -> Result<Self, QueryError> {
+    fn new() -> Result<Self, QueryError> {
         let cancellation = Cancellation::default();
         Ok(Self(Some(new_runtime(cancellation.clone())?), cancellation))
     }

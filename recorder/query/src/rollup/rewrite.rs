@@ -221,7 +221,7 @@ fn direct_scan(mut plan: &LogicalPlan) -> Option<(&TableScan, TableReference, Ve
 }
 
 fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
-    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.0.clone())
+    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.table.clone())
 }
 
 /// The scan below an aggregate.
@@ -341,7 +341,8 @@ impl Rewrite<'_> {
         let scan = |source| LogicalPlanBuilder::scan(self.scan.table_name.clone(), source, None);
         let (mut parts, mut rest) = (Vec::new(), Ranges::from(times));
         for rollup in &self.rollups {
-            let provider: Arc<dyn TableProvider> = Arc::new(Provider(rollup.table.clone()));
+            let provider: Arc<dyn TableProvider> =
+                Arc::new(Provider::new(rollup.table.clone(), &Default::default()));
             for times in rollup.times.iter() {
                 parts.push(self.part(
                     scan(provider_as_source(provider.clone()))?,

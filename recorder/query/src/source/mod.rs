@@ -4,10 +4,12 @@
 //! [`TableSource`], which `topic` and `rows` implement. No code outside this module knows which of the two it reads.
 
 mod catalog;
+mod column;
 mod diagnostics;
 mod extent;
 mod filter;
 mod id;
+pub(crate) mod lists;
 mod live;
 mod rows;
 mod scan;
@@ -19,6 +21,7 @@ mod table;
 mod topic;
 
 pub(crate) use catalog::Catalog;
+pub(crate) use column::lists_from_json;
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use extent::Extent;
 pub(crate) use filter::{Bound, Filter, depends_only_on, matching_rows, needs_outer_context};

@@ -12,7 +12,7 @@ use super::{BlockSummary, Extent};
 /// What to read of a table.
 #[derive(Clone, Debug)]
 pub(crate) struct ScanRequest {
-    /// Indices into the table's schema.
+    /// Indices into the table's scan schema.
     pub projection: Vec<usize>,
     /// Applied as far as the table's `push_down` says.
     pub filters: Vec<Expr>,

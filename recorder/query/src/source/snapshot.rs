@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use tidewire_store::replication::Replicator;
-use tidewire_store::{Chunk, Leaves, StoreError, StoreReader, Tables, TopicSummary};
+use tidewire_store::{Chunk, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary};
 
 use crate::source::{Diagnostics, ReadScope};
 
@@ -82,10 +82,23 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     /// [`Chunk::leaves`], if payloads average less than `max_bytes`. `None` means that samples must be read, which also reports damage.
     pub(crate) fn leaves(&self, chunk: &Chunk, names: &[&str], max_bytes: usize) -> Option<Leaves> {
+        self.reads_leaves(chunk, max_bytes).then(|| chunk.leaves(names))?
+    }
+
+    /// The same for [`Chunk::shared_leaves`].
+    pub(crate) fn shared_leaves(
+        &self,
+        chunk: &Chunk,
+        names: &[&str],
+        max_bytes: usize,
+    ) -> Option<SharedLeaves> {
+        self.reads_leaves(chunk, max_bytes).then(|| chunk.shared_leaves(names))?
+    }
+
+    fn reads_leaves(&self, chunk: &Chunk, max_bytes: usize) -> bool {
         let header = chunk.header();
         let is_small = header.payload_bytes / u64::from(header.count.max(1)) < max_bytes as u64;
-        let may = is_small && !self.pool.by_samples.load(Ordering::Relaxed);
-        may.then(|| chunk.leaves(names))?
+        is_small && !self.pool.by_samples.load(Ordering::Relaxed)
     }
 
     /// The topics within the read scope.

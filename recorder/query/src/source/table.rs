@@ -33,7 +33,12 @@ pub(crate) trait TableSource: Send + Sync {
     /// Its columns in SQL. The first one is `time`.
     fn schema(&self) -> SchemaRef;
 
-    /// The role of the column at this index of [`Self::schema`].
+    /// The columns that a scan can read: those of [`Self::schema`], then hidden ones.
+    fn scan_schema(&self) -> SchemaRef {
+        self.schema()
+    }
+
+    /// The role of the column at this index of [`Self::scan_schema`].
     fn role_at(&self, column: usize) -> Role;
 
     /// How much of a filter [`Self::scan`] applies.

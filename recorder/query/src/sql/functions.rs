@@ -23,7 +23,7 @@ use tidewire_forecast::{ForecastOptions, Forecaster};
 use tidewire_novelty::{Field, FieldOptions};
 
 use crate::source::{TimeRange, time_type};
-use crate::sql::{asof, length, series};
+use crate::sql::{asof, length, lists, robot, series};
 
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
@@ -56,16 +56,15 @@ struct Function {
     signature: Signature,
 }
 
-/// Registers the functions. `range` is that of a continuous query.
-pub fn register(registry: &mut dyn FunctionRegistry, range: Option<&TimeRange>) -> Result<()> {
+pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     series::register(registry)?;
     asof::register(registry)?;
+    lists::register(registry)?;
+    robot::register(registry)?;
 
     let signature = Signature::any(3, Volatility::Immutable);
     registry.register_udf(Arc::new(Hop { signature }.into()))?;
-    let signature = Signature::any(2, Volatility::Immutable);
-    let ends = range.map(|range| (range.from, range.until));
-    registry.register_udwf(Arc::new(Session { signature, ends }.into()))?;
+    register_session(registry, None)?;
     for output in [Output::Score, Output::Next, Output::Low, Output::High] {
         let alone = TypeSignature::Exact(vec![DataType::Float64]);
         let ahead = TypeSignature::Exact(vec![DataType::Float64, DataType::Int64]);
@@ -74,6 +73,16 @@ pub fn register(registry: &mut dyn FunctionRegistry, range: Option<&TimeRange>) 
         registry.register_udwf(Arc::new(Function { output, signature }.into()))?;
     }
     Ok(())
+}
+
+/// Registers `session`. `range` is that of a continuous query.
+pub(super) fn register_session(
+    registry: &mut dyn FunctionRegistry,
+    range: Option<&TimeRange>,
+) -> Result<()> {
+    let signature = Signature::any(2, Volatility::Immutable);
+    let ends = range.map(|range| (range.from, range.until));
+    registry.register_udwf(Arc::new(Session { signature, ends }.into())).map(drop)
 }
 
 impl WindowUDFImpl for Function {

@@ -1,4 +1,5 @@
-//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, and buckets with a time zone.
+//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, buckets with a time zone, and
+//! aggregates without their time.
 //!
 //! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what they know.
 
@@ -13,6 +14,7 @@ use datafusion::sql::sqlparser::ast::{
 use super::zone;
 
 const AGGREGATES: [&str; 5] = ["first", "last", "arg_min", "arg_max", "vwap"];
+const OVER_TIME: [&str; 4] = ["increase", "time_weighted_avg", "time_in_state", "last_before"];
 const BUCKETS: [&str; 4] = ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
 
 /// A call without any clause.
@@ -44,6 +46,9 @@ pub(super) fn is_aggregate(call: &Function) -> bool {
 pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
     if name_among(call, &BUCKETS).is_some() {
         return Ok(in_zone(call));
+    }
+    if name_among(call, &OVER_TIME).is_some() && call.over.is_none() {
+        return Ok(with_time(call));
     }
     let Some(name) = name_among(call, &AGGREGATES) else { return Ok(None) };
     let usage = || match name {
@@ -119,6 +124,16 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
         }
         _ => return Err(usage()),
     }))
+}
+
+/// Adds the column `time` to a time-series aggregate that names no time.
+fn with_time(call: &Function) -> Option<Expr> {
+    let args = plain_arguments(call)?;
+    let ([value] | [value, Expr::Interval(_) | Expr::Value(_)]) = &args[..] else { return None };
+    let all = [(*value).clone(), Expr::Identifier("time".into())]
+        .into_iter()
+        .chain(args.get(1).copied().cloned());
+    Some(Expr::Function(Function { args: arguments(all, Vec::new()), ..call.clone() }))
 }
 
 /// `time_bucket(length, time, 'Europe/Berlin', …)`, as TimescaleDB and DuckDB have it, becomes `time AT TIME ZONE …`.

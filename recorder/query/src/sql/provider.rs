@@ -1,10 +1,11 @@
 //! A [`TableSource`] as a DataFusion table.
 
+use std::collections::HashSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
@@ -13,18 +14,49 @@ use datafusion::physical_plan::ExecutionPlan;
 use super::scan::ScanExec;
 use crate::source::{ScanRequest, TableSource};
 
-pub(crate) struct Provider(pub Arc<dyn TableSource>);
+pub(crate) struct Provider {
+    pub table: Arc<dyn TableSource>,
+    /// The hidden columns that it has too, if the table has them.
+    hidden: HashSet<String>,
+    /// Indices into the table's scan schema, and their fields. Most tables of a session are never read.
+    columns: OnceLock<(Vec<usize>, SchemaRef)>,
+}
+
+impl Provider {
+    pub fn new(table: Arc<dyn TableSource>, hidden: &HashSet<String>) -> Self {
+        Self { table, hidden: hidden.clone(), columns: OnceLock::new() }
+    }
+
+    /// The same with one more hidden column.
+    pub fn with(&self, hidden: &str) -> Self {
+        let mut wider = Self::new(self.table.clone(), &self.hidden);
+        wider.hidden.insert(hidden.to_owned());
+        wider
+    }
+
+    fn columns(&self) -> &(Vec<usize>, SchemaRef) {
+        self.columns.get_or_init(|| {
+            let (visible, all) = (self.table.schema(), self.table.scan_schema());
+            let is_wanted = |at: &usize| {
+                *at < visible.fields().len() || self.hidden.contains(all.field(*at).name())
+            };
+            let columns: Vec<usize> = (0..all.fields().len()).filter(is_wanted).collect();
+            let fields: Fields = columns.iter().map(|at| all.fields()[*at].clone()).collect();
+            (columns, Arc::new(Schema::new_with_metadata(fields, all.metadata().clone())))
+        })
+    }
+}
 
 impl fmt::Debug for Provider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Provider").field(&self.0.name()).finish()
+        f.debug_tuple("Provider").field(&self.table.name()).finish()
     }
 }
 
 #[async_trait]
 impl TableProvider for Provider {
     fn schema(&self) -> SchemaRef {
-        self.0.schema()
+        self.columns().1.clone()
     }
 
     fn table_type(&self) -> TableType {
@@ -35,7 +67,7 @@ impl TableProvider for Provider {
         &self,
         filters: &[&Expr],
     ) -> Result<Vec<TableProviderFilterPushDown>> {
-        Ok(filters.iter().map(|filter| self.0.push_down(filter)).collect())
+        Ok(filters.iter().map(|filter| self.table.push_down(filter)).collect())
     }
 
     async fn scan(
@@ -46,13 +78,14 @@ impl TableProvider for Provider {
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let request = ScanRequest {
-            projection: projection
-                .cloned()
-                .unwrap_or_else(|| (0..self.schema().fields().len()).collect()),
+            projection: match projection {
+                Some(projection) => projection.iter().map(|at| self.columns().0[*at]).collect(),
+                None => self.columns().0.clone(),
+            },
             filters: filters.to_vec(),
             limit,
             max_partitions: session.config().target_partitions(),
         };
-        Ok(Arc::new(ScanExec::new(self.0.clone(), session, request)?))
+        Ok(Arc::new(ScanExec::new(self.table.clone(), session, request)?))
     }
 }

@@ -1,4 +1,4 @@
-//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `locf` without OVER, and the functions of [`macros`].
+//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `locf` without OVER, lateral `unnest`, and the functions of [`macros`].
 
 use std::ops::ControlFlow;
 
@@ -9,8 +9,8 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::error::QueryError;
 use crate::sql::asof::ASOF;
-use crate::sql::macros;
 use crate::sql::series::FILL_FUNCTIONS;
+use crate::sql::{lists, macros};
 
 /// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition.
 pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
@@ -26,6 +26,7 @@ impl VisitorMut for Rewriter {
     type Break = String;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
+        lists::lateral_unnest(query);
         joins(&mut query.body)
     }
 

@@ -44,7 +44,7 @@ impl ScanExec {
         session: &dyn Session,
         request: ScanRequest,
     ) -> Result<Self> {
-        let schema = Arc::new(table.schema().project(&request.projection)?);
+        let schema = Arc::new(table.scan_schema().project(&request.projection)?);
         let scan: Arc<dyn BatchScan> = table.scan(session, &request)?.into();
         let partitions = Partition::shares(&*scan, scan.series(), request.max_partitions);
         let properties = properties(&schema, partitions.len());

@@ -1,38 +1,56 @@
-//! The DataFusion session of one statement.
+//! The DataFusion sessions of statements.
 
 use std::sync::Arc;
 
-use datafusion::error::DataFusionError;
-use datafusion::execution::SessionStateBuilder;
-use datafusion::execution::context::SessionContext;
+use datafusion::catalog::{
+    CatalogProvider, CatalogProviderList, MemoryCatalogProvider, MemoryCatalogProviderList,
+    MemorySchemaProvider,
+};
+use datafusion::error::Result;
 use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 
 use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
+use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
 use super::{functions, names};
 use crate::source::TimeRange;
 
-/// A session with our functions and limits, and without tables.
-pub(crate) fn session(
-    runtime: Arc<RuntimeEnv>,
-    range: Option<&TimeRange>,
-    disabled: &[Shortcut],
-) -> Result<SessionContext, DataFusionError> {
-    let config = SessionConfig::new()
-        .with_information_schema(true)
-        .with_default_catalog_and_schema("recording", names::SCHEMA);
-    let state = SessionStateBuilder::new()
-        .with_config(config)
-        .with_runtime_env(runtime)
-        .with_default_features()
-        .with_optimizer_rule(Arc::new(LargeValues))
-        .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))
-        .with_physical_optimizer_rule(Arc::new(CancellableJoins))
-        .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
-        .build();
-    let mut context = SessionContext::new_with_state(state);
-    limits::register(&mut context)?;
-    functions::register(&mut context, range)?;
-    Ok(context)
+const CATALOG: &str = "recording";
+
+/// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
+pub(crate) struct Sessions(pub SessionState);
+
+impl Sessions {
+    pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
+        let config = SessionConfig::new()
+            .with_information_schema(true)
+            .with_default_catalog_and_schema(CATALOG, names::SCHEMA);
+        let mut builder = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(runtime)
+            .with_default_features()
+            .with_optimizer_rule(Arc::new(LargeValues))
+            .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))
+            .with_physical_optimizer_rule(Arc::new(CancellableJoins))
+            .with_physical_optimizer_rule(Arc::new(BoundedFanOut));
+        builder.expr_planners().get_or_insert_default().insert(0, Arc::new(ListAccess));
+        let mut state = builder.build();
+        limits::register(&mut state)?;
+        functions::register(&mut state)?;
+        Ok(Self(state))
+    }
+
+    /// A session without tables. `range` is that of a continuous query.
+    pub fn start(&self, range: Option<&TimeRange>) -> Result<SessionState> {
+        let (catalogs, catalog) = (MemoryCatalogProviderList::new(), MemoryCatalogProvider::new());
+        catalog.register_schema(names::SCHEMA, Arc::new(MemorySchemaProvider::new()))?;
+        catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
+        let mut state = self.0.clone();
+        state.register_catalog_list(Arc::new(catalogs));
+        state.mark_start_execution();
+        functions::register_session(&mut state, range)?;
+        Ok(state)
+    }
 }

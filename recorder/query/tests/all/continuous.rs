@@ -68,6 +68,7 @@ fn incremental_results_equal_a_single_query() {
         "SELECT date_trunc('minute', time) AS t, valve, count(*) AS n FROM pump GROUP BY t, valve HAVING count(*) > 3 ORDER BY t",
         "SELECT start, name, max(celsius) AS most FROM (SELECT *, unnest(hop(time, INTERVAL '20 seconds', INTERVAL '1 minute')) AS start FROM pump) GROUP BY start, name",
         "SELECT s, name, count(*) AS n, max(time) - s AS lasts FROM (SELECT *, session(time, INTERVAL '15 seconds') OVER (PARTITION BY name ORDER BY time) AS s FROM pump) GROUP BY s, name",
+        "SELECT date_bin(INTERVAL '1 minute', time) AS t, name, time_in_state(valve = 1) AS open, last_before(celsius) AS was FROM pump p GROUP BY t, name",
         "SELECT DISTINCT ON (visit.time) visit.time, who, celsius FROM visit JOIN pump ON pump.time <= visit.time AND name = 'a' ORDER BY visit.time, pump.time DESC",
     ] {
         let (whole, parts) = both(&engine, sql);

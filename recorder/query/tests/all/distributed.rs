@@ -114,7 +114,7 @@ fn sorted(table: &Table) -> Vec<String> {
     lines
 }
 
-const QUERIES: [&str; 20] = [
+const QUERIES: [&str; 24] = [
     "SELECT count(*) AS n, sum(idle) AS s, min(time) AS t FROM cpu WHERE idle > -1",
     "SELECT host, count(note) AS n, max(note) AS m FROM cpu GROUP BY host ORDER BY host",
     "SELECT count(*) AS n FROM cpu WHERE host LIKE '%c%' AND idle > 50",
@@ -134,6 +134,10 @@ const QUERIES: [&str; 20] = [
     "WITH RECURSIVE r AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM r WHERE i < (SELECT count(idle) FROM cpu) AND i < 4) SELECT max(i) AS n FROM r",
     "SELECT host, rate(idle, time) AS r, integral(idle, time) AS i FROM cpu GROUP BY host ORDER BY host",
     "SELECT a.host, count(b.n) AS n FROM cpu a ASOF JOIN (SELECT host, min(time) AS time, count(idle) AS n FROM cpu WHERE idle > 1 GROUP BY host) b MATCH_CONDITION (a.time >= b.time) ON a.host = b.host GROUP BY a.host",
+    "SELECT point, sum(codes[1]) AS s, max(array_length(codes)) AS n FROM pumps WHERE codes[0] > 5 GROUP BY point",
+    "SELECT point, max(_sequence_number) AS n, median(_reception_time - time) AS late FROM pumps GROUP BY point",
+    "SELECT host, date_bin(INTERVAL '7 seconds', time) AS t, integral(idle, time) AS i, time_in_state(idle > 50) AS s FROM cpu WHERE time > '2026-01-31T12:00:05Z' GROUP BY host, t",
+    "SELECT max(yaw(accel.x, accel.y, 1, 1)) AS y, max(lookup(codes, codes, 7)) AS c FROM pumps",
     "SELECT sum(idle) FILTER (WHERE host = 'a') AS a, count(*) AS n FROM cpu WHERE idle IN (1, 2, 3)",
 ];
 

@@ -2,6 +2,7 @@
 
 mod common;
 
+mod borders;
 mod conformance;
 mod continuous;
 mod distributed;
@@ -10,8 +11,10 @@ mod functions;
 mod influxql;
 mod killed;
 mod leaves;
+mod lists;
 mod manual;
 mod memory;
+mod parameters;
 mod parity;
 mod recordings;
 mod rollups;

@@ -1,16 +1,18 @@
-//! The queries of `docs/reference/query-examples.md` have the results that the page gives.
+//! The queries of `docs/reference/query-examples.md` and `docs/guides/sql-recipes.md` have the results that the pages give.
 
 use std::path::Path;
 
 use tidewire_query::{Engine, Table};
 use tidewire_store::{Store, StoreOptions, TableName, Value};
 
-/// The columns of the examples that say where a row comes from.
-const TAGS: [&str; 2] = ["site", "pump"];
+use crate::common::publish;
 
-fn page() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/query-examples.md");
-    std::fs::read_to_string(path).unwrap()
+/// The columns of the examples that say where a row comes from.
+const TAGS: [&str; 4] = ["site", "pump", "machine", "symbol"];
+
+fn page(name: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name))
+        .unwrap()
 }
 
 /// The cells of the first table in a text, the names of its columns first.
@@ -84,11 +86,32 @@ fn split(line: &str) -> Vec<String> {
     cells
 }
 
+/// Runs the statements of a section, and lists those whose result is not the table below them.
+fn check(engine: &Engine, example: &str, wrong: &mut Vec<String>) {
+    let blocks: Vec<&str> = example.split("```").collect();
+    assert!(blocks.len() > 2, "no statement: {example}");
+    for block in blocks[1..].chunks_exact(2) {
+        let (language, statement) = block[0].split_once('\n').unwrap();
+        let result = match language {
+            "sql" => engine.sql_blocking(statement),
+            "influxql" => engine.influxql(statement),
+            other => panic!("{other} in {example}"),
+        };
+        let result = result.unwrap_or_else(|error| panic!("{statement}\n{error}"));
+        let result = shown(&result);
+        if result != table(block[1]) {
+            let lines: Vec<String> =
+                result.iter().map(|row| format!("| {} |", row.join(" | "))).collect();
+            wrong.push(format!("{statement}{}", lines.join("\n")));
+        }
+    }
+}
+
 #[test]
 fn the_examples_have_the_results_shown() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
-    let page = page();
+    let page = page("reference/query-examples.md");
     let (head, _) = page.split_once("### 1.").unwrap();
     let (pumps, visits) = head.split_once("`visit`").unwrap();
     write(&store, "pump", pumps);
@@ -101,23 +124,7 @@ fn the_examples_have_the_results_shown() {
         let example = example.split("\n## ").next().unwrap();
         examples += 1;
         assert!(example.starts_with(&format!("{examples}. ")), "{example}");
-        let blocks: Vec<&str> = example.split("```").collect();
-        assert!(blocks.len() > 2, "no statement: {example}");
-        for block in blocks[1..].chunks_exact(2) {
-            let (language, statement) = block[0].split_once('\n').unwrap();
-            let result = match language {
-                "sql" => engine.sql_blocking(statement),
-                "influxql" => engine.influxql(statement),
-                other => panic!("{other} in {example}"),
-            };
-            let result = result.unwrap_or_else(|error| panic!("{statement}\n{error}"));
-            let result = shown(&result);
-            if result != table(block[1]) {
-                let lines: Vec<String> =
-                    result.iter().map(|row| format!("| {} |", row.join(" | "))).collect();
-                wrong.push(format!("{statement}{}", lines.join("\n")));
-            }
-        }
+        check(&engine, example, &mut wrong);
     }
     assert_eq!(examples, 20);
     // What functions over time give stands in a table of its own, a list for all rows.
@@ -137,4 +144,31 @@ fn the_examples_have_the_results_shown() {
         }
     }
     assert!(wrong.is_empty(), "the answers are:\n{}", wrong.join("\n\n"));
+}
+
+#[test]
+fn the_recipes_have_the_results_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let page = page("guides/sql-recipes.md");
+    let data = |name: &str| page.split_once(&format!("\n`{name}` ")).unwrap().1;
+    ["press", "trades", "quotes"].iter().for_each(|name| write(&store, name, data(name)));
+    for (topic, ty) in
+        [("/joint_states", "sensor_msgs/msg/JointState"), ("/tf", "tf2_msgs/msg/TFMessage")]
+    {
+        let sample =
+            |row: Vec<&str>| (nanoseconds(row[0]), row[1].trim_matches('`').parse().unwrap());
+        let ty = tidewire_types::registry().get(ty).unwrap();
+        publish(
+            &store,
+            &format!("rt{topic}"),
+            &ty,
+            table(data(topic)).into_iter().skip(1).map(sample),
+        );
+    }
+    store.sync().unwrap();
+    let (engine, mut wrong) = (Engine::open(dir.path()).unwrap(), Vec::new());
+    let recipes: Vec<&str> = page.split("\n### ").skip(1).collect();
+    recipes.iter().for_each(|recipe| check(&engine, recipe, &mut wrong));
+    assert!(recipes.len() >= 10 && wrong.is_empty(), "the results are:\n{}", wrong.join("\n\n"));
 }

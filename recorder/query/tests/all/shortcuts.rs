@@ -1,12 +1,13 @@
-//! Generated statements have the same results with each shortcut as without any.
+//! Generated statements have the same results with each shortcut as without any, and as in DuckDB.
 //!
-//! `TIDEWIRE_SQL_SEED` gives other data and statements.
+//! `TIDEWIRE_SQL_SEED` gives other data and statements, and `TIDEWIRE_SQL_STATEMENTS` more of them.
 
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use tidewire_idl::{Encoding, TypeRegistry, encode};
-use tidewire_query::{Engine, Shortcut};
+use tidewire_query::{Encoder, Engine, Shortcut, Table};
 use tidewire_store::{Store, StoreOptions, TableName, TopicMeta, Value};
 
 use crate::common::{MS, NOON, sample};
@@ -248,7 +249,20 @@ fn statement(random: &mut Random) -> String {
 
 /// The rows, sorted unless the statement orders them.
 fn result(engine: &Engine, sql: &str) -> Vec<String> {
-    let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    lines(&run(engine, sql), sql)
+}
+
+fn run(engine: &Engine, sql: &str) -> Table {
+    engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"))
+}
+
+fn save(table: &Table, path: &Path) {
+    let mut encoder = Encoder::new(tidewire_query::Encoding::Arrow, table.schema()).unwrap();
+    let batches: Vec<_> = table.batches().iter().map(|batch| encoder.put(batch).unwrap()).collect();
+    std::fs::write(path, [batches.concat(), encoder.end().unwrap()].concat()).unwrap();
+}
+
+fn lines(table: &Table, sql: &str) -> Vec<String> {
     let mut rows: Vec<String> = table.rows().map(|row| Json::from(row).to_string()).collect();
     if !sql.contains(" LIMIT ") {
         rows.sort_unstable();
@@ -257,16 +271,28 @@ fn result(engine: &Engine, sql: &str) -> Vec<String> {
 }
 
 #[test]
-fn results_do_not_depend_on_shortcuts() {
+fn results_do_not_depend_on_shortcuts_and_equal_those_of_duckdb() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), Random::new());
     let _store = recording(dir.path(), &mut random);
     let without = |shortcuts: &[Shortcut]| Engine::open(dir.path()).unwrap().without(shortcuts);
     let (all, none) = (without(&[]), without(&ALL));
     let all_but_one = ALL.map(|shortcut| without(&[shortcut]));
     let mut with_rows = 0;
-    for number in 0..STATEMENTS {
+    let count =
+        std::env::var("TIDEWIRE_SQL_STATEMENTS").map_or(STATEMENTS, |it| it.parse().unwrap());
+    let saved = tempfile::tempdir().unwrap();
+    for table in TABLES {
+        save(
+            &run(&none, &format!("SELECT * FROM {table}")),
+            &saved.path().join(format!("{table}.table")),
+        );
+    }
+    for number in 0..count {
         let sql = statement(&mut random);
-        let wanted = result(&none, &sql);
+        let wanted = run(&none, &sql);
+        save(&wanted, &saved.path().join(format!("{number}.result")));
+        std::fs::write(saved.path().join(format!("{number}.sql")), &sql).unwrap();
+        let wanted = lines(&wanted, &sql);
         with_rows += usize::from(!wanted.is_empty());
         for engine in [&all, &all_but_one[number % ALL.len()]] {
             let found = result(engine, &sql);
@@ -279,7 +305,11 @@ fn results_do_not_depend_on_shortcuts() {
             );
         }
     }
-    assert!(with_rows > STATEMENTS * 3 / 4, "only {with_rows} statements have rows");
+    assert!(with_rows > count * 3 / 4, "only {with_rows} statements have rows");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/all/duckdb_peer.py");
+    let mut python = Command::new(tidewire_skip::venv().join("bin/python"));
+    let status = python.arg(script).arg(saved.path()).status();
+    assert!(status.expect("run deploy/setup.sh test (make test does)").success());
 }
 
 #[test]

@@ -7,12 +7,13 @@ use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::error::FlightError;
 use arrow_flight::flight_service_server::FlightService;
 use arrow_flight::sql::metadata::{SqlInfoData, SqlInfoDataBuilder};
-use arrow_flight::sql::server::FlightSqlService;
+use arrow_flight::sql::server::{FlightSqlService, PeekableFlightDataStream};
 use arrow_flight::sql::{
     ActionClosePreparedStatementRequest, ActionCreatePreparedStatementRequest,
     ActionCreatePreparedStatementResult, CommandGetCatalogs, CommandGetDbSchemas,
     CommandGetSqlInfo, CommandGetTableTypes, CommandGetTables, CommandPreparedStatementQuery,
-    CommandStatementQuery, ProstMessageExt, SqlInfo, TicketStatementQuery,
+    CommandStatementQuery, DoPutPreparedStatementResult, ProstMessageExt, SqlInfo,
+    TicketStatementQuery,
 };
 use arrow_flight::{
     Action, Criteria, Empty, FlightData, FlightDescriptor, FlightEndpoint, FlightInfo,
@@ -22,14 +23,15 @@ use futures::stream;
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use serde::Deserialize;
-use tidewire_query::ReadScope;
 use tidewire_query::arrow::array::{AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
 use tidewire_query::influxql::DAMAGE;
+use tidewire_query::{ReadScope, bind_parameters, parameter_names};
 use tidewire_text::quote_identifier;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::parameters::{self, Handle};
 use crate::auth::{Caller, credential};
 use crate::request::Parameters;
 use crate::response::ApiError;
@@ -66,6 +68,9 @@ struct InfluxTicket {
     sql_query: String,
     #[serde(default)]
     query_type: String,
+    /// The values of `$name` in SQL.
+    #[serde(default)]
+    params: Option<serde_json::Map<String, serde_json::Value>>,
 }
 
 impl FlightHandler {
@@ -247,16 +252,37 @@ impl FlightSqlService for Sql {
         query: ActionCreatePreparedStatementRequest,
         request: Request<Action>,
     ) -> Result<ActionCreatePreparedStatementResult, Status> {
-        let rows = self.start(&query.query, &self.read_scope(&request)?).await?;
-        let options = IpcWriteOptions::default();
-        let schema: IpcMessage = SchemaAsIpc::new(rows.schema(), &options)
-            .try_into()
-            .map_err(|error: tidewire_query::arrow::error::ArrowError| failed(&error))?;
+        let (sql, scope) = (query.query, self.read_scope(&request)?);
+        let ipc = |schema: &Schema| {
+            let message =
+                IpcMessage::try_from(SchemaAsIpc::new(schema, &IpcWriteOptions::default()));
+            message.map(|message| message.0).map_err(|error| failed(&error))
+        };
+        let (dataset_schema, parameter_schema) =
+            if parameter_names(&sql).map_err(ApiError::from)?.is_empty() {
+                (ipc(self.start(&sql, &scope).await?.schema())?, Default::default())
+            } else {
+                // The types of the result may depend on the values.
+                (Default::default(), ipc(&self.shared.parameters(&sql, &scope).await?)?)
+            };
         Ok(ActionCreatePreparedStatementResult {
-            prepared_statement_handle: query.query.into(),
-            dataset_schema: schema.0,
-            parameter_schema: Default::default(),
+            prepared_statement_handle: sql.into(),
+            dataset_schema,
+            parameter_schema,
         })
+    }
+
+    /// Returns a new handle, which has the statement with these values too.
+    async fn do_put_prepared_statement_query(
+        &self,
+        query: CommandPreparedStatementQuery,
+        request: Request<PeekableFlightDataStream>,
+    ) -> Result<DoPutPreparedStatementResult, Status> {
+        let sql = Handle::of(&query)?.prepared;
+        let bound = bind_parameters(sql, &parameters::one_row(request.into_inner()).await?)
+            .map_err(ApiError::from)?;
+        let handle = Handle { prepared: sql, bound: &bound };
+        Ok(DoPutPreparedStatementResult { prepared_statement_handle: Some(handle.encode().into()) })
     }
 
     async fn do_action_close_prepared_statement(
@@ -272,7 +298,7 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<FlightDescriptor>,
     ) -> InfoResult {
-        let sql = text(&query.prepared_statement_handle)?.to_owned();
+        let sql = Handle::of(&query)?.bound.to_owned();
         self.get_flight_info_statement(
             CommandStatementQuery { query: sql, transaction_id: None },
             request,
@@ -285,7 +311,7 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<Ticket>,
     ) -> DataResult {
-        self.execute(text(&query.prepared_statement_handle)?, &self.read_scope(&request)?).await
+        self.execute(Handle::of(&query)?.bound, &self.read_scope(&request)?).await
     }
 
     async fn get_flight_info_catalogs(
@@ -403,7 +429,14 @@ impl FlightService for FlightHandler {
         let scope = self.0.shared.read_scope(&self.0.caller, Some(&ticket.database))?;
         match ticket.query_type.as_str() {
             "influxql" => self.0.influxql(ticket.sql_query, scope).await,
-            _ => self.0.execute_with_kinds(&ticket.sql_query, &scope).await,
+            _ => match ticket.params.filter(|values| !values.is_empty()) {
+                Some(values) => {
+                    let sql = bind_parameters(&ticket.sql_query, &parameters::of_json(&values)?)
+                        .map_err(ApiError::from)?;
+                    self.0.execute_with_kinds(&sql, &scope).await
+                }
+                None => self.0.execute_with_kinds(&ticket.sql_query, &scope).await,
+            },
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod columns;
 mod flight;
+mod parameters;
 pub mod proto;
 mod service;
 

@@ -5,6 +5,7 @@ use crate::support::{TestServer, python, run};
 const ADBC: &str = r#"
 import sys, warnings
 warnings.simplefilter("ignore")
+import datetime
 import adbc_driver_flightsql.dbapi as flight
 from adbc_driver_manager import ProgrammingError
 
@@ -17,6 +18,17 @@ with flight.connect(sys.argv[1]) as connection, connection.cursor() as cursor:
     cursor.adbc_prepare("SELECT 6 * 7 AS answer")
     cursor.execute("SELECT 6 * 7 AS answer")
     assert cursor.fetchone() == (42,)
+    for host, least, count in [("a", 90, 5), ("b", 96.5, 2), ("a' OR 'x' = 'x", 0, 0)]:
+        cursor.execute("SELECT count(*) FROM cpu WHERE host = ? AND v >= ? AND time < ?", (host, least, datetime.datetime(2000, 1, 1)))
+        assert cursor.fetchall() == [(count,)]
+    types = cursor.adbc_prepare("SELECT v FROM cpu WHERE v > $2 AND host = $1").types
+    assert list(map(str, types)) == ["string", "double"], types
+    try:
+        cursor.execute("SELECT ?, ?", (1,))
+    except ProgrammingError as error:
+        assert "2 parameters" in str(error), error
+    else:
+        raise AssertionError("a value is missing")
     try:
         cursor.execute("SELECT * FROM cup")
     except ProgrammingError as error:
@@ -53,6 +65,8 @@ times = [1700000000000000000 + i for i in range(3)]
 client.write([Point("pump").tag("site", "oslo").field("flow", i / 2).field("turns", i).time(times[i]) for i in range(3)])
 table = client.query("SELECT flow, turns, site FROM pump ORDER BY time")
 assert table.to_pylist() == [{"flow": i / 2, "turns": i, "site": "oslo"} for i in range(3)], table
+table = client.query("SELECT turns FROM pump WHERE site = $site AND flow > $flow", query_parameters={"flow": 0.7, "site": "oslo"})
+assert table.to_pylist() == [{"turns": 2}], table
 table = client.query("SELECT mean(flow) FROM pump", language="influxql")
 assert table.column("mean").to_pylist() == [0.5], table
 print("done")

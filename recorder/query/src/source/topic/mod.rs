@@ -85,6 +85,10 @@ impl TableSource for TopicSource {
         self.topic().layout.schema.clone()
     }
 
+    fn scan_schema(&self) -> SchemaRef {
+        self.topic().layout.scan_schema.clone()
+    }
+
     fn role_at(&self, column: usize) -> Role {
         self.topic().layout.role(column)
     }

@@ -11,7 +11,7 @@ use datafusion::catalog::Session;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
 use tidewire_idl::{InstanceState, Sample};
-use tidewire_store::{Chunk, Chunks, Leaves, Scan, StoreError};
+use tidewire_store::{Chunk, Chunks, Scan, SharedLeaves, StoreError};
 
 use super::Topic;
 use super::batch::{BatchBuilder, Selection};
@@ -202,9 +202,14 @@ impl Job<'_> {
     fn read(&mut self, chunks: Chunks) -> Result<bool> {
         let topic = self.topic;
         let mut variants = Variants::default();
-        let names = self.rows.leaves(&topic.layout);
-        // With payloads below this size, the row count alone ends a batch.
-        let small = (MAX_BATCH_BYTES - 1) / self.sink.batch_rows();
+        let names = self.rows.leaves_with_lists(&topic.layout);
+        let names: Option<Vec<&str>> =
+            names.as_ref().map(|all| all.iter().map(|it| &**it).collect());
+        // With payloads below this size, the row count alone ends a batch. Lists are often longer, and slow to read from samples.
+        let small = match self.rows.has_lists() {
+            true => usize::MAX,
+            false => (MAX_BATCH_BYTES - 1) / self.sink.batch_rows(),
+        };
         for chunk in chunks {
             let diagnostics = &topic.snapshot.diagnostics;
             let Some(chunk) = diagnostics.skip_damaged(chunk).map_err(failed)? else { continue };
@@ -223,7 +228,7 @@ impl Job<'_> {
                 self.rows.count(count);
                 self.added(count, 0)?
             } else if let Some(leaves) =
-                names.and_then(|it| topic.snapshot.leaves(&chunk, it, small))
+                names.and_then(|it| topic.snapshot.shared_leaves(&chunk, it, small))
             {
                 self.fill(&chunk, &leaves)?
             } else {
@@ -275,10 +280,10 @@ impl Job<'_> {
     }
 
     /// Appends a chunk's rows from its leaves.
-    fn fill(&mut self, chunk: &Chunk, leaves: &Leaves) -> Result<bool> {
+    fn fill(&mut self, chunk: &Chunk, leaves: &SharedLeaves) -> Result<bool> {
         let header = chunk.header();
         let size = header.payload_bytes as usize / header.count.max(1) as usize;
-        let mut rows = Selection::Range(0..leaves.times.len());
+        let mut rows = Selection::Range(leaves.rows.clone());
         while rows.len() > 0 {
             let free = self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1);
             let some = rows.take(free.min(self.left));

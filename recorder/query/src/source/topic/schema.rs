@@ -9,6 +9,7 @@ use tidewire_idl::cdr::{Column, ColumnType, Columns};
 use tidewire_store::TopicMeta;
 
 use crate::output::JSON_MARK;
+use crate::source::lists::{self, MemberTypes};
 use crate::source::{Role, time_type};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +22,11 @@ pub(crate) enum ColumnSource {
     Payload,
     /// Value column of the decoder, by its index there.
     Value(usize),
+    /// The same as a list, where that column is JSON text.
+    List(usize),
+    ReceptionTime,
+    Writer,
+    SequenceNumber,
 }
 
 /// The columns of one topic: those of its present type, then what only earlier types had.
@@ -31,6 +37,9 @@ pub(crate) struct TopicSchema {
     pub(crate) schema: SchemaRef,
     /// One per field of the schema.
     pub(crate) sources: Vec<ColumnSource>,
+    /// The schema, followed by the hidden columns.
+    pub(crate) scan_schema: SchemaRef,
+    hidden: Vec<ColumnSource>,
     /// How samples of the present type are decoded; `None` for an unknown type.
     pub(crate) own: Option<Columns>,
     /// What the value columns hold: first those of `own`.
@@ -77,15 +86,30 @@ impl TopicSchema {
             earlier.for_each(|descriptor| widen(&mut values, Columns::new(descriptor).columns()));
         }
         let mut taken: HashSet<String> = ["time", "point"].map(String::from).into();
+        let descriptors = [&meta].into_iter().chain(types.iter().rev());
+        let members = MemberTypes::new(descriptors.filter_map(|it| it.descriptor.as_ref()));
+        let mut hidden = Vec::new();
         for (index, column) in values.iter().enumerate() {
             // The key member `point` is what the point column shows already.
             if column.name == "point" && column.key && column.ty == ColumnType::Text {
                 continue;
             }
             let changed = values[..index].iter().any(|before| before.name == column.name);
-            fields.push(field(column, changed, &mut taken));
+            let field = members.describe(column, field(column, changed, &mut taken));
+            hidden.extend(lists::column_of(&field).map(|it| (it, ColumnSource::List(index))));
+            fields.push(field);
             sources.push(ColumnSource::Value(index));
         }
+        for (name, ty, source) in [
+            ("_reception_time", time_type(), ColumnSource::ReceptionTime),
+            ("_writer", DataType::Utf8, ColumnSource::Writer),
+            ("_sequence_number", DataType::UInt64, ColumnSource::SequenceNumber),
+        ] {
+            hidden.push((Field::new(name, ty, false), source));
+        }
+        let (hidden_fields, hidden): (Vec<_>, _) =
+            hidden.into_iter().filter(|(field, _)| !taken.contains(field.name())).unzip();
+        let scan_schema = Arc::new(Schema::new([&fields[..], &hidden_fields].concat()));
         let (topic, schema) = (last.name.clone(), Arc::new(Schema::new(fields)));
         let is_present = |other: &Arc<TopicMeta>| {
             other
@@ -95,7 +119,15 @@ impl TopicSchema {
                 .is_some_and(|(a, b)| a.is_same(b))
         };
         let has_one_type = types.iter().all(is_present);
-        Self { topic, meta, schema, sources, own, values, has_one_type }
+        Self { topic, meta, schema, sources, scan_schema, hidden, own, values, has_one_type }
+    }
+
+    /// The source of a column of the scan schema.
+    pub(crate) fn source(&self, column: usize) -> ColumnSource {
+        match column.checked_sub(self.sources.len()) {
+            None => self.sources[column],
+            Some(hidden) => self.hidden[hidden],
+        }
     }
 
     pub(crate) fn role(&self, column: usize) -> Role {
@@ -105,7 +137,7 @@ impl TopicSchema {
                 && self.has_one_type
                 && (is_integer(it.ty) || matches!(it.ty, ColumnType::Text | ColumnType::Bool))
         };
-        match self.sources[column] {
+        match self.source(column) {
             ColumnSource::Time => Role::Time,
             ColumnSource::Point => Role::Tag,
             ColumnSource::Value(at) if is_restorable(&self.values[at]) => Role::Key,

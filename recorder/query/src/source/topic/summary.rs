@@ -39,7 +39,7 @@ impl<'a> Summaries<'a> {
         let (first, last, rows) = (header.min_time, header.max_time, u64::from(header.count));
         let has_present_type = self.variants.of(layout, chunk.topic()).is_none();
         let decodes = LazyCell::new(|| chunk.decodes());
-        let column = |at: &usize| match layout.sources[*at] {
+        let column = |at: &usize| match layout.source(*at) {
             ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
             ColumnSource::Value(value) if has_present_type => {
                 // Columns after those of the present type are NULL here, whatever their name.

@@ -1,16 +1,24 @@
 //! Resolves names in the syntax tree. Topics and members are case-sensitive and contain dots and brackets, while SQL folds case and
 //! reads dots as qualification. This pass makes `SELECT accel.x, position[0] FROM Pump` work unquoted.
 
-use std::collections::HashSet;
+mod columns;
+mod members;
+mod path;
+mod wildcards;
+
+use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, BinaryOperator, Expr, Ident, ObjectName, ObjectNamePart, Query,
-    Statement as SqlStatement, Subscript, TableFactor, Value, VisitMut, VisitorMut,
+    BinaryOperator, Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem,
+    Statement as SqlStatement, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut,
     visit_expressions_mut, visit_relations_mut,
 };
 use tidewire_qos::names::is_called;
+
+use path::{Step, path};
 
 /// The schema of all tables.
 pub(crate) const SCHEMA: &str = "topics";
@@ -18,17 +26,30 @@ pub(crate) const SCHEMA: &str = "topics";
 /// Another name of that schema: Grafana's InfluxDB source looks for tables only here.
 const INFLUXDB_SCHEMA: &str = "iox";
 
+/// The columns of a table.
+pub(crate) struct TableColumns {
+    pub visible: SchemaRef,
+    /// The visible ones, then the hidden ones.
+    pub all: SchemaRef,
+}
+
+#[derive(Default)]
+pub(crate) struct Resolved {
+    /// The tables that the statement reads.
+    pub used: Vec<String>,
+    /// The hidden columns that it names.
+    pub hidden: HashSet<String>,
+    /// For the user.
+    pub notes: Vec<String>,
+}
+
 /// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
-///
-/// `columns_of` returns a table's columns. Returns the tables in use and notes for the user.
 pub(crate) fn resolve(
     statement: &mut Statement,
     topics: &[String],
-    columns_of: impl Fn(&str) -> Vec<String>,
-) -> (Vec<String>, Vec<String>) {
-    let Some(sql) = inner(statement) else {
-        return (Vec::new(), Vec::new());
-    };
+    columns_of: impl Fn(&str) -> Option<TableColumns>,
+) -> Resolved {
+    let Some(sql) = inner(statement) else { return Resolved::default() };
     let mut scope = Scope::default();
     let _ = sql.visit(&mut scope);
     let (mut used, mut notes, mut reads_catalog) = (Vec::new(), Vec::new(), false);
@@ -56,9 +77,49 @@ pub(crate) fn resolve(
     if reads_catalog {
         let _ = visit_expressions_mut(sql, own_schema);
     }
-    let columns = used.iter().flat_map(|topic| columns_of(topic)).collect();
-    let _ = sql.visit(&mut Columns { columns, topics: &used, scope: &scope });
-    (used, notes)
+    let tables = used.iter().filter_map(|name| Some((name.clone(), columns_of(name)?)));
+    let tables = Tables { columns: tables.collect(), scope: &scope };
+    let hidden = columns::resolve(sql, &tables);
+    wildcards::exclude(sql, &tables, &hidden);
+    Resolved { used, hidden, notes }
+}
+
+/// The tables that a statement reads.
+struct Tables<'a> {
+    columns: Vec<(String, TableColumns)>,
+    scope: &'a Scope,
+}
+
+impl Tables<'_> {
+    /// The columns of a relation in `FROM`, if it is a table.
+    fn of(&self, relation: &TableFactor) -> Option<&TableColumns> {
+        let TableFactor::Table { name, args: None, .. } = relation else { return None };
+        let [part] = &name.0[..] else { return None };
+        self.named(&part.as_ident().filter(|_| !self.scope.is_common_table(name))?.value)
+    }
+
+    fn named(&self, name: &str) -> Option<&TableColumns> {
+        self.columns.iter().find(|(own, _)| own == name).map(|(_, columns)| columns)
+    }
+
+    /// Whether a `SELECT` reads tables, and no subquery.
+    fn is_direct(&self, select: &Select) -> bool {
+        !select.from.is_empty() && relations(&select.from).iter().all(|it| self.of(it).is_some())
+    }
+}
+
+/// The relations of a `FROM`, also those in brackets.
+fn relations(from: &[TableWithJoins]) -> Vec<&TableFactor> {
+    let all = from.iter().flat_map(|it| {
+        std::iter::once(&it.relation).chain(it.joins.iter().map(|join| &join.relation))
+    });
+    let within = all.flat_map(|relation| match relation {
+        TableFactor::NestedJoin { table_with_joins, alias: None } => {
+            relations(std::slice::from_ref(table_with_joins))
+        }
+        other => vec![other],
+    });
+    within.collect()
 }
 
 /// Makes `table_schema = 'iox'` select our schema.
@@ -112,6 +173,10 @@ fn topic_of<'a>(
 struct Scope {
     aliases: HashSet<String>,
     common_tables: HashSet<String>,
+    /// What each alias of a table stands for, as it was written. The keys are in lower case.
+    aliased: HashMap<String, String>,
+    /// The aliases of columns, in lower case.
+    columns: HashSet<String>,
 }
 
 impl Scope {
@@ -142,6 +207,16 @@ impl VisitorMut for Scope {
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
             self.common_tables.insert(cte.alias.name.value.clone());
+            self.columns.extend(cte.alias.columns.iter().map(|it| it.name.value.to_lowercase()));
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { alias, .. } = item {
+                self.columns.insert(alias.value.to_lowercase());
+            }
         }
         ControlFlow::Continue(())
     }
@@ -154,129 +229,23 @@ impl VisitorMut for Scope {
         {
             self.aliases.insert(alias.name.value.clone());
         }
-        ControlFlow::Continue(())
-    }
-}
-
-struct Columns<'a> {
-    columns: HashSet<String>,
-    topics: &'a [String],
-    scope: &'a Scope,
-}
-
-impl VisitorMut for Columns<'_> {
-    type Break = ();
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Some(path) = path(expr)
-            && let Some(resolved) = self.resolve(&path)
+        if let TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. }
+        | TableFactor::UNNEST { alias: Some(alias), .. } = factor
         {
-            *expr = resolved;
+            self.columns.extend(alias.columns.iter().map(|it| it.name.value.to_lowercase()));
+        }
+        if let TableFactor::Table { name, alias: Some(alias), .. } = factor {
+            let parts = name.0.iter().filter_map(ObjectNamePart::as_ident).map(|it| &*it.value);
+            self.aliased.insert(alias.name.value.to_lowercase(), Vec::from_iter(parts).join("."));
         }
         ControlFlow::Continue(())
-    }
-}
-
-impl Columns<'_> {
-    fn resolve(&self, path: &[Step]) -> Option<Expr> {
-        // A plain quoted name already says exactly what is meant.
-        if let [Step { text, quoted: true, .. }] = path
-            && self.columns.contains(text)
-        {
-            return None;
-        }
-        if let [first, rest @ ..] = path
-            && !rest.is_empty()
-            && let Some(qualifier) = self.qualifier(first)
-        {
-            let column = self.column(rest)?;
-            return Some(Expr::CompoundIdentifier(vec![qualifier, column]));
-        }
-        self.column(path).map(Expr::Identifier)
-    }
-
-    fn qualifier(&self, step: &Step) -> Option<Ident> {
-        let given = &self.scope;
-        if contains(&given.aliases, step) || contains(&given.common_tables, step) {
-            return Some(match step.quoted {
-                true => Ident::with_quote('"', &step.text),
-                false => Ident::new(&step.text),
-            });
-        }
-        let exact = self.topics.iter().find(|topic| **topic == step.text);
-        exact
-            .or_else(|| self.topics.iter().find(|topic| is_called(topic, &step.text)))
-            .or_else(|| self.topics.iter().find(|topic| alike(topic, &step.text)))
-            .map(|topic| Ident::with_quote('"', topic))
-    }
-
-    /// The column a path spells, exactly or (unquoted) in the only other case there is.
-    fn column(&self, path: &[Step]) -> Option<Ident> {
-        let mut written = String::new();
-        for (i, step) in path.iter().enumerate() {
-            if i > 0 && !step.subscript {
-                written.push('.');
-            }
-            written.push_str(&step.text);
-        }
-        if self.columns.contains(&written) {
-            return Some(Ident::with_quote('"', written));
-        }
-        if path.iter().any(|step| step.quoted) {
-            return None;
-        }
-        let mut found = self.columns.iter().filter(|c| alike(c, &written));
-        match (found.next(), found.next()) {
-            (Some(column), None) => Some(Ident::with_quote('"', column)),
-            _ => None,
-        }
-    }
-}
-
-/// One part of `a.b[0].c`.
-struct Step {
-    text: String,
-    quoted: bool,
-    subscript: bool,
-}
-
-impl Step {
-    fn ident(ident: &Ident) -> Self {
-        Self { text: ident.value.clone(), quoted: ident.quote_style.is_some(), subscript: false }
-    }
-}
-
-/// The expression as a path of names and constant subscripts, if it is nothing else.
-fn path(expr: &Expr) -> Option<Vec<Step>> {
-    match expr {
-        Expr::Identifier(ident) => Some(vec![Step::ident(ident)]),
-        Expr::CompoundIdentifier(idents) => Some(idents.iter().map(Step::ident).collect()),
-        Expr::CompoundFieldAccess { root, access_chain } => {
-            let mut steps = path(root)?;
-            for access in access_chain {
-                match access {
-                    AccessExpr::Dot(inner) => steps.extend(path(inner)?),
-                    AccessExpr::Subscript(Subscript::Index { index: Expr::Value(value) }) => {
-                        let Value::Number(number, _) = &value.value else {
-                            return None;
-                        };
-                        steps.push(Step {
-                            text: format!("[{number}]"),
-                            quoted: false,
-                            subscript: true,
-                        });
-                    }
-                    AccessExpr::Subscript(_) => return None,
-                }
-            }
-            Some(steps)
-        }
-        _ => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use datafusion::arrow::datatypes::{DataType, Field, Schema};
     use datafusion::sql::parser::DFParser;
 
     use super::*;
@@ -285,7 +254,11 @@ mod tests {
         let topics = ["Pump", "plant/arm", "a.b"].map(String::from);
         let columns = ["time", "point", "accel.x", "motorCurrent", "position[0]", "p.q[1].r"];
         let mut statement = DFParser::parse_sql(sql).unwrap().pop_front().unwrap();
-        resolve(&mut statement, &topics, |_| columns.map(String::from).to_vec());
+        let fields = columns.map(|name| Field::new(name, DataType::Float64, true));
+        let schema = SchemaRef::new(Schema::new(fields.to_vec()));
+        let columns_of =
+            |_: &str| Some(TableColumns { visible: schema.clone(), all: schema.clone() });
+        resolve(&mut statement, &topics, columns_of);
         statement.to_string()
     }
 

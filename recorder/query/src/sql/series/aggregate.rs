@@ -3,67 +3,95 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, Float64Array, TimestampNanosecondArray};
+use datafusion::arrow::array::{
+    Array, ArrayRef, AsArray, Float64Array, Int64Array, StructArray, TimestampNanosecondArray,
+};
+use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{
-    DataType, Field, FieldRef, Float64Type, TimestampNanosecondType,
+    DataType, Field, FieldRef, Fields, Float64Type, Int64Type, TimestampNanosecondType,
 };
 use datafusion::common::utils::SingleRowListArrayBuilder;
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
 
+use super::measure::{Kind, Measure};
 use super::sliding_sum::SlidingSum;
-use super::window::{Row, growth};
-use super::{coerce, parameter, passed, unit};
+use super::window::Row;
+use super::{coerce, parameter, passed};
 use crate::source::time_type;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Kind {
-    /// How fast a counter has grown.
-    Rate,
-    /// How fast a value has changed from the first row to the last.
-    Derivative,
-    /// The area under the line through all values.
-    Integral,
-}
-
-const ALL: [Kind; 3] = [Kind::Rate, Kind::Derivative, Kind::Integral];
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct SeriesAggregate {
     function: Kind,
+    name: String,
+    /// It returns a [`Summary`], which the borders of its bucket are added to.
+    is_summary: bool,
     signature: Signature,
 }
 
 impl SeriesAggregate {
     pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
-        ALL.into_iter().map(|function| {
-            let signature = Signature::user_defined(Volatility::Immutable);
-            Arc::new(AggregateUDF::from(Self { function, signature }))
-        })
+        let summaries =
+            Kind::ALL.into_iter().filter(|kind| kind.crosses_borders()).map(Self::summary);
+        Kind::ALL.into_iter().map(|function| Self::udf(function, false)).chain(summaries)
     }
 
-    pub fn is_one(name: &str) -> bool {
-        ALL.iter().any(|function| function.name() == name)
+    pub(super) fn summary(function: Kind) -> Arc<AggregateUDF> {
+        Self::udf(function, true)
+    }
+
+    fn udf(function: Kind, is_summary: bool) -> Arc<AggregateUDF> {
+        let name = format!("{}{}", function.name(), if is_summary { " summary" } else { "" });
+        let signature = Signature::user_defined(Volatility::Immutable);
+        Arc::new(Self { function, name, is_summary, signature }.into())
     }
 }
 
-impl Kind {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Rate => "rate",
-            Self::Derivative => "derivative",
-            Self::Integral => "integral",
-        }
+/// The rows of a group.
+#[derive(Clone, Copy)]
+pub(super) struct Summary {
+    pub first: Row,
+    pub last: Row,
+    /// The contributions between them.
+    pub sum: f64,
+}
+
+impl Summary {
+    fn fields() -> Fields {
+        let times = ["first time", "last time"].map(|name| Field::new(name, DataType::Int64, true));
+        let values = ["first", "last", "sum"].map(|name| Field::new(name, DataType::Float64, true));
+        times.into_iter().chain(values).collect()
+    }
+
+    fn to_scalar(self) -> ScalarValue {
+        let times =
+            [self.first.0, self.last.0].map(|it| Arc::new(Int64Array::from(vec![it])) as ArrayRef);
+        let values = [self.first.1, self.last.1, self.sum]
+            .map(|it| Arc::new(Float64Array::from(vec![it])) as _);
+        ScalarValue::Struct(
+            StructArray::new(Self::fields(), times.into_iter().chain(values).collect(), None)
+                .into(),
+        )
+    }
+
+    pub fn read(summaries: &StructArray, row: usize) -> Option<Self> {
+        let time = |at| summaries.column(at).as_primitive::<Int64Type>().value(row);
+        let value = |at| summaries.column(at).as_primitive::<Float64Type>().value(row);
+        summaries.is_valid(row).then(|| Self {
+            first: (time(0), value(2)),
+            last: (time(1), value(3)),
+            sum: value(4),
+        })
     }
 }
 
 impl AggregateUDFImpl for SeriesAggregate {
     fn name(&self) -> &str {
-        self.function.name()
+        &self.name
     }
 
     fn signature(&self) -> &Signature {
@@ -71,11 +99,23 @@ impl AggregateUDFImpl for SeriesAggregate {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        coerce(self.name(), false, types)
+        let name = self.function.name();
+        match (self.function, types.first()) {
+            (Kind::TimeInState | Kind::TimeWeightedAvg, Some(DataType::Boolean))
+            | (Kind::LastBefore, _) => coerce(name, true, types),
+            (Kind::TimeInState, _) => {
+                plan_err!("{name} takes a condition: {name}(state = 'running', time)")
+            }
+            _ => coerce(name, false, types),
+        }
     }
 
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Float64)
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        Ok(match self.function {
+            _ if self.is_summary => DataType::Struct(Summary::fields()),
+            Kind::LastBefore => types[0].clone(),
+            _ => DataType::Float64,
+        })
     }
 
     fn state_fields(&self, own: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
@@ -87,11 +127,14 @@ impl AggregateUDFImpl for SeriesAggregate {
     }
 
     fn accumulator(&self, own: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let unit = unit(self.name(), parameter(own.exprs)?)?;
-        let function = self.function;
+        if self.function == Kind::LastBefore {
+            return plan_err!(
+                "last_before needs GROUP BY date_bin(…, time), or a range of time in WHERE, and takes no OVER"
+            );
+        }
         Ok(Box::new(SeriesAccumulator {
-            function,
-            unit,
+            measure: Measure::new(self.function, parameter(own.exprs)?)?,
+            is_summary: self.is_summary,
             rows: VecDeque::new(),
             steps: SlidingSum::default(),
             sorted: true,
@@ -102,9 +145,8 @@ impl AggregateUDFImpl for SeriesAggregate {
 /// The values in time order.
 #[derive(Debug)]
 struct SeriesAccumulator {
-    function: Kind,
-    /// In ns.
-    unit: f64,
+    measure: Measure,
+    is_summary: bool,
     rows: VecDeque<Row>,
     /// The contribution of each pair of neighbours.
     steps: SlidingSum,
@@ -116,7 +158,7 @@ impl SeriesAccumulator {
         if let Some(before) = self.rows.back() {
             self.sorted &= before.0 <= row.0;
             if self.sorted {
-                self.steps.push(self.step(*before, row));
+                self.steps.push(self.measure.between(*before, row));
             }
         }
         self.rows.push_back(row);
@@ -126,16 +168,6 @@ impl SeriesAccumulator {
         for (time, value) in times.iter().zip(values) {
             if let (Some(time), Some(value)) = (time, value.filter(|value| !value.is_nan())) {
                 self.push((time, value));
-            }
-        }
-    }
-
-    fn step(&self, before: Row, now: Row) -> f64 {
-        match self.function {
-            Kind::Rate => growth(before.1, now.1, true),
-            Kind::Derivative => growth(before.1, now.1, false),
-            Kind::Integral => {
-                (before.1 / 2.0 + now.1 / 2.0) * (passed(before.0, now.0) / self.unit)
             }
         }
     }
@@ -153,20 +185,28 @@ impl SeriesAccumulator {
 
 impl Accumulator for SeriesAccumulator {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        self.extend(columns[1].as_primitive(), columns[0].as_primitive());
+        self.extend(
+            columns[1].as_primitive(),
+            cast(&columns[0], &DataType::Float64)?.as_primitive(),
+        );
         Ok(())
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         self.sort();
-        let (Some(first), Some(last)) = (self.rows.front(), self.rows.back()) else {
-            return Ok(ScalarValue::Float64(None));
-        };
-        let passed = passed(first.0, last.0) / self.unit;
-        Ok(ScalarValue::Float64(match self.function {
-            Kind::Integral => Some(self.steps.sum()),
-            _ => (passed > 0.0).then(|| self.steps.sum() / passed),
-        }))
+        let ends = self.rows.front().zip(self.rows.back());
+        let summary =
+            ends.map(|(first, last)| Summary { first: *first, last: *last, sum: self.steps.sum() });
+        match summary {
+            Some(summary) if self.is_summary => Ok(summary.to_scalar()),
+            None if self.is_summary => DataType::Struct(Summary::fields()).try_into(),
+            _ => {
+                let result = |it: Summary| {
+                    self.measure.result(it.sum, passed(it.first.0, it.last.0), it.last.1)
+                };
+                Ok(summary.and_then(result).into())
+            }
+        }
     }
 
     fn size(&self) -> usize {
@@ -196,7 +236,8 @@ impl Accumulator for SeriesAccumulator {
     /// The oldest leave the frame.
     fn retract_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.sort();
-        let (values, times) = (columns[0].as_primitive::<Float64Type>(), &columns[1]);
+        let values = cast(&columns[0], &DataType::Float64)?;
+        let (values, times) = (values.as_primitive::<Float64Type>(), &columns[1]);
         for (row, value) in values.iter().enumerate() {
             if value.is_some_and(|value| !value.is_nan()) && times.is_valid(row) {
                 self.rows.pop_front();

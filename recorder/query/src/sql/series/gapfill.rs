@@ -20,6 +20,7 @@ use datafusion::logical_expr::{
     WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
 };
 
+use super::borders::Borders;
 use super::bucket::{GAPFILL, bucket_type, buckets, constant, no_length};
 use super::{FILL_FUNCTIONS, usage_error};
 
@@ -39,15 +40,25 @@ struct Filled {
     groups: Vec<Expr>,
 }
 
-/// Rewrites the gap-filling aggregates of a plan.
+/// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
 pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
     let (mut latest, mut is_new) = (None, false);
     let plan = plan.transform_up_with_subqueries(|node| {
+        if let LogicalPlan::Aggregate(own) = &node
+            && let Some(borders) = Borders::of(own)?
+        {
+            let (summaries, mut rows) = borders.summaries()?;
+            if has_gaps(own) {
+                let filled;
+                (rows, filled) = gaps(&summaries, rows)?;
+                latest = Some(filled);
+            }
+            is_new = true;
+            return borders.results(rows).map(Transformed::yes);
+        }
         let node = match node {
-            LogicalPlan::Aggregate(own)
-                if own.group_expr.iter().any(|group| call(group).is_some()) =>
-            {
-                let (node, filled) = gaps(&own)?;
+            LogicalPlan::Aggregate(own) if has_gaps(&own) => {
+                let (node, filled) = gaps(&own, LogicalPlan::Aggregate(own.clone()))?;
                 (latest, is_new) = (Some(filled), true);
                 return Ok(Transformed::yes(node));
             }
@@ -73,6 +84,17 @@ pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
     })?;
     Ok(plan.data)
+}
+
+fn has_gaps(own: &Aggregate) -> bool {
+    own.group_expr.iter().any(|group| call(group).is_some())
+}
+
+/// The bucket of a time, if the key fills gaps over the range of `WHERE`.
+pub(super) fn bucket_of(key: &Expr, time: Expr) -> Option<Expr> {
+    let mut call = call(key).filter(|call| call.args.len() <= 3)?.clone();
+    call.args[1] = time;
+    Some(Expr::ScalarFunction(call))
 }
 
 fn call(expr: &Expr) -> Option<&ScalarFunction> {
@@ -121,8 +143,8 @@ fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
     plan.window(open.into_iter().map(complete))?.build()
 }
 
-/// Adds the empty buckets to an aggregate.
-fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
+/// Adds the empty buckets to the rows of an aggregate. Further columns of these rows are repeated like the keys.
+fn gaps(own: &Aggregate, rows: LogicalPlan) -> Result<(LogicalPlan, Filled)> {
     let is_bucket = |expr: &Expr| call(expr).is_some();
     let at = own.group_expr.iter().position(is_bucket).unwrap_or_default();
     let Some(ScalarFunction { args, .. }) = call(&own.group_expr[at]) else {
@@ -149,7 +171,7 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
         (from, until) = (vec![first.clone()], vec![(last.clone(), true)]);
     }
 
-    let columns: Vec<Expr> = own.schema.columns().into_iter().map(Expr::Column).collect();
+    let columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
     let bucket = columns[at].clone();
     let mut groups = columns[..own.group_expr.len()].to_vec();
     groups.remove(at);
@@ -162,7 +184,7 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     let ends = |fun: WindowFunctionDefinition, name: &str| {
         Expr::from(WindowFunction::new(fun, vec![bucket.clone()])).alias(name)
     };
-    let mut plan = LogicalPlanBuilder::from(LogicalPlan::Aggregate(own.clone()))
+    let mut plan = LogicalPlanBuilder::from(rows)
         .window([beside(lead_udwf().into(), NEXT), beside(lag_udwf().into(), BEFORE)])?;
     if from.is_empty() || until.is_empty() {
         plan = plan.window([ends(min_udaf().into(), FIRST), ends(max_udaf().into(), LAST)])?;
@@ -191,6 +213,9 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
 
     let is_own = binary_expr(col(BUCKETS), Operator::IsNotDistinctFrom, bucket.clone());
     let columns = columns.into_iter().enumerate().map(|(place, column)| {
+        if place >= own.schema.fields().len() {
+            return Ok(column);
+        }
         let (table, name) = own.schema.qualified_field(place);
         Ok(match place {
             _ if place == at => col(BUCKETS).alias_qualified(table.cloned(), name.name()),

@@ -3,9 +3,12 @@
 //! Each needs the time of its values, which a window function takes from `OVER (… ORDER BY time)`.
 
 mod aggregate;
+mod borders;
 mod bucket;
+mod durations;
 mod extremes;
 mod gapfill;
+mod measure;
 mod sliding_sum;
 mod window;
 
@@ -21,6 +24,7 @@ use aggregate::SeriesAggregate;
 pub(crate) use bucket::{GAPFILL, WALL_CLOCK, buckets};
 use extremes::Extreme;
 pub(crate) use gapfill::fill;
+use measure::Kind;
 use window::SeriesWindow;
 
 use crate::source::time_type;
@@ -36,6 +40,7 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     SeriesWindow::all().try_for_each(|step| registry.register_udwf(step).map(drop))?;
     SeriesAggregate::all().try_for_each(|total| registry.register_udaf(total).map(drop))?;
     bucket::register(registry)?;
+    durations::register(registry)?;
     registry.register_expr_planner(std::sync::Arc::new(Times))
 }
 
@@ -52,7 +57,7 @@ impl ExprPlanner for Times {
             call.func_def = std::sync::Arc::new(AggregateUDF::from(Extreme(own.clone()))).into();
         }
         let step = SeriesWindow::named(&name);
-        if step.is_none() && !SeriesAggregate::is_one(&name) {
+        if step.is_none() && Kind::named(&name).is_none() {
             return Ok(PlannerResult::Original(call));
         }
         let Some(order) = call.order_by.first() else {

@@ -157,12 +157,11 @@ enum Evaluator {
 impl PartitionEvaluator for Evaluator {
     fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
         if let Self::Last = self {
-            let mut last = None;
-            let rows = (0..columns[0].len() as u32).map(|row| {
-                last = if columns[0].is_null(row as usize) { last } else { Some(row) };
-                last
-            });
-            return Ok(take(&columns[0], &rows.collect::<UInt32Array>(), None)?);
+            return Ok(take(
+                &columns[0],
+                &last_valid_rows(&columns[0]).collect::<UInt32Array>(),
+                None,
+            )?);
         }
         let values = columns[0].as_primitive::<Float64Type>();
         let times = columns[1].as_primitive::<TimestampNanosecondType>();
@@ -184,6 +183,14 @@ impl PartitionEvaluator for Evaluator {
         };
         Ok(Arc::new(found))
     }
+}
+
+/// For each row, the latest one up to it that is not NULL.
+pub fn last_valid_rows(values: &ArrayRef) -> impl Iterator<Item = Option<u32>> {
+    (0..values.len()).scan(None, |last, row| {
+        *last = if values.is_null(row) { *last } else { Some(row as u32) };
+        Some(*last)
+    })
 }
 
 pub type Row = (i64, f64);

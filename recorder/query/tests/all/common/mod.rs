@@ -167,3 +167,24 @@ pub fn while_written(query: impl Fn(&Engine) -> [u64; 2]) {
         }
     });
 }
+
+/// Records samples of a type on a topic, each at its time.
+pub fn publish(
+    store: &Store,
+    topic: &str,
+    ty: &TypeHandle,
+    samples: impl IntoIterator<Item = (i64, Json)>,
+) {
+    let meta = TopicMeta { descriptor: Some((**ty).clone()), ..TopicMeta::raw(topic, &ty.name) };
+    let topic = store.register_topic(&meta).unwrap();
+    for (time, json) in samples {
+        let payload = encode(ty, &Value::from_json(ty, &json).unwrap(), Encoding::XCDR1).unwrap();
+        store.append(topic, &sample("robot", time, payload)).unwrap();
+    }
+}
+
+/// The rows of a result as JSON.
+pub fn rows(engine: &Engine, sql: &str) -> Json {
+    let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    table.rows().collect()
+}

@@ -56,7 +56,6 @@ impl TopicSeries {
             let kind = match source {
                 ColumnSource::Point => None,
                 ColumnSource::Size => Some(FieldType::Integer),
-                ColumnSource::Time | ColumnSource::Payload => continue,
                 ColumnSource::Value(value) if values[*value].key => None,
                 ColumnSource::Value(value) => Some(match values[*value].ty {
                     ColumnType::Bool => FieldType::Boolean,
@@ -67,6 +66,7 @@ impl TopicSeries {
                     // InfluxQL has no type for them.
                     ColumnType::Bytes => continue,
                 }),
+                _ => continue,
             };
             match kind {
                 Some(kind) => fields.push((Field::new(column.name(), kind), at)),

@@ -16,12 +16,14 @@ pub(super) struct Ends {
 
 impl Ends {
     pub fn new(plan: &Aggregation, partition: &Partition) -> Self {
-        let ends = || plan.functions.iter().filter_map(|function| function.end);
+        let ends = || plan.functions.iter().filter_map(|function| function.end.as_ref());
         let mut times = HashMap::new();
         plan.input.scan.summaries(partition, &plan.columns, &mut |block| {
-            let has_value = |end: End| match end.column {
-                _ if !end.ignores_nulls => true,
-                column => column.and_then(|at| block.columns[at]).is_some_and(|it| it.count > 0),
+            let has_value = |end: &End| {
+                let nulls = |at: &usize| block.rows - block.columns[*at].map_or(0, |it| it.count);
+                let has_row =
+                    |columns: &Vec<usize>| columns.iter().map(nulls).sum::<u64>() < block.rows;
+                !end.ignores_nulls || end.columns.as_ref().is_some_and(has_row)
             };
             if ends().all(has_value) {
                 let (first, last) = times.entry(block.series).or_insert((block.last, block.first));

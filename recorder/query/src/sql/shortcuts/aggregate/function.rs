@@ -9,8 +9,10 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{self, EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::GroupsAccumulatorAdapter;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
-use datafusion::physical_expr::utils::reassign_expr_columns;
+use datafusion::physical_expr::expressions::{
+    BinaryExpr, CaseExpr, CastExpr, Column, IsNotNullExpr, Literal, NotExpr,
+};
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 
 use crate::source::{BlockSummary, Number};
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
@@ -41,12 +43,12 @@ enum Part {
 }
 
 /// A function that returns the first or last value by time.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct End {
     pub is_first: bool,
     pub ignores_nulls: bool,
-    /// Among the columns that are read, if the value is one of them.
-    pub column: Option<usize>,
+    /// Among the columns that are read: a row has a value if it has all of these. `None` if that is not known.
+    pub columns: Option<Vec<usize>>,
 }
 
 impl Function {
@@ -65,7 +67,7 @@ impl Function {
         let end = match (call.fun().name(), &args[..], order) {
             (name @ ("first_value" | "last_value"), [_, time], [order]) if input.is_time(time) => {
                 let is_first = (name == "first_value") != order.options.descending;
-                Some(End { is_first, ignores_nulls: call.ignore_nulls(), column: None })
+                Some(End { is_first, ignores_nulls: call.ignore_nulls(), columns: None })
             }
             _ => None,
         };
@@ -83,9 +85,10 @@ impl Function {
         }
         let is_plain = self.filter.is_none() && !self.call.is_distinct();
         self.statistic = (is_plain && by_statistics).then(|| self.as_statistic(schema)).flatten();
-        let column =
-            self.args.first().and_then(|it| it.downcast_ref::<Column>()).map(Column::index);
-        self.end = self.end.filter(|_| is_plain && by_ends).map(|end| End { column, ..end });
+        let value = self.args.first().filter(|value| is_null_only_by_columns(value));
+        let columns = value.map(|it| collect_columns(it).iter().map(Column::index).collect());
+        self.end =
+            self.end.take().filter(|_| is_plain && by_ends).map(|end| End { columns, ..end });
         Some(())
     }
 
@@ -113,6 +116,24 @@ impl Function {
         let is_known = state.iter().all(|(_, ty)| scalar(Number::Integer(0), ty).is_some());
         is_known.then_some(Statistic { column, state })
     }
+}
+
+/// Whether an expression has a value wherever all its columns have one.
+fn is_null_only_by_columns(expr: &Expr) -> bool {
+    let is_total = match (expr.downcast_ref::<Literal>(), expr.downcast_ref::<CaseExpr>()) {
+        (Some(literal), _) => !literal.value().is_null(),
+        (_, Some(case)) => {
+            case.expr().is_none() && case.when_then_expr()[0].0.is::<IsNotNullExpr>()
+        }
+        _ => {
+            expr.is::<Column>()
+                || expr.is::<CastExpr>()
+                || expr.is::<BinaryExpr>()
+                || expr.is::<NotExpr>()
+                || expr.is::<IsNotNullExpr>()
+        }
+    };
+    is_total && expr.children().into_iter().all(is_null_only_by_columns)
 }
 
 impl Statistic {

@@ -109,8 +109,8 @@ impl RunAggregateExec {
         let kept = columns_of(&mut exprs(), !buckets.is_empty());
         let columns = columns_of(&mut exprs().chain(&input.filter), !buckets.is_empty());
         let key_columns = columns_of(&mut keys.iter(), false);
-        let schema = table.schema().project(&columns).ok()?;
-        let key_schema = Arc::new(table.schema().project(&key_columns).ok()?);
+        let schema = table.scan_schema().project(&columns).ok()?;
+        let key_schema = Arc::new(table.scan_schema().project(&key_columns).ok()?);
         let keys = keys.into_iter().map(|key| reassign_expr_columns(key, &key_schema).ok());
         let keys = keys.collect::<Option<_>>()?;
         for function in &mut functions {

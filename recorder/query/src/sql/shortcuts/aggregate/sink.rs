@@ -169,7 +169,7 @@ impl<'p> AggregateSink<'p> {
         for (function, accumulator) in self.plan.functions.iter().zip(&mut self.state.accumulators)
         {
             let args = evaluate_all(&function.args, batch)?;
-            if let Some(end) = function.end {
+            if let Some(end) = &function.end {
                 let args = take_arrays(&args, &end_rows(end, &args[0], &runs), None)?;
                 accumulator.update(&args, None, &groups, total)?;
                 continue;
@@ -270,7 +270,7 @@ impl BatchSink for AggregateSink<'_> {
 }
 
 /// The row of each run that has its first or last value.
-fn end_rows(end: End, values: &ArrayRef, runs: &[Run]) -> UInt32Array {
+fn end_rows(end: &End, values: &ArrayRef, runs: &[Run]) -> UInt32Array {
     let nulls = values.logical_nulls().filter(|_| end.ignores_nulls);
     let counts = |row: &usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row));
     let mut start = 0;

@@ -1,0 +1,196 @@
+//! The Arrow types of sequences and arrays.
+//!
+//! Such a member is a column of JSON text, whose metadata has its type as a list. A hidden column has the list itself. See
+//! `docs/decisions/0026-lists-in-sql.md`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, TimeUnit};
+use tidewire_idl::cdr::{Column, ColumnType};
+use tidewire_idl::{Definition, Member, Primitive, TypeDescriptor, TypeRef};
+
+use super::time_type;
+
+/// The metadata of a JSON column that has its type as a list.
+const LIST_TYPE: &str = "tidewire.list";
+
+/// The metadata that marks the seconds of a ROS 2 `Duration`. Other seconds are those of a time.
+const DURATION_MARK: &str = "tidewire.duration";
+
+/// The name of the elements in a topic's list. DataFusion's lists have `item`, and their subscripts count from 1.
+const ELEMENT: &str = "element";
+
+/// The members of ROS 2's `Time` and `Duration`.
+pub(crate) const SECONDS: &str = "sec";
+pub(crate) const NANOSECONDS: &str = "nanosec";
+
+/// Members that are visited for one type. With more, the remaining columns are only JSON text.
+const MAX_MEMBERS: usize = 10_000;
+
+/// Of a recursive type, which has no columns anyway.
+const MAX_DEPTH: usize = 64;
+
+pub(super) fn nanoseconds(seconds: i64, rest: i64) -> i64 {
+    seconds.saturating_mul(1_000_000_000).saturating_add(rest)
+}
+
+/// The type of a list whose subscripts count from 0.
+pub(crate) fn list_of(element: DataType) -> DataType {
+    DataType::List(Arc::new(Field::new(ELEMENT, element, true)))
+}
+
+/// Whether it is a type from [`list_of`].
+pub(crate) fn counts_from_zero(ty: &DataType) -> bool {
+    matches!(ty, DataType::List(field) if field.name() == ELEMENT)
+}
+
+/// The type of a column of JSON text as a list, if it has one.
+pub(crate) fn list_type(field: &Field) -> Option<DataType> {
+    field.metadata().get(LIST_TYPE).filter(|_| field.data_type().is_string())?.parse().ok()
+}
+
+pub(crate) fn is_duration(seconds: &Field) -> bool {
+    seconds.metadata().contains_key(DURATION_MARK)
+}
+
+/// The hidden column that has the lists of a column of JSON text.
+pub(crate) fn column_of(text: &Field) -> Option<Field> {
+    Some(Field::new(format!("{}[]", text.name()), list_type(text)?, true))
+}
+
+/// The types of the members that flat columns do not describe, by path.
+pub(super) struct MemberTypes(HashMap<String, Option<DataType>>);
+
+impl MemberTypes {
+    /// If several descriptions have a member, the first one counts.
+    pub fn new<'a>(descriptors: impl Iterator<Item = &'a TypeDescriptor>) -> Self {
+        let mut all = HashMap::new();
+        for types in descriptors {
+            Walk { types, left: MAX_MEMBERS }.flat(
+                &TypeRef::Named(types.name.clone()),
+                "",
+                0,
+                &mut all,
+            );
+        }
+        Self(all)
+    }
+
+    /// Adds the metadata of a column to its field.
+    pub fn describe(&self, column: &Column, mut field: Field) -> Field {
+        let (key, value) = match (self.0.get(&column.name), column.ty) {
+            (Some(Some(DataType::Duration(_))), _) => (DURATION_MARK, String::new()),
+            (Some(Some(list)), ColumnType::Json) => (LIST_TYPE, list.to_string()),
+            _ => return field,
+        };
+        field.metadata_mut().insert(key.to_owned(), value);
+        field
+    }
+}
+
+struct Walk<'a> {
+    types: &'a TypeDescriptor,
+    left: usize,
+}
+
+impl<'a> Walk<'a> {
+    /// Visits the members outside of lists.
+    fn flat(
+        &mut self,
+        ty: &TypeRef,
+        path: &str,
+        depth: usize,
+        all: &mut HashMap<String, Option<DataType>>,
+    ) -> Option<()> {
+        self.count(depth)?;
+        let below =
+            |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+        match ty {
+            TypeRef::Sequence { .. } | TypeRef::Array { .. } => {
+                all.entry(path.to_owned()).or_insert_with(|| self.nested(ty, depth));
+            }
+            TypeRef::Named(name) => match (self.members(name), self.ros_time(name)) {
+                (_, Some(time @ DataType::Duration(_))) => {
+                    drop(all.insert(below(SECONDS), Some(time)))
+                }
+                (Some(members), _) => {
+                    for member in members {
+                        self.flat(&member.ty, &below(&member.name), depth + 1, all)?;
+                    }
+                }
+                (None, _) if matches!(self.types.get(name), Some(Definition::Union { .. })) => {
+                    all.entry(path.to_owned()).or_default();
+                }
+                (None, _) => {}
+            },
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// The type of a list or of a value in one. Enumerations, bitmasks and unions are text, as in JSON.
+    fn nested(&mut self, ty: &TypeRef, depth: usize) -> Option<DataType> {
+        self.count(depth)?;
+        Some(match ty {
+            TypeRef::Primitive(Primitive::Bool) => DataType::Boolean,
+            TypeRef::Primitive(Primitive::U64) => DataType::UInt64,
+            TypeRef::Primitive(Primitive::F32) => DataType::Float32,
+            TypeRef::Primitive(Primitive::F64) => DataType::Float64,
+            TypeRef::Primitive(Primitive::Char | Primitive::WChar)
+            | TypeRef::String { .. }
+            | TypeRef::WString { .. } => DataType::Utf8,
+            TypeRef::Primitive(_) => DataType::Int64,
+            TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. }
+                if matches!(**element, TypeRef::Primitive(Primitive::U8 | Primitive::Octet)) =>
+            {
+                DataType::Binary
+            }
+            TypeRef::Sequence { element, .. } => list_of(self.nested(element, depth + 1)?),
+            TypeRef::Array { element, dims } => {
+                let element = self.nested(element, depth + dims.len())?;
+                dims.iter().fold(element, |ty, _| list_of(ty))
+            }
+            TypeRef::Named(name) => match (self.ros_time(name), self.members(name)) {
+                (Some(time), _) => time,
+                (None, Some(members)) if !members.is_empty() => {
+                    let fields = members.iter().map(|member| {
+                        Some(Field::new(&member.name, self.nested(&member.ty, depth + 1)?, true))
+                    });
+                    DataType::Struct(fields.collect::<Option<_>>()?)
+                }
+                _ => DataType::Utf8,
+            },
+        })
+    }
+
+    fn count(&mut self, depth: usize) -> Option<()> {
+        self.left = self.left.checked_sub(1).filter(|_| depth <= MAX_DEPTH)?;
+        Some(())
+    }
+
+    /// The members of a struct, those of its bases first.
+    fn members(&self, name: &str) -> Option<Vec<&'a Member>> {
+        let (mut next, mut levels) = (Some(name), Vec::new());
+        while let Some(name) = next.filter(|_| levels.len() <= MAX_DEPTH) {
+            let Definition::Struct { base, members, .. } = self.types.get(name)? else {
+                return None;
+            };
+            levels.push(members);
+            next = base.as_deref();
+        }
+        Some(levels.into_iter().rev().flatten().collect())
+    }
+
+    /// The type for ROS 2's `Time` or `Duration`.
+    fn ros_time(&self, name: &str) -> Option<DataType> {
+        let own = name.strip_prefix("builtin_interfaces::")?.rsplit("::").next()?;
+        let names = self.members(name)?.into_iter().map(|member| &member.name);
+        match own.trim_end_matches('_') {
+            _ if !names.eq([SECONDS, NANOSECONDS]) => None,
+            "Time" => Some(time_type()),
+            "Duration" => Some(DataType::Duration(TimeUnit::Nanosecond)),
+            _ => None,
+        }
+    }
+}

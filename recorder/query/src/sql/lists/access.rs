@@ -1,0 +1,143 @@
+//! Subscripts of a topic's lists, and members of their elements.
+
+use std::sync::{Arc, LazyLock};
+
+use datafusion::arrow::array::{AsArray, UInt32Array};
+use datafusion::arrow::compute::{cast, take};
+use datafusion::arrow::datatypes::{DataType, Field, Int64Type};
+use datafusion::common::{Column, DFSchema, Result, TableReference, plan_err};
+use datafusion::functions::core::expr_fn::get_field;
+use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawFieldAccessExpr};
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, ExprSchemable, GetFieldAccess, ScalarFunctionArgs, ScalarUDF,
+    ScalarUDFImpl, Signature, Volatility, cast as cast_to, lit,
+};
+
+use super::as_list;
+use crate::source::lists::{NANOSECONDS, SECONDS, counts_from_zero, list_type};
+use crate::sql::SECOND;
+
+/// Must come before DataFusion's planners.
+#[derive(Debug)]
+pub(crate) struct ListAccess;
+
+impl ExprPlanner for ListAccess {
+    fn plan_field_access(
+        &self,
+        access: RawFieldAccessExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawFieldAccessExpr>> {
+        let Ok((_, field)) = access.expr.to_field(schema) else {
+            return Ok(PlannerResult::Original(access));
+        };
+        let is_ours = list_type(&field).is_some() || counts_from_zero(field.data_type());
+        Ok(PlannerResult::Planned(match &access.field_access {
+            GetFieldAccess::ListIndex { key } if is_ours => {
+                if matches!(&**key, Expr::ScalarFunction(call) if call.name() == "array_position") {
+                    return plan_err!(
+                        "array_position counts from 1, and this subscript from 0: write lookup(names, values, 'name')"
+                    );
+                }
+                element().call(vec![as_list(access.expr, &field), (**key).clone()])
+            }
+            GetFieldAccess::ListRange { .. } if is_ours => {
+                return plan_err!(
+                    "the list of a topic takes one subscript: write array_slice(list, first, last), which counts from 1"
+                );
+            }
+            GetFieldAccess::NamedStructField { name }
+                if let Some(Some(name)) = name.try_as_str() =>
+            {
+                member(access.expr, &field, name).0
+            }
+            _ => return Ok(PlannerResult::Original(access)),
+        }))
+    }
+
+    fn plan_compound_identifier(
+        &self,
+        field: &Field,
+        qualifier: Option<&TableReference>,
+        names: &[String],
+    ) -> Result<PlannerResult<Vec<Expr>>> {
+        let root = (Expr::Column(Column::from((qualifier, field))), field.clone());
+        let last = names.iter().fold(root, |(expr, field), name| member(expr, &field, name));
+        Ok(PlannerResult::Planned(last.0))
+    }
+}
+
+/// A member of a struct in any case, or a part of what was ROS 2's `Time` or `Duration`. Also returns its field, if it is known.
+fn member(expr: Expr, field: &Field, name: &str) -> (Expr, Field) {
+    let unknown = Field::new(name, DataType::Null, true);
+    match field.data_type() {
+        DataType::Struct(fields) => {
+            let other_case = || fields.iter().find(|it| it.name().eq_ignore_ascii_case(name));
+            match fields.iter().find(|it| it.name() == name).or_else(other_case) {
+                Some(found) => (get_field(expr, found.name().as_str()), (**found).clone()),
+                None => (get_field(expr, name), unknown),
+            }
+        }
+        DataType::Timestamp(..) | DataType::Duration(_)
+            if [SECONDS, NANOSECONDS].contains(&name) =>
+        {
+            let total = cast_to(expr, DataType::Int64);
+            let rest = (total.clone() % lit(SECOND) + lit(SECOND)) % lit(SECOND);
+            (if name == SECONDS { (total - rest) / lit(SECOND) } else { rest }, unknown)
+        }
+        ty if list_type(field).is_some() || counts_from_zero(ty) => {
+            // This call reports the error. DataFusion would discard one that is returned here.
+            (element().call(vec![as_list(expr, field), lit(name)]), unknown)
+        }
+        _ => (get_field(expr, name), unknown),
+    }
+}
+
+/// `list[index]`, from 0. A negative index counts from the end, and one outside the list gives NULL.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Element(Signature);
+
+pub(super) fn element() -> Arc<ScalarUDF> {
+    static FUNCTION: LazyLock<Arc<ScalarUDF>> =
+        LazyLock::new(|| Arc::new(Element(Signature::any(2, Volatility::Immutable)).into()));
+    FUNCTION.clone()
+}
+
+impl ScalarUDFImpl for Element {
+    fn name(&self) -> &str {
+        "element from 0"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.0
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        let names: Vec<String> = args.iter().map(|arg| arg.schema_name().to_string()).collect();
+        Ok(format!("{}]", names.join("[")))
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        match types {
+            [DataType::List(item), index] if index.is_integer() || index.is_null() => {
+                Ok(item.data_type().clone())
+            }
+            [_, name] if name.is_string() => plan_err!(
+                "a list has no members: choose an element, as in transforms[0].header, or unnest the list"
+            ),
+            _ => plan_err!("a subscript must be an integer, as in position[0]"),
+        }
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let args = ColumnarValue::values_to_arrays(&call.args)?;
+        let (lists, indices) = (args[0].as_list::<i32>(), cast(&args[1], &DataType::Int64)?);
+        let rows = lists.offsets().windows(2).zip(indices.as_primitive::<Int64Type>()).enumerate();
+        let places = rows.map(|(row, (ends, index))| {
+            let (start, end) = (i64::from(ends[0]), i64::from(ends[1]));
+            let index = index.filter(|_| args[0].is_valid(row))?;
+            let place = index.checked_add(if index < 0 { end } else { start })?;
+            (start..end).contains(&place).then_some(place as u32)
+        });
+        Ok(take(lists.values(), &places.collect::<UInt32Array>(), None)?.into())
+    }
+}

@@ -1,0 +1,118 @@
+//! DataFusion's list functions, for the text of sequences.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
+use datafusion::common::{DFSchema, Result, internal_err};
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, ExprSchemable, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
+    ScalarUDFImpl, Signature,
+};
+
+use super::as_list;
+use super::convert::{from_zero, to_list};
+use crate::source::lists::{counts_from_zero, list_type};
+use crate::sql::robot::LOOKUP;
+
+/// The functions, by the positions of their list arguments. Their other arguments may well be text.
+const FUNCTIONS: [(Range<usize>, &str); 4] = [
+    (
+        0..1,
+        "array_any_value array_append array_compact array_dims array_distinct array_element array_has array_length array_max \
+         array_min array_ndims array_normalize array_pop_back array_pop_front array_position array_positions array_remove \
+         array_remove_all array_remove_n array_replace array_replace_all array_replace_n array_resize array_reverse array_slice \
+         array_sort array_to_string cardinality empty flatten",
+    ),
+    (1..2, "array_prepend"),
+    (0..2, LOOKUP),
+    (
+        0..usize::MAX,
+        "array_concat array_distance array_except array_has_all array_has_any array_intersect array_union arrays_zip \
+         cosine_distance inner_product",
+    ),
+];
+
+pub(super) fn wrap(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    for (lists, names) in FUNCTIONS {
+        for name in names.split(' ') {
+            let inner = registry.udf(name)?;
+            let signature = Signature::user_defined(inner.signature().volatility);
+            registry.register_udf(Arc::new(
+                ListFunction { inner, lists: lists.clone(), signature }.into(),
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+/// Stands for a list function while a statement is planned. The list that it returns for a topic's list counts from 0, too.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct ListFunction {
+    inner: Arc<ScalarUDF>,
+    lists: Range<usize>,
+    signature: Signature,
+}
+
+impl ListFunction {
+    /// The call that it stands for.
+    pub fn expand(&self, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
+        let mut is_ours = false;
+        for (_, arg) in args.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
+            let (_, field) = arg.to_field(schema)?;
+            is_ours |= list_type(&field).is_some() || counts_from_zero(field.data_type());
+            *arg = as_list(std::mem::take(arg), &field);
+        }
+        let call = self.inner.call(args);
+        let is_list = is_ours && from_zero(&call.get_type(schema)?).is_some();
+        Ok(if is_list { to_list().call(vec![call]) } else { call })
+    }
+}
+
+impl ScalarUDFImpl for ListFunction {
+    fn name(&self) -> &str {
+        self.inner.name()
+    }
+
+    fn aliases(&self) -> &[String] {
+        self.inner.aliases()
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        self.inner.schema_name(args)
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        Ok(types.to_vec())
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        internal_err!("the type of {} depends on metadata", self.name())
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
+        let (mut fields, mut is_ours) = (args.arg_fields.to_vec(), false);
+        for (_, field) in fields.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
+            if let Some(ty) = list_type(field) {
+                *field = Field::new(field.name(), ty, true).into();
+            }
+            is_ours |= counts_from_zero(field.data_type());
+        }
+        let arg_fields = &fields_with_udf(&fields, &*self.inner)?;
+        let field = self.inner.return_field_from_args(ReturnFieldArgs { arg_fields, ..args })?;
+        Ok(match from_zero(field.data_type()).filter(|_| is_ours) {
+            Some(ty) => Field::new(field.name(), ty, true).into(),
+            None => field,
+        })
+    }
+
+    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        internal_err!("{} was not expanded", self.name())
+    }
+}

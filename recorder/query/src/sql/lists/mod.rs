@@ -1,0 +1,33 @@
+//! Sequences and arrays as lists.
+//!
+//! Their columns are JSON text. Where a statement needs a list, [`TO_LIST`] is put around the text, and [`plan`] lets the scan produce
+//! the list in place of that call. See `docs/decisions/0026-lists-in-sql.md`.
+
+mod access;
+mod builtin;
+mod convert;
+mod pushdown;
+mod syntax;
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::execution::registry::FunctionRegistry;
+
+pub(crate) use access::ListAccess;
+pub(crate) use convert::TO_LIST;
+use convert::as_list;
+pub(crate) use pushdown::{plan, with_lists};
+pub(crate) use syntax::{lateral_unnest, wants_lists, wrap_operands};
+
+/// Registers the functions that plans may have.
+pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    registry.register_udf(convert::to_list())?;
+    registry.register_udf(access::element()).map(drop)
+}
+
+/// Makes the list functions take the JSON text of a sequence. [`plan`] removes what this adds to a plan.
+pub(crate) fn accept_text(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    registry.register_udf(Arc::new(convert::ToList::implicit().into()))?;
+    builtin::wrap(registry)
+}

@@ -1,0 +1,98 @@
+//! Finds the time bucket among the keys of an aggregate.
+
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, cast, lit};
+
+use super::range::{in_any_zone, no_time, one_level_down};
+use crate::source::time_type;
+use crate::sql::series::bucket::{GAPFILL, WALL_CLOCK, bucket_type};
+use crate::sql::{SECOND, unit};
+
+/// What a key has to do with the time of the rows.
+pub(super) enum Key {
+    /// Nothing: it tells series apart.
+    Series,
+    Bucket(Box<Bucket>),
+    /// It is a time that is no regular bucket, such as the start of a session.
+    Window,
+    /// It is computed from the time, such as the hour of the day.
+    OfTime,
+}
+
+pub(super) struct Bucket {
+    pub stride: ScalarValue,
+    /// The type of its times, which has their zone.
+    pub ty: DataType,
+    origin: Option<Expr>,
+    is_date: bool,
+}
+
+impl Bucket {
+    /// A time within the bucket of this key.
+    pub fn time(&self, key: Expr) -> Expr {
+        let noon = lit(ScalarValue::new_interval_mdn(0, 0, 12 * 3600 * SECOND));
+        let start = cast(key, self.ty.clone());
+        if self.is_date { start + noon } else { start }
+    }
+
+    pub fn origin(&self) -> Expr {
+        cast(cast(self.origin.clone().unwrap_or_else(no_time), self.ty.clone()), time_type())
+    }
+}
+
+impl Key {
+    pub fn of(key: &Expr, time: &Expr, mut rows: &LogicalPlan) -> Result<Self> {
+        let is_time = key.get_type(rows.schema()).is_ok_and(|ty| {
+            matches!(ty, DataType::Timestamp(..) | DataType::Date32 | DataType::Date64)
+        });
+        let (mut key, mut time) = (key.clone().unalias(), time.clone());
+        // A subquery may have computed it.
+        while let (Some((key_below, input)), Some((time_below, _))) =
+            (one_level_down(&key, rows)?, one_level_down(&time, rows)?)
+        {
+            (key, time, rows) = (key_below.unalias(), time_below, input);
+        }
+        if let Some((stride, binned, origin)) = buckets(&key)
+            && in_any_zone(binned) == in_any_zone(&time)
+            && !origin.as_ref().is_some_and(Expr::any_column_refs)
+        {
+            let (ty, is_date) =
+                (bucket_type(&binned.get_type(rows.schema())?), matches!(key, Expr::Cast(_)));
+            return Ok(Self::Bucket(Bucket { stride, ty, origin, is_date }.into()));
+        }
+        Ok(match key.column_refs().is_disjoint(&time.column_refs()) {
+            _ if is_time => Self::Window,
+            true => Self::Series,
+            false => Self::OfTime,
+        })
+    }
+}
+
+/// The stride, time and origin of an expression that computes buckets.
+fn buckets(key: &Expr) -> Option<(ScalarValue, &Expr, Option<Expr>)> {
+    let interval = |months, ns| {
+        ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano::new(months, 0, ns)))
+    };
+    let call = match key {
+        Expr::Cast(date) if *date.field.data_type() == DataType::Date32 => {
+            return Some((interval(0, 86_400 * SECOND), &date.expr, None));
+        }
+        Expr::ScalarFunction(call) => call,
+        _ => return None,
+    };
+    let [first @ Expr::Literal(stride, _), time, more @ ..] = &call.args[..] else { return None };
+    match call.name() {
+        "date_bin" | WALL_CLOCK | GAPFILL => {
+            Some((stride.clone(), time, more.first().filter(|_| more.len() == 1).cloned()))
+        }
+        "date_trunc" => Some(match &*stride.try_as_str()??.to_lowercase() {
+            "year" => (interval(12, 0), time, None),
+            "quarter" => (interval(3, 0), time, None),
+            "month" => (interval(1, 0), time, None),
+            "week" => (interval(0, 7 * 86_400 * SECOND), time, Some(lit("1970-01-05"))),
+            _ => (interval(0, unit(first)?), time, None),
+        }),
+        _ => None,
+    }
+}

@@ -1,0 +1,174 @@
+//! The range of time in `WHERE`, and the rows before and after it.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, Result, ScalarValue};
+use datafusion::functions::core::expr_fn::{greatest, least};
+use datafusion::functions::datetime::expr_fn::now;
+use datafusion::logical_expr::utils::{conjunction, split_conjunction};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Volatility,
+    binary_expr, cast, lit,
+};
+
+use crate::source::time_type;
+
+pub(super) struct TimeRange {
+    time: Expr,
+    /// The rows, without the bounds.
+    all: LogicalPlan,
+    /// Each with the operator that is true for the times beyond it.
+    lower: Vec<(Operator, Expr)>,
+    upper: Vec<(Operator, Expr)>,
+}
+
+impl TimeRange {
+    pub fn of(rows: &LogicalPlan, time: &Expr) -> Result<Self> {
+        let mut range =
+            Self { time: time.clone(), all: rows.clone(), lower: Vec::new(), upper: Vec::new() };
+        range.all = range.without_bounds(rows.clone(), in_any_zone(time))?;
+        Ok(range)
+    }
+
+    fn without_bounds(&mut self, mut plan: LogicalPlan, time: &Expr) -> Result<LogicalPlan> {
+        if let LogicalPlan::Filter(filter) = &plan {
+            let mut others = Vec::new();
+            for condition in split_conjunction(&filter.predicate) {
+                if !self.take(condition, time, &filter.input)? {
+                    others.push(condition.clone());
+                }
+            }
+            let input = self.without_bounds((*filter.input).clone(), time)?;
+            return match conjunction(others) {
+                Some(others) => Filter::try_new(others, input.into()).map(LogicalPlan::Filter),
+                None => Ok(input),
+            };
+        }
+        if let Some((below, _)) = one_level_down(time, &plan)? {
+            let rewrite =
+                |input| self.without_bounds(input, in_any_zone(&below)).map(Transformed::yes);
+            plan = plan.map_children(rewrite)?.data;
+        }
+        Ok(plan)
+    }
+
+    /// Whether a condition is a constant bound of the time. If so, it is added.
+    fn take(&mut self, condition: &Expr, time: &Expr, input: &LogicalPlan) -> Result<bool> {
+        let (side, bounds) = match condition {
+            Expr::Between(it) if !it.negated => {
+                (&it.expr, vec![(Operator::GtEq, &*it.low), (Operator::LtEq, &*it.high)])
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op.swap() {
+                Some(op) if in_any_zone(right) == time => (right, vec![(op, &**left)]),
+                _ => (left, vec![(*op, &**right)]),
+            },
+            _ => return Ok(false),
+        };
+        let is_bound = |(op, bound): &(Operator, &Expr)| {
+            let is_order =
+                matches!(op, Operator::Gt | Operator::GtEq | Operator::Lt | Operator::LtEq);
+            is_order && !bound.any_column_refs() && !bound.contains_outer()
+        };
+        if in_any_zone(side) != time || !bounds.iter().all(is_bound) {
+            return Ok(false);
+        }
+        // A string is a time in the zone of what it is compared with.
+        let ty = side.get_type(input.schema())?;
+        for (op, bound) in bounds {
+            let all = if matches!(op, Operator::Gt | Operator::GtEq) {
+                &mut self.lower
+            } else {
+                &mut self.upper
+            };
+            all.extend(
+                op.negate().map(|op| (op, cast(cast(bound.clone(), ty.clone()), time_type()))),
+            );
+        }
+        Ok(true)
+    }
+
+    pub fn start(&self) -> Expr {
+        tightest(&self.lower, greatest)
+    }
+
+    pub fn end(&self) -> Expr {
+        tightest(&self.upper, least)
+    }
+
+    /// Until when the last value holds: the end of the range, but not in the future. NULL if it ends with its row.
+    pub fn held_until(&self) -> Result<Expr> {
+        let is_clock = |expr: &Expr| {
+            Ok(
+                matches!(expr, Expr::ScalarFunction(it) if it.func.signature().volatility == Volatility::Stable),
+            )
+        };
+        let now = cast(now(), time_type());
+        Ok(match self.upper[..] {
+            [] if self.start().exists(is_clock)? => now,
+            [] => no_time(),
+            _ => least(vec![self.end(), now]),
+        })
+    }
+
+    /// The rows before the range, or after it, that pass the other conditions. `None` if it has no such bound.
+    pub fn outside(&self, is_before: bool) -> Result<Option<LogicalPlanBuilder>> {
+        let bounds = if is_before { &self.lower } else { &self.upper };
+        let beyond =
+            bounds.iter().map(|(op, bound)| binary_expr(self.time.clone(), *op, bound.clone()));
+        beyond
+            .reduce(Expr::or)
+            .map(|it| LogicalPlanBuilder::from(self.all.clone()).filter(it))
+            .transpose()
+    }
+}
+
+pub(super) fn no_time() -> Expr {
+    lit(ScalarValue::TimestampNanosecond(None, Some("UTC".into())))
+}
+
+fn tightest(bounds: &[(Operator, Expr)], of: fn(Vec<Expr>) -> Expr) -> Expr {
+    match bounds {
+        [] => no_time(),
+        [(_, only)] => only.clone(),
+        _ => of(bounds.iter().map(|(_, bound)| bound.clone()).collect()),
+    }
+}
+
+/// A time without its `AT TIME ZONE`.
+pub(super) fn in_any_zone(mut time: &Expr) -> &Expr {
+    while let Expr::Cast(cast) = time
+        && matches!(cast.field.data_type(), DataType::Timestamp(..))
+    {
+        time = &cast.expr;
+    }
+    time
+}
+
+/// An expression in terms of the input of a plan that passes its rows on, and that input.
+pub(super) fn one_level_down<'p>(
+    expr: &Expr,
+    plan: &'p LogicalPlan,
+) -> Result<Option<(Expr, &'p LogicalPlan)>> {
+    let (input, columns): (&LogicalPlan, Vec<Expr>) = match plan {
+        LogicalPlan::Filter(filter) => return Ok(Some((expr.clone(), &filter.input))),
+        LogicalPlan::SubqueryAlias(it) => {
+            (&it.input, it.input.schema().columns().into_iter().map(Expr::from).collect())
+        }
+        LogicalPlan::Projection(it) => (&it.input, it.expr.clone()),
+        _ => return Ok(None),
+    };
+    let defined =
+        |column: &Column| Ok(columns[plan.schema().index_of_column(column)?].clone().unalias());
+    let below = expr.clone().transform_up(|expr| match &expr {
+        Expr::Column(column) => defined(column).map(Transformed::yes),
+        _ => Ok(Transformed::no(expr)),
+    })?;
+    // Definitions that use a column several times could grow exponentially.
+    const MAX_NODES: usize = 100;
+    let mut nodes = 0;
+    let is_large = below.data.exists(|_| {
+        nodes += 1;
+        Ok(nodes > MAX_NODES)
+    })?;
+    Ok((!is_large).then_some((below.data, input)))
+}
