@@ -221,10 +221,13 @@ def _column(name: str, value: object) -> pa.Array[Any]:
     value = value.to_numpy() if type(value).__name__ in ("Timestamp", "Timedelta") and hasattr(value, "to_numpy") else value
     try:
         if isinstance(value, np.datetime64 | np.timedelta64):
-            return pa.array(np.array([value], f"{value.dtype.kind}8[ns]"))
-        return pa.array([value], pa.uint64() if isinstance(value, int) and value >= 1 << 63 else None)
+            values: Any = np.array([value], f"{value.dtype.kind}8[ns]")
+        else:
+            values = np.array([value], np.uint64) if isinstance(value, int) and value >= 1 << 63 else [value]
+        column: pa.Array[Any] = pa.array(values)
     except (pa.ArrowException, OverflowError) as error:
         raise QueryError(f"the parameter ${name} cannot be bound: {error}") from None
+    return column
 
 
 def _in_order(table: pa.Table) -> pa.Table:

@@ -15,9 +15,10 @@ if missing := [name for name in ("duckdb", "mcap", "numpy", "pyarrow") if not im
     sys.exit(f"{sys.executable} lacks {', '.join(missing)}: pip install duckdb chdb mcap numpy pyarrow")
 
 import duckdb
-import loads
 import numpy as np
 import pyarrow as pa
+
+import loads
 
 HOUR = "time >= {at(01:00:00)} AND time < {at(02:00:00)}"
 # Each statement ends in few rows, so that the engines are timed and not the transfer. {…} is what dialects spell differently.
@@ -42,14 +43,36 @@ QUERIES = {
 ASOF = "ASOF JOIN quotes ON trades.symbol = quotes.symbol AND trades.time >= quotes.time"
 PLAIN = {"imu": "imu", "ax": "ax", "ay": "ay", "az": "az", "gz": "gz", "asof": ASOF}
 DIALECTS = {
-    "tidewire": {"bin": "date_bin(INTERVAL '% seconds', time)", "at": "'2026-03-01T%Z'", "lag": "lag(%)", "stddev": "stddev",
-                 "first": "first_value(% ORDER BY time)", "last": "last_value(% ORDER BY time)", "imu": '"rt/imu"',
-                 "asof": "ASOF JOIN quotes MATCH_CONDITION (trades.time >= quotes.time) ON trades.symbol = quotes.symbol",
-                 "gz": "angular_velocity.z", **{"a" + c: "linear_acceleration." + c for c in "xyz"}},
-    "duckdb": {"bin": "time_bucket(INTERVAL '% seconds', time)", "at": "TIMESTAMP '2026-03-01 %'", "lag": "lag(%)", "stddev": "stddev",
-               "first": "arg_min(%, time)", "last": "arg_max(%, time)", **PLAIN},
-    "clickhouse": {"bin": "toStartOfInterval(time, INTERVAL % SECOND)", "at": "'2026-03-01 %'", "lag": "lag(toNullable(%))",
-                   "stddev": "stddevSamp", "first": "argMin(%, time)", "last": "argMax(%, time)", **PLAIN},
+    "tidewire": {
+        "bin": "date_bin(INTERVAL '% seconds', time)",
+        "at": "'2026-03-01T%Z'",
+        "lag": "lag(%)",
+        "stddev": "stddev",
+        "first": "first_value(% ORDER BY time)",
+        "last": "last_value(% ORDER BY time)",
+        "imu": '"rt/imu"',
+        "asof": "ASOF JOIN quotes MATCH_CONDITION (trades.time >= quotes.time) ON trades.symbol = quotes.symbol",
+        "gz": "angular_velocity.z",
+        **{"a" + c: "linear_acceleration." + c for c in "xyz"},
+    },
+    "duckdb": {
+        "bin": "time_bucket(INTERVAL '% seconds', time)",
+        "at": "TIMESTAMP '2026-03-01 %'",
+        "lag": "lag(%)",
+        "stddev": "stddev",
+        "first": "arg_min(%, time)",
+        "last": "arg_max(%, time)",
+        **PLAIN,
+    },
+    "clickhouse": {
+        "bin": "toStartOfInterval(time, INTERVAL % SECOND)",
+        "at": "'2026-03-01 %'",
+        "lag": "lag(toNullable(%))",
+        "stddev": "stddevSamp",
+        "first": "argMin(%, time)",
+        "last": "argMax(%, time)",
+        **PLAIN,
+    },
 }
 TABLES = {"plant": "machine, time", "quotes": "symbol, time", "trades": "symbol, time", "imu": "time"}
 Ask = Callable[[str], pa.Table]
@@ -59,8 +82,8 @@ def spell(text: str, words: dict[str, str]) -> str:
     while "{" in text:
         start = text.index("{")
         end = text.index("}", start)
-        name, _, argument = text[start + 1:end].partition("(")
-        text = text[:start] + words[name].replace("%", argument[:-1]) + text[end + 1:]
+        name, _, argument = text[start + 1 : end].partition("(")
+        text = text[:start] + words[name].replace("%", argument[:-1]) + text[end + 1 :]
     return text
 
 
@@ -94,7 +117,9 @@ def load_tidewire(program: str, work: Path) -> None:
 def load_duckdb(work: Path) -> Ask:
     db = duckdb.connect(str(work / "duckdb"))
     for name, order in TABLES.items():
-        db.execute(f"CREATE TABLE {name} AS SELECT * REPLACE (time::TIMESTAMP AS time) FROM '{work}/{name}.parquet' ORDER BY {order}")
+        db.execute(
+            f"CREATE TABLE {name} AS SELECT * REPLACE (time::TIMESTAMP AS time) FROM '{work}/{name}.parquet' ORDER BY {order}"
+        )
     db.execute("CHECKPOINT")
     return lambda sql: db.sql(sql).to_arrow_table()
 
@@ -105,7 +130,9 @@ def load_clickhouse(work: Path) -> Ask:
     for name, order in TABLES.items():
         tags = {"plant": ("machine", "line"), "imu": ()}.get(name, ("symbol",))
         replace = "REPLACE (" + ", ".join(f"toLowCardinality({t}) AS {t}" for t in tags) + ")" if tags else ""
-        db.query(f"CREATE TABLE {name} ENGINE = MergeTree ORDER BY ({order}) AS SELECT * {replace} FROM file('{work}/{name}.parquet')")
+        db.query(
+            f"CREATE TABLE {name} ENGINE = MergeTree ORDER BY ({order}) AS SELECT * {replace} FROM file('{work}/{name}.parquet')"
+        )
     return lambda sql: db.query(sql, "ArrowTable")
 
 
@@ -113,8 +140,11 @@ def ask_tidewire(port: int) -> Ask:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     def ask(sql: str) -> pa.Table:
-        request = urllib.request.Request(f"http://127.0.0.1:{port}/api/v1/sql?format=arrow", sql.encode(), {"Content-Type": "text/plain"})
+        request = urllib.request.Request(
+            f"http://127.0.0.1:{port}/api/v1/sql?format=arrow", sql.encode(), {"Content-Type": "text/plain"}
+        )
         return pa.ipc.open_stream(opener.open(request, timeout=600).read()).read_all()
+
     return ask
 
 
@@ -175,7 +205,9 @@ def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
         engines["clickhouse"] = load_clickhouse(work)
     else:
         print("note: ClickHouse is not measured: pip install chdb", file=sys.stderr)
-    with subprocess.Popen([program, "serve", "-d", work / "tidewire", "--http", f"127.0.0.1:{port}"], stdout=subprocess.DEVNULL) as server:
+    with subprocess.Popen(
+        [program, "serve", "-d", work / "tidewire", "--http", f"127.0.0.1:{port}"], stdout=subprocess.DEVNULL
+    ) as server:
         try:
             wait_for(server, engines["tidewire"])
             race(engines, only, runs)

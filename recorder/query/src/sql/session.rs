@@ -26,6 +26,8 @@ impl Sessions {
     pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
         let config = SessionConfig::new()
             .with_information_schema(true)
+            // It panics on a repeated NaN, and would keep our aggregate by runs from applying.
+            .set_bool("datafusion.optimizer.enable_topk_aggregation", false)
             .with_default_catalog_and_schema(CATALOG, names::SCHEMA);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)

@@ -233,3 +233,21 @@ fn control_characters_in_names_are_not_printed() {
     assert!(text.contains("no\u{fffd}[2Jte"), "{text:?}");
     assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
 }
+
+#[test]
+fn nan_and_infinities_hide_no_other_value() {
+    let dir = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    let values = "VALUES (1, '1'), (1, 'NaN'), (1, '3'), (1, 'NaN'), (2, '-inf'), (3, 'inf'), (4, 'NaN'), (5, NULL)";
+    for ty in ["FLOAT", "DOUBLE"] {
+        let with =
+            format!("WITH t AS (SELECT column1 AS g, CAST(column2 AS {ty}) AS v FROM ({values}))");
+        let csv = |sql: &str| engine.sql_blocking(&format!("{with} {sql}")).unwrap().to_csv();
+        let extremes = csv("SELECT min(v) AS a, max(v) AS b FROM t GROUP BY g ORDER BY g");
+        assert_eq!(extremes, "a,b\n1,NaN\n-inf,-inf\ninf,inf\nNaN,NaN\n,\n");
+        assert_eq!(
+            csv("SELECT DISTINCT v FROM t ORDER BY v DESC NULLS LAST LIMIT 2"),
+            "v\nNaN\ninf\n"
+        );
+    }
+}

@@ -16,13 +16,12 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawWindowExpr};
-use datafusion::logical_expr::{AggregateUDF, Expr, WindowFrame, WindowFunctionDefinition, lit};
+use datafusion::logical_expr::{Expr, WindowFrame, lit};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 
 use aggregate::SeriesAggregate;
 pub(crate) use bucket::{GAPFILL, WALL_CLOCK, buckets};
-use extremes::Extreme;
 pub(crate) use gapfill::fill;
 use measure::Kind;
 use window::SeriesWindow;
@@ -41,21 +40,17 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     SeriesAggregate::all().try_for_each(|total| registry.register_udaf(total).map(drop))?;
     bucket::register(registry)?;
     durations::register(registry)?;
+    extremes::register(registry)?;
     registry.register_expr_planner(std::sync::Arc::new(Times))
 }
 
-/// Passes the ORDER BY time of a window to these functions as an argument, and replaces `min` and `max`.
+/// Passes the ORDER BY time of a window to these functions as an argument.
 #[derive(Debug)]
 struct Times;
 
 impl ExprPlanner for Times {
     fn plan_window(&self, mut call: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
         let name = call.func_def.name().to_owned();
-        if let ("min" | "max", WindowFunctionDefinition::AggregateUDF(own)) =
-            (&*name, &call.func_def)
-        {
-            call.func_def = std::sync::Arc::new(AggregateUDF::from(Extreme(own.clone()))).into();
-        }
         let step = SeriesWindow::named(&name);
         if step.is_none() && Kind::named(&name).is_none() {
             return Ok(PlannerResult::Original(call));
