@@ -94,8 +94,13 @@ pub(crate) trait BatchSink {
     /// The largest number of rows in a batch.
     fn batch_rows(&self) -> usize;
 
-    /// Takes a batch, which consists of these runs. Returns `false` if it wants no more.
-    fn send(&mut self, batch: RecordBatch, runs: &[Run]) -> Result<bool>;
+    /// The columns of [`Role::Key`](super::Role::Key) that must be constant within each run.
+    fn run_keys(&self) -> &[usize] {
+        &[]
+    }
+
+    /// Takes a batch, which consists of these runs. `keys` has the values of [`Self::run_keys`]. Returns `false` if it wants no more.
+    fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool>;
 
     fn is_closed(&self) -> bool;
 
@@ -110,6 +115,8 @@ pub(crate) trait BatchSink {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Run {
     pub series: u32,
+    /// The row of its keys, if the sink has asked for any.
+    pub key: u32,
     /// The row after its last one.
     pub end: usize,
 }
@@ -118,7 +125,7 @@ impl Run {
     /// Ends the current run of a batch at row `end`, unless it is empty.
     pub fn close(runs: &mut Vec<Self>, series: u32, end: usize) {
         if end > runs.last().map_or(0, |run| run.end) {
-            runs.push(Self { series, end });
+            runs.push(Self { series, key: runs.len() as u32, end });
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::Session;
 use datafusion::common::Statistics;
@@ -192,7 +192,7 @@ impl BatchSink for ChannelSink {
         self.batch_rows
     }
 
-    fn send(&mut self, batch: RecordBatch, _: &[Run]) -> Result<bool> {
+    fn send(&mut self, batch: RecordBatch, _: &[Run], _: &[ArrayRef]) -> Result<bool> {
         Ok(self.sender.blocking_send(Ok(batch)).is_ok())
     }
 

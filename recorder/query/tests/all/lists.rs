@@ -242,13 +242,13 @@ fn every_kind_of_element_is_the_same_from_columns_samples_and_text() {
     let idl = "
         enum Mode { OFF, ON }; bitmask Flags { A, B }; union U switch (long) { case 1: long n; };
         @final struct Point { float x; sequence<short> more; string label; };
-        @final struct Plain { sequence<Point> points; sequence<sequence<unsigned long long> > grid; double wide[20]; Point two[2]; };
+        @final struct Plain { @key long id; sequence<Point> points; sequence<sequence<unsigned long long> > grid; double wide[20]; Point two[2]; };
         @final struct Other { sequence<Mode> modes; sequence<boolean> bits; sequence<Flags> flags; sequence<U> unions;
                               sequence<sequence<octet> > blobs; long cube[3][2][3]; sequence<char> chars; };";
     let mut types = TypeRegistry::new();
     types.add_str("t.idl", idl).unwrap();
     let point = |i: i64| json!({ "x": if i % 5 == 0 { json!("-Infinity") } else { json!(0.1) }, "more": Vec::from_iter(0..i % 3), "label": format!("ü{}", i % 7) });
-    let plain = |i: i64| json!({ "points": Vec::from_iter((0..i % 4).map(|n| point(i + n))), "grid": [[], [u64::MAX, i]], "wide": Vec::from_iter(i..i + 20), "two": [point(1), point(i)] });
+    let plain = |i: i64| json!({ "id": i % 3, "points": Vec::from_iter((0..i % 4).map(|n| point(i + n))), "grid": [[], [u64::MAX, i]], "wide": Vec::from_iter(i..i + 20), "two": [point(1), point(i)] });
     let other = |i: i64| json!({ "modes": ["ON"], "bits": [i % 2 == 0], "flags": ["A | B"], "unions": [{ "$discriminator": 1, "n": i }], "blobs": ["00ff"], "chars": ["a"] });
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
@@ -268,6 +268,8 @@ fn every_kind_of_element_is_the_same_from_columns_samples_and_text() {
         assert_eq!(rows(&columns, &sql), wanted);
         assert_eq!(rows(&columns, &from_text), wanted);
     }
+    let sql = "SELECT id, sum(points[1].more[0]), last(to_list(points)), max(wide[3]), max(_reception_time) FROM plain GROUP BY id ORDER BY id";
+    assert_eq!(rows(&columns, sql), rows(&samples, sql));
     let sql = "SELECT points[1].more[0], points[2].x < -1e300, points[0].label, grid[1][0], wide[19], two[1].x FROM plain WHERE wide[0] = 3";
     assert_eq!(rows(&columns, sql), json!([[0, true, "ü3", u64::MAX, 22.0, 0.1]]));
     let sql = "SELECT modes[0], bits[0], flags[0], blobs[0], cube[2][1][2], chars[0] FROM other ORDER BY time LIMIT 1";

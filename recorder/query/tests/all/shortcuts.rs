@@ -17,7 +17,7 @@ const ALL: [Shortcut; 5] =
 
 const STATEMENTS: usize = 400;
 
-/// All tables span this many seconds from noon on, and have the columns `point`, `x`, `n` and `up`.
+/// All tables span this many seconds from noon on, and have the columns `point`, `site`, `x`, `n` and `up`.
 const SECONDS: i64 = 20_000;
 
 /// SplitMix64.
@@ -80,14 +80,23 @@ fn publish(
     times: impl Iterator<Item = i64>,
 ) {
     let mut types = TypeRegistry::new();
-    types.add_str("t.idl", "@final struct T { float x; long n; boolean up; };").unwrap();
+    types
+        .add_str(
+            "t.idl",
+            "@final struct T { float x; long n; boolean up; @key short unit; @key string site; };",
+        )
+        .unwrap();
     let ty = types.get("T").unwrap();
     let meta = TopicMeta { descriptor: Some((*ty).clone()), ..TopicMeta::raw(topic, "T") };
     let id = store.register_topic(&meta).unwrap();
     for ms in times {
         let (time, x, n, up) = row(random, series, ms);
-        let value =
-            tidewire_idl::Value::from_json(&ty, &json!({ "x": x, "n": n, "up": up })).unwrap();
+        let (unit, site) = (n % 3, format!("s{}", ms / 5000 % if series == 0 { 300 } else { 2 }));
+        let value = tidewire_idl::Value::from_json(
+            &ty,
+            &json!({ "x": x, "n": n, "up": up, "unit": unit, "site": site }),
+        )
+        .unwrap();
         let mut payload = encode(&ty, &value, Encoding::XCDR1).unwrap();
         if (series, ms) == (1, 5_000_000) {
             // This sample does not decode, though its numbers are in the block's statistics.
@@ -196,8 +205,11 @@ fn aggregate(random: &mut Random, table: &str) -> String {
         "time_bucket_gapfill(INTERVAL '2 hours', time)",
     ]);
     let is_rows = TABLES[..3].contains(&table);
-    let tag = random.of(&["point", "upper(point)", "up", if is_rows { "site" } else { "point" }]);
-    let keys: Vec<&str> = [tag, bucket].into_iter().filter(|_| random.below(2) == 0).collect();
+    let tag =
+        random.of(&["point", "upper(point)", "up", "site", if is_rows { "site" } else { "unit" }]);
+    let second = if is_rows || tag == "site" || random.below(2) == 0 { None } else { Some("site") };
+    let keys: Vec<&str> =
+        [tag, bucket].into_iter().filter(|_| random.below(2) == 0).chain(second).collect();
     let group =
         if keys.is_empty() { String::new() } else { format!("GROUP BY {}", keys.join(", ")) };
     let columns: Vec<&str> =
@@ -329,6 +341,7 @@ fn plans_use_the_shortcuts_for_tables_and_topics() {
                 "SELECT time_bucket('1 day', time, 'Europe/Berlin'), sum(n) FROM T GROUP BY 1",
                 "blocks=statistics",
             ),
+            ("SELECT site, last(x), avg(n) FROM T GROUP BY site", "RunAggregate"),
             ("SELECT point, last(x) FROM T GROUP BY point", "blocks=ends"),
             ("SELECT * FROM T ORDER BY time DESC LIMIT 10", "top=10 by time"),
             ("SELECT time FROM T ORDER BY x LIMIT 10", "top=10 by x"),

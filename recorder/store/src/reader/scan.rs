@@ -183,7 +183,7 @@ impl Chunk {
     /// As [`Self::leaves`], but of the whole chunk, and through the process's cache of decoded columns.
     ///
     /// It also reads sequences, and arrays that are not spread over columns: `a#` has the length of each `a`, and `a[]` or `a[].b`
-    /// the elements of all.
+    /// the elements of all. `@reception_time` and `@sequence_number` are those of the samples.
     pub fn shared_leaves(&self, names: &[&str]) -> Option<SharedLeaves> {
         const TIMES: u32 = u32::MAX;
         let numbers = names.iter().map(|name| Some(self.plan()?.leaf(name)?.0 as u32));

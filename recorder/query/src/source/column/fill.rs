@@ -39,6 +39,25 @@ impl Selection<'_> {
         }
     }
 
+    /// The elements of the selected lists, given the lengths of all.
+    fn elements<'p>(&self, lengths: &[i64], places: &'p mut Vec<u32>) -> Selection<'p> {
+        let total = |rows: Range<usize>| lengths[rows].iter().sum::<i64>() as usize;
+        match self {
+            Self::Range(rows) => {
+                let first = total(0..rows.start);
+                Selection::Range(first..first + total(rows.clone()))
+            }
+            Self::Rows(rows) => {
+                let (mut done, mut first) = (0, 0);
+                for row in rows.iter().map(|row| *row as usize) {
+                    first += total(std::mem::replace(&mut done, row)..row);
+                    places.extend(first as u32..first as u32 + lengths[row] as u32);
+                }
+                Selection::Rows(places)
+            }
+        }
+    }
+
     fn copy<T: Copy>(&self, from: &[T], to: &mut Vec<T>) {
         match self {
             Self::Range(range) => to.extend_from_slice(&from[range.clone()]),
@@ -103,19 +122,24 @@ impl ColumnBuffer {
             return self.all_valid(selection.len());
         }
         let Some(leaf) = leaves.next() else { return };
-        match (&mut self.data, leaf, selection) {
-            (Data::List { ends, items, .. }, Leaf::I64(lengths), Selection::Range(rows)) => {
-                let first = lengths[..rows.start].iter().sum::<i64>() as usize;
+        match (&mut self.data, leaf) {
+            (Data::List { ends, items, .. }, Leaf::I64(lengths)) => {
                 let (before, mut count) = (items.len(), 0);
-                ends.extend(lengths[rows.clone()].iter().map(|length| {
-                    count += *length as usize;
-                    before + count
-                }));
-                items.fill(leaves, &Selection::Range(first..first + count));
+                selection.each(lengths, |length| {
+                    count += length as usize;
+                    ends.push(before + count);
+                });
+                let mut places = Vec::new();
+                items.fill(leaves, &selection.elements(lengths, &mut places));
             }
-            (Data::Nanoseconds(to, _), Leaf::I64(seconds), Selection::Range(rows)) => {
+            (Data::Nanoseconds(to, _), Leaf::I64(seconds)) => {
                 let Some(Leaf::I64(rest)) = leaves.next() else { return };
-                to.extend(rows.clone().map(|row| nanoseconds(seconds[row], rest[row])));
+                let start = to.len();
+                selection.copy(seconds, to);
+                let mut times = to[start..].iter_mut();
+                selection.each(rest, |rest| {
+                    times.next().into_iter().for_each(|it| *it = nanoseconds(*it, rest))
+                });
             }
             _ => return self.fill_flat(leaf, selection),
         }

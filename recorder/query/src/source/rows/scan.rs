@@ -234,7 +234,7 @@ impl BatchScan for RowScan {
                     (from, left) = (from + rows, left - rows);
                     Run::close(&mut runs, series, batch.rows());
                     if rows == 0 || batch.is_full() {
-                        match batch.finish().and_then(|batch| sink.send(batch, &runs)) {
+                        match batch.finish().and_then(|batch| sink.send(batch, &runs, &[])) {
                             Ok(true) => {}
                             Ok(false) => left = 0,
                             Err(error) => (failure, left) = (Some(error), 0),
@@ -253,7 +253,7 @@ impl BatchScan for RowScan {
             (at, some) = (end, (2 * some).min(1 << 10));
         }
         if !batch.is_empty() {
-            sink.send(batch.finish()?, &runs)?;
+            sink.send(batch.finish()?, &runs, &[])?;
         }
         self.diagnostics.check()
     }

@@ -1,6 +1,7 @@
 //! A topic as a table: each data sample is a row, decoded when it is read.
 
 mod batch;
+mod instances;
 mod scan;
 mod schema;
 mod series;

@@ -15,6 +15,7 @@ use tidewire_store::{Chunk, Chunks, Scan, SharedLeaves, StoreError};
 
 use super::Topic;
 use super::batch::{BatchBuilder, Selection};
+use super::instances::{by_group, groups};
 use super::schema::{Variant, Variants};
 use super::summary::Summaries;
 use crate::source::{
@@ -162,6 +163,7 @@ impl BatchScan for TopicScan {
             left: self.limit.unwrap_or(usize::MAX),
             bytes: 0,
             rows: BatchBuilder::of(&topic.layout, columns),
+            keys: BatchBuilder::of(&topic.layout, sink.run_keys()),
             series: 0,
             runs: Vec::new(),
             sink,
@@ -191,6 +193,8 @@ struct Job<'a> {
     /// Payload bytes in the current batch.
     bytes: usize,
     rows: BatchBuilder,
+    /// A row for each run, if the sink wants runs by key.
+    keys: BatchBuilder,
     /// Of the current chunk.
     series: u32,
     runs: Vec<Run>,
@@ -202,7 +206,9 @@ impl Job<'_> {
     fn read(&mut self, chunks: Chunks) -> Result<bool> {
         let topic = self.topic;
         let mut variants = Variants::default();
-        let names = self.rows.leaves_with_lists(&topic.layout);
+        let [names, keys] = [&self.rows, &self.keys].map(|it| it.leaves_with_lists(&topic.layout));
+        let own_leaves = names.as_ref().map_or(0, Vec::len);
+        let names = names.zip(keys).map(|(names, keys)| [names, keys].concat());
         let names: Option<Vec<&str>> =
             names.as_ref().map(|all| all.iter().map(|it| &**it).collect());
         // With payloads below this size, the row count alone ends a batch. Lists are often longer, and slow to read from samples.
@@ -223,18 +229,19 @@ impl Job<'_> {
             self.series = self.summaries.series(&chunk);
             let variant = variants.of(&topic.layout, chunk.topic());
             let names = names.as_ref().filter(|_| variant.is_none());
-            let wants_more = if chunk.is_whole() && !self.rows.needs_samples() {
-                let count = (chunk.header().alive as usize).min(self.left);
-                self.rows.count(count);
-                self.added(count, 0)?
-            } else if let Some(leaves) =
-                names.and_then(|it| topic.snapshot.shared_leaves(&chunk, it, small))
-            {
-                self.fill(&chunk, &leaves)?
-            } else {
-                let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
-                self.push(&samples.unwrap_or_default(), variant)?
-            };
+            let wants_more =
+                if chunk.is_whole() && !self.rows.needs_samples() && !self.keys.needs_samples() {
+                    let count = (chunk.header().alive as usize).min(self.left);
+                    self.rows.count(count);
+                    self.added(count, 0)?
+                } else if let Some(leaves) =
+                    names.and_then(|it| topic.snapshot.shared_leaves(&chunk, it, small))
+                {
+                    self.fill(&chunk, &leaves, own_leaves)?
+                } else {
+                    let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
+                    self.push(&samples.unwrap_or_default(), variant)?
+                };
             if !wants_more {
                 return Ok(false);
             }
@@ -246,8 +253,10 @@ impl Job<'_> {
         if self.rows.rows() > 0 {
             self.send()?;
         }
-        let (undecodable, diagnostics) =
-            (self.rows.undecodable(), &self.topic.snapshot.diagnostics);
+        let (undecodable, diagnostics) = (
+            self.rows.undecodable().max(self.keys.undecodable()),
+            &self.topic.snapshot.diagnostics,
+        );
         self.topic.undecodable.fetch_add(undecodable, Ordering::Relaxed);
         if undecodable > 0 {
             // A worker cannot return warnings, so the coordinator must run the query itself.
@@ -266,12 +275,17 @@ impl Job<'_> {
     fn send(&mut self) -> Result<bool> {
         Run::close(&mut self.runs, self.series, self.rows.rows());
         self.bytes = 0;
-        self.sink.send(self.rows.finish()?, &std::mem::take(&mut self.runs))
+        let (batch, keys) = (self.rows.finish()?, self.keys.finish()?);
+        self.sink.send(batch, &std::mem::take(&mut self.runs), keys.columns())
     }
 
     fn push(&mut self, samples: &[Sample], variant: Option<&Variant>) -> Result<bool> {
         for sample in samples.iter().filter(|it| it.info.state == InstanceState::Alive) {
             self.rows.push(sample, variant);
+            if self.keys.needs_samples() {
+                self.keys.push(sample, variant);
+                Run::close(&mut self.runs, self.series, self.rows.rows());
+            }
             if !self.added(1, sample.payload.len())? {
                 return Ok(false);
             }
@@ -279,17 +293,35 @@ impl Job<'_> {
         Ok(true)
     }
 
-    /// Appends a chunk's rows from its leaves.
-    fn fill(&mut self, chunk: &Chunk, leaves: &SharedLeaves) -> Result<bool> {
+    /// Appends a chunk's rows from its leaves. Those of the keys begin at `first_key`.
+    fn fill(&mut self, chunk: &Chunk, leaves: &SharedLeaves, first_key: usize) -> Result<bool> {
+        let (values, keys) = leaves.values.split_at(first_key);
         let header = chunk.header();
         let size = header.payload_bytes as usize / header.count.max(1) as usize;
-        let mut rows = Selection::Range(leaves.rows.clone());
-        while rows.len() > 0 {
-            let free = self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1);
-            let some = rows.take(free.min(self.left));
-            self.rows.fill(chunk.point(), &leaves.times, &leaves.values, &some);
-            if !self.added(some.len(), some.len() * size)? {
-                return Ok(false);
+        let by_key = self
+            .keys
+            .needs_samples()
+            .then(|| by_group(&groups(keys, leaves.times.len()), leaves.rows.clone()));
+        let mut start = 0;
+        let runs = match &by_key {
+            Some((rows, ends)) => ends
+                .iter()
+                .map(|end| Selection::Rows(&rows[std::mem::replace(&mut start, *end)..*end]))
+                .collect(),
+            None => vec![Selection::Range(leaves.rows.clone())],
+        };
+        for mut rows in runs {
+            while rows.len() > 0 {
+                let free = self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1);
+                let some = rows.take(free.min(self.left));
+                self.rows.fill(chunk.point(), &leaves.times, values, &some);
+                if by_key.is_some() {
+                    self.keys.fill(chunk.point(), &leaves.times, keys, &some.clone().take(1));
+                    Run::close(&mut self.runs, self.series, self.rows.rows());
+                }
+                if !self.added(some.len(), some.len() * size)? {
+                    return Ok(false);
+                }
             }
         }
         Ok(true)

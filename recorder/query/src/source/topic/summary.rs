@@ -39,27 +39,41 @@ impl<'a> Summaries<'a> {
         let (first, last, rows) = (header.min_time, header.max_time, u64::from(header.count));
         let has_present_type = self.variants.of(layout, chunk.topic()).is_none();
         let decodes = LazyCell::new(|| chunk.decodes());
+        let without_nulls = ColumnSummary { count: rows, ..ColumnSummary::default() };
         let column = |at: &usize| match layout.source(*at) {
             ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
             ColumnSource::Value(value) if has_present_type => {
                 // Columns after those of the present type are NULL here, whatever their name.
                 let own = layout.own.as_ref()?.columns().get(value)?;
-                let stats = chunk
-                    .stat(&own.name)
-                    .filter(|stats| stats.count == header.count && *decodes)?;
-                match layout.values[value].ty {
-                    _ if layout.values[value].ty != own.ty => None,
-                    ColumnType::F32 | ColumnType::F64 => {
+                // A type whose blocks decode from their columns has no optional member.
+                if layout.values[value].ty != own.ty || !*decodes {
+                    return None;
+                }
+                let stats = chunk.stat(&own.name).filter(|stats| stats.count == header.count);
+                match (own.ty, stats) {
+                    (ColumnType::F32 | ColumnType::F64, Some(stats)) => {
                         Some(ColumnSummary::of_floats(rows, stats.min, stats.max, stats.sum))
                     }
-                    ColumnType::I64 | ColumnType::U64 => {
-                        let is_exact = stats.min.abs().max(stats.max.abs()) < MAX_EXACT_INTEGER;
-                        let (min, max) = (stats.min as i128, stats.max as i128);
-                        is_exact.then(|| ColumnSummary::of_integers(rows, min, max, stats.sum))
+                    (ColumnType::I64 | ColumnType::U64, Some(stats))
+                        if stats.min.abs().max(stats.max.abs()) < MAX_EXACT_INTEGER =>
+                    {
+                        Some(ColumnSummary::of_integers(
+                            rows,
+                            stats.min as i128,
+                            stats.max as i128,
+                            stats.sum,
+                        ))
                     }
-                    _ => None,
+                    _ => Some(without_nulls),
                 }
             }
+            ColumnSource::List(value) if has_present_type => layout
+                .own
+                .as_ref()?
+                .columns()
+                .get(value)
+                .filter(|_| *decodes)
+                .map(|_| without_nulls),
             _ => None,
         };
         let columns = self.columns.iter().map(column).collect();

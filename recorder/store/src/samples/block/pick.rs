@@ -132,7 +132,7 @@ pub fn leaves(
         (_, None) => None,
         (_, Some(plan)) if block.decodes(plan)? => {
             let leaves: Result<Vec<_>, _> =
-                names.iter().map(|name| block.leaf(plan, name)).collect();
+                names.iter().map(|name| block.leaf(plan, name, &times)).collect();
             leaves?.into_iter().collect()
         }
         _ => None,
@@ -147,6 +147,8 @@ pub fn decodes(header: &BlockHeader, data: &[u8], plan: &Plan) -> Result<bool, D
 }
 
 const SOURCE: usize = 0;
+const DELAY: usize = 1;
+const SEQUENCE: usize = 2;
 const KINDS: usize = 6;
 const HEADS: usize = 7;
 const FIRST: usize = 9;
@@ -271,11 +273,20 @@ impl<'a> Block<'a> {
     }
 
     /// `None` if the type has no such leaf, or a text is no UTF-8.
-    fn leaf(&self, plan: &Plan, name: &str) -> Result<Option<Leaf>, DecodeError> {
+    fn leaf(&self, plan: &Plan, name: &str, times: &[i64]) -> Result<Option<Leaf>, DecodeError> {
         let Some((_, leaf)) = plan.leaf(name) else { return Ok(None) };
         let (at, rows) = (FIRST + leaf.column, self.count(plan, leaf.count)?);
-        if let LeafKind::Length(length) = leaf.is {
-            return Ok(Some(Leaf::I64(vec![length.into(); rows])));
+        match leaf.is {
+            LeafKind::Length(length) => return Ok(Some(Leaf::I64(vec![length.into(); rows]))),
+            LeafKind::SequenceNumber => {
+                return Ok(Some(Leaf::U64(self.stream(SEQUENCE)?.numbers(rows)?)));
+            }
+            LeafKind::ReceptionTime => {
+                let delays: Vec<i64> = self.stream(DELAY)?.numbers(rows)?;
+                let times = times.iter().zip(delays).map(|(time, delay)| time.wrapping_add(delay));
+                return Ok(Some(Leaf::I64(times.collect())));
+            }
+            _ => {}
         }
         if leaf.is == LeafKind::Text {
             let (ends, bytes) = self.texts(at, rows)?;

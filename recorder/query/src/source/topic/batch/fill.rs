@@ -30,6 +30,8 @@ impl BatchBuilder {
                 ColumnSource::List(value) => {
                     column.leaves(&own[*value].name, &mut |name| names.push(name.into()));
                 }
+                ColumnSource::ReceptionTime => names.push("@reception_time".into()),
+                ColumnSource::SequenceNumber => names.push("@sequence_number".into()),
                 _ => return None,
             }
         }
@@ -57,6 +59,12 @@ impl BatchBuilder {
                 ColumnSource::Point => column.point(point, selection.len()),
                 ColumnSource::Value(value) | ColumnSource::List(value) if *value < own => {
                     column.fill(&mut values, selection);
+                }
+                ColumnSource::SequenceNumber => column.fill(&mut values, selection),
+                ColumnSource::ReceptionTime => {
+                    if let Some(Leaf::I64(times)) = values.next() {
+                        column.times(times, selection);
+                    }
                 }
                 _ => {}
             }

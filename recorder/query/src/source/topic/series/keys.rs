@@ -10,6 +10,7 @@ use super::TopicSeries;
 use crate::output::cell;
 use crate::source::topic::Topic;
 use crate::source::topic::batch::{BatchBuilder, Selection};
+use crate::source::topic::instances::{bits, groups};
 use crate::source::topic::schema::Variants;
 
 /// Decodes the key of each instance once.
@@ -104,33 +105,6 @@ impl<'t> Keys<'t> {
         let batch = self.builder.finish().ok()?;
         let tag = |at| cell(&batch, at, 0).text().into_owned();
         Some((0..batch.num_columns()).map(tag).collect())
-    }
-}
-
-/// A group number for each sample, equal only if all leaves are.
-fn groups(leaves: &[Leaf], rows: usize) -> Vec<u32> {
-    if let [Leaf::Text(texts)] = leaves {
-        return texts.numbers().to_vec();
-    }
-    let mut groups = vec![0; rows];
-    for leaf in leaves {
-        let mut seen = HashMap::new();
-        for (row, group) in groups.iter_mut().enumerate() {
-            let new = seen.len() as u32;
-            *group = *seen.entry((*group, bits(leaf, row))).or_insert(new);
-        }
-    }
-    groups
-}
-
-fn bits(leaf: &Leaf, row: usize) -> u64 {
-    match leaf {
-        Leaf::Bool(values) => values[row].into(),
-        Leaf::I64(values) => values[row] as u64,
-        Leaf::U64(values) => values[row],
-        Leaf::F32(values) => values[row].to_bits().into(),
-        Leaf::F64(values) => values[row].to_bits(),
-        Leaf::Text(texts) => texts.numbers()[row].into(),
     }
 }
 

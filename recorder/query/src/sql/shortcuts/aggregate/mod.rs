@@ -1,4 +1,4 @@
-//! A partial aggregate that runs on the scan's threads, for groups by tags and time buckets.
+//! A partial aggregate that runs on the scan's threads, for groups by tags, keys of topics and time buckets.
 //!
 //! A scan delivers runs: rows of one series in time order. So the group changes only at the end of a run or bucket, and is looked up
 //! there, not for each row. The accumulators and the final aggregate are DataFusion's.
@@ -77,6 +77,8 @@ struct Aggregation {
     functions: Vec<Function>,
     /// The columns of the table that are read once for each run. The keys refer to these.
     key_columns: Vec<usize>,
+    /// Those of them that are in the payload.
+    run_keys: Vec<usize>,
     key_schema: SchemaRef,
     keys: Vec<Expr>,
     /// Those of each key that depends on time. If there are any, the time is the first of `columns`.
@@ -91,7 +93,7 @@ impl RunAggregateExec {
         let table = &input.scan.table;
         let keys = old.group_expr().expr().iter().map(|(key, _)| input.resolve(key));
         let keys: Vec<Expr> = keys.collect::<Option<_>>()?;
-        let is_tag = |column: &usize| table.role_at(*column) == Role::Tag;
+        let is_tag = |column: &usize| matches!(table.role_at(*column), Role::Tag | Role::Key);
         let by_time = keys.iter().filter(|key| !input.table_columns(key).iter().all(is_tag));
         let buckets: Vec<_> = by_time.map(|key| buckets::of(key, &input)).collect::<Option<_>>()?;
         let functions = old.aggr_expr().iter().zip(old.filter_expr());
@@ -109,6 +111,8 @@ impl RunAggregateExec {
         let kept = columns_of(&mut exprs(), !buckets.is_empty());
         let columns = columns_of(&mut exprs().chain(&input.filter), !buckets.is_empty());
         let key_columns = columns_of(&mut keys.iter(), false);
+        let run_keys: Vec<usize> =
+            key_columns.iter().copied().filter(|it| table.role_at(*it) == Role::Key).collect();
         let schema = table.scan_schema().project(&columns).ok()?;
         let key_schema = Arc::new(table.scan_schema().project(&key_columns).ok()?);
         let keys = keys.into_iter().map(|key| reassign_expr_columns(key, &key_schema).ok());
@@ -128,6 +132,7 @@ impl RunAggregateExec {
             filter: filter.transpose().ok()?,
             functions,
             key_columns,
+            run_keys,
             key_schema,
             keys,
             buckets,
@@ -197,13 +202,15 @@ impl DisplayAs for RunAggregateExec {
 impl Aggregation {
     /// Whether all functions can be computed from the statistics of a block.
     fn uses_statistics(&self) -> bool {
-        self.filter.is_none() && self.functions.iter().all(|it| it.statistic.is_some())
+        self.filter.is_none()
+            && self.run_keys.is_empty()
+            && self.functions.iter().all(|it| it.statistic.is_some())
     }
 
     /// Whether only the first and last rows of each series matter.
     fn needs_only_ends(&self) -> bool {
         let all = !self.functions.is_empty() && self.functions.iter().all(|it| it.end.is_some());
-        all && self.filter.is_none() && self.buckets.is_empty()
+        all && self.filter.is_none() && self.buckets.is_empty() && self.run_keys.is_empty()
     }
 }
 

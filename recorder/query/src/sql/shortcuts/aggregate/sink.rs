@@ -104,7 +104,9 @@ impl<'p> AggregateSink<'p> {
         let (mut kept, mut start, mut rows) = (Vec::new(), 0, 0);
         for run in runs {
             rows += passes.values().slice(start, run.end - start).count_set_bits();
-            Run::close(&mut kept, run.series, rows);
+            if rows > kept.last().map_or(0, |last: &Run| last.end) {
+                kept.push(Run { end: rows, ..*run });
+            }
             start = run.end;
         }
         let passes = FilterBuilder::new(&passes).build();
@@ -133,32 +135,45 @@ impl<'p> AggregateSink<'p> {
                     bound *= 2;
                 }
                 start += own[..bound.min(own.len())].partition_point(|time| *time <= last).max(1);
-                pieces.push(Run { series: run.series, end: start });
+                pieces.push(Run { end: start, ..run });
                 first_times.push(own[0]);
             }
         }
         (pieces, first_times)
     }
 
-    /// The groups of some series at some times. `times` may be empty if no key depends on them.
-    fn groups_of(&mut self, series: &[u32], times: Vec<i64>) -> Result<Vec<usize>> {
+    /// The groups of some series at some times. `times` may be empty if no key depends on them. `keys` are the run keys.
+    fn groups_of(
+        &mut self,
+        series: &[u32],
+        times: Vec<i64>,
+        keys: &[ArrayRef],
+    ) -> Result<Vec<usize>> {
         let (plan, mut found) = (self.plan, Vec::new());
         let Some(groups) = &mut self.state.groups else { return Ok(vec![0; series.len()]) };
         let times: ArrayRef =
             Arc::new(TimestampNanosecondArray::from(times).with_data_type(time_type()));
         let columns = plan.key_columns.iter().map(|column| match *column {
             TIME => times.clone(),
-            tag => plan.input.scan.tag(tag, series),
+            column => match plan.run_keys.binary_search(&column) {
+                Ok(key) => keys[key].clone(),
+                Err(_) => plan.input.scan.tag(column, series),
+            },
         });
         let batch = new_batch(plan.key_schema.clone(), columns.collect(), series.len())?;
         groups.intern(&evaluate_all(&plan.keys, &batch)?, &mut found)?;
         Ok(found)
     }
 
-    fn update(&mut self, batch: &RecordBatch, runs: Vec<Run>) -> Result<()> {
+    fn update(&mut self, batch: &RecordBatch, runs: Vec<Run>, keys: &[ArrayRef]) -> Result<()> {
         let (runs, times) = self.split(batch, runs);
         let series: Vec<u32> = runs.iter().map(|run| run.series).collect();
-        let groups = self.groups_of(&series, times)?;
+        let keys = take_arrays(
+            keys,
+            &UInt32Array::from_iter_values(runs.iter().map(|run| run.key)),
+            None,
+        )?;
+        let groups = self.groups_of(&series, times, &keys)?;
         let total = self.state.len();
         self.row_groups.clear();
         if self.state.groups.is_some() && self.plan.functions.iter().any(|it| it.end.is_none()) {
@@ -187,7 +202,7 @@ impl<'p> AggregateSink<'p> {
             return Ok(());
         }
         let (series, times): (Vec<u32>, Vec<i64>) = blocks.iter().map(|it| (it.0, it.1)).unzip();
-        let groups = self.groups_of(&series, times)?;
+        let groups = self.groups_of(&series, times, &[])?;
         let (total, mut next) = (self.state.len(), 0);
         for (function, accumulator) in self.plan.functions.iter().zip(&mut self.state.accumulators)
         {
@@ -236,10 +251,14 @@ impl BatchSink for AggregateSink<'_> {
         self.batch_rows
     }
 
-    fn send(&mut self, batch: RecordBatch, runs: &[Run]) -> Result<bool> {
+    fn run_keys(&self) -> &[usize] {
+        &self.plan.run_keys
+    }
+
+    fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool> {
         let (batch, runs) = self.filtered(batch, runs)?;
         if batch.num_rows() > 0 {
-            self.update(&batch, runs)?;
+            self.update(&batch, runs, keys)?;
         }
         Ok(!self.is_closed())
     }

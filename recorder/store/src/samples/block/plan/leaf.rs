@@ -5,6 +5,9 @@ use tidewire_idl::{Primitive, TypeRef};
 use super::values::Column;
 use super::{Kind, Op, Plan};
 
+const RECEPTION_TIME: &str = "@reception_time";
+const SEQUENCE_NUMBER: &str = "@sequence_number";
+
 /// A member that can be read without the payloads.
 #[derive(Clone, Debug)]
 pub struct Leaf {
@@ -25,6 +28,9 @@ pub enum LeafKind {
     Text,
     /// The length of an array. It has no column.
     Length(u32),
+    /// These are in the block, but not in the payload.
+    ReceptionTime,
+    SequenceNumber,
 }
 
 /// The number of values in a column: `times` for each element of a sequence, or else for each sample.
@@ -96,6 +102,14 @@ impl Plan {
     pub(super) fn array(&mut self, name: &str, count: Count, length: u32) {
         let (name, is) = (format!("{name}#"), LeafKind::Length(length));
         self.leaves.push(Leaf { name, column: 0, count, is });
+    }
+
+    pub(super) fn sample_info(&mut self) {
+        for (name, is) in
+            [(RECEPTION_TIME, LeafKind::ReceptionTime), (SEQUENCE_NUMBER, LeafKind::SequenceNumber)]
+        {
+            self.leaves.push(Leaf { name: name.into(), column: 0, count: Count::ONE, is });
+        }
     }
 
     fn add_leaf(&mut self, name: String, column: usize, is: LeafKind) {

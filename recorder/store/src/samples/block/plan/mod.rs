@@ -101,6 +101,7 @@ impl Plan {
         let mut ops = Vec::new();
         plan.compile(descriptor, &root, "", Count::ONE, 0, &mut ops)?;
         plan.ops = ops;
+        plan.sample_info();
         Some(plan)
     }
 
