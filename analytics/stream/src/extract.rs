@@ -14,6 +14,22 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! A number in a sequence is named by its path, and is NaN in a sample that lacks it:
+//!
+//! ```
+//! use tidewire_idl::{Encoding, Value, encode};
+//! use tidewire_stream::Extractor;
+//!
+//! let ty = tidewire_types::registry().get("sensor_msgs/msg/JointState").ok_or("it is built in")?;
+//! let named = |names: &[&str]| Extractor::new(&ty, Some(&Vec::from_iter(names.iter().map(|it| it.to_string()))));
+//! let sample = Value::from_json(&ty, &r#"{"position": [0.25, 0.5, 0.75]}"#.parse()?)?;
+//! let payload = encode(&ty, &sample, Encoding::default())?;
+//! let values = named(&["position[1]", "position[-1]", "effort[0]"])?.read(&payload)?.values.to_vec();
+//! assert!(values[..2] == [0.5, 0.75] && values[2].is_nan());
+//! assert!(named(&["name[0]"]).is_err() && named(&["position"]).is_err());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! A line of line protocol names its fields itself:
 //!
 //! ```
@@ -39,7 +55,7 @@ use tidewire_idl::{
 use tidewire_types::line;
 
 use crate::StreamError;
-use crate::elements::Elements;
+use crate::elements::is_number;
 use crate::line::Line;
 
 /// Reads chosen numeric fields and the sub-series key out of payloads of one type.
@@ -55,7 +71,6 @@ pub struct Extractor {
     roles: Vec<Role>,
     sink: Sink,
     line: Option<Line>,
-    elements: Option<Elements>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -101,11 +116,11 @@ impl Extractor {
         let known = || {
             let lists = columns.columns().iter().filter(|c| c.ty == ColumnType::Json && !c.key);
             let firsts = lists.map(|c| format!("{}[0]", c.name));
-            let firsts = firsts.filter(|name| Elements::add(&mut None, ty, name, 0).is_some());
+            let firsts = firsts.filter(|name| is_number(ty, name));
             numeric.iter().map(|(_, n)| n.to_string()).chain(firsts).collect::<Vec<_>>()
         };
         let mut chosen: Vec<(Option<usize>, String)> = Vec::new();
-        let mut elements: Option<Elements> = None;
+        let mut elements = Vec::new();
         match fields {
             None => chosen.extend(numeric.iter().map(|(i, n)| (Some(*i), n.to_string()))),
             Some(names) => {
@@ -118,14 +133,15 @@ impl Extractor {
                             chosen.push((Some(*i), column.to_string()));
                         }
                     }
-                    let in_sequence = |c: &Column| {
+                    let has_it = |c: &Column| {
                         c.ty == ColumnType::Json && !c.key && is_at_or_below(name, &c.name)
                     };
-                    if chosen.len() == before
-                        && columns.columns().iter().any(in_sequence)
+                    if let Some(at) = columns.columns().iter().position(has_it)
                         && chosen.iter().all(|(_, own)| own != name)
-                        && Elements::add(&mut elements, ty, name, before).is_some()
+                        && is_number(ty, name)
                     {
+                        let rest = name[columns.columns()[at].name.len()..].to_owned();
+                        elements.push(Element { column: at, path: rest, slot: chosen.len() });
                         chosen.push((None, name.clone()));
                     }
                     if chosen.len() == before {
@@ -156,11 +172,12 @@ impl Extractor {
         let fields: Vec<String> = chosen.into_iter().map(|(_, name)| name).collect();
         let sink = Sink {
             roles: roles.clone(),
+            elements,
             values: vec![f64::NAN; fields.len()],
             point: String::new(),
             group: String::new(),
         };
-        Ok(Self { type_name: ty.name.clone(), columns, fields, roles, sink, line: None, elements })
+        Ok(Self { type_name: ty.name.clone(), columns, fields, roles, sink, line: None })
     }
 
     fn of_lines(columns: Columns, names: &[String]) -> Self {
@@ -172,7 +189,7 @@ impl Extractor {
         }
         let line = Some(Line::new(fields.len()));
         let (type_name, roles) = (line::Row::TYPE_NAME.to_owned(), Vec::new());
-        Self { type_name, columns, fields, roles, sink: Sink::default(), line, elements: None }
+        Self { type_name, columns, fields, roles, sink: Sink::default(), line }
     }
 
     /// The type's name, as DDS writes it.
@@ -213,9 +230,6 @@ impl Extractor {
         self.sink.group.clear();
         self.sink.values.fill(f64::NAN);
         self.columns.read(payload, &mut self.sink).map_err(failed)?;
-        if let Some(elements) = &self.elements {
-            elements.read(payload, &mut self.sink.values).map_err(failed)?;
-        }
         let point = self.roles.contains(&Role::Point).then_some(self.sink.point.as_str());
         let Sink { group, values, .. } = &self.sink;
         Ok(Extracted { point, group, values, concerned: true })
@@ -235,8 +249,16 @@ fn is_at_or_below(column: &str, name: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.') || rest.starts_with('['))
 }
 
+/// A number inside a column, by its path from there.
+struct Element {
+    column: usize,
+    path: String,
+    slot: usize,
+}
+
 #[derive(Default)]
 struct Sink {
+    elements: Vec<Element>,
     roles: Vec<Role>,
     values: Vec<f64>,
     point: String,
@@ -297,6 +319,9 @@ impl ColumnSink for Sink {
     fn nested(&mut self, col: usize, v: &Value) {
         if self.roles[col] == Role::Group {
             self.key(&v.to_json());
+        }
+        for Element { path, slot, .. } in self.elements.iter().filter(|it| it.column == col) {
+            self.values[*slot] = v.get(path).and_then(Value::as_f64).unwrap_or(f64::NAN);
         }
     }
 }

@@ -78,7 +78,7 @@ pub enum Value {
 
 impl Value {
     /// Looks up a member by path: `accel.x`, `position[2]`, `items[0].name`; a union's member by its
-    /// name. `None` if there is no such member.
+    /// name. A negative index counts from the end. `None` if there is no such member.
     pub fn get(&self, path: &str) -> Option<&Self> {
         let mut at = self;
         let mut rest = path;
@@ -86,7 +86,12 @@ impl Value {
             if let Some(after) = rest.strip_prefix('[') {
                 let (index, after) = after.split_once(']')?;
                 let Self::Sequence(items) = at else { return None };
-                at = items.get(index.parse::<usize>().ok()?)?;
+                let index: isize = index.parse().ok()?;
+                at = items.get(if index < 0 {
+                    items.len().checked_add_signed(index)?
+                } else {
+                    index as usize
+                })?;
                 rest = after;
             } else {
                 rest = rest.strip_prefix('.').unwrap_or(rest);

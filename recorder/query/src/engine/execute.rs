@@ -112,7 +112,7 @@ impl Shared {
             Some(range) => continuous::narrow(logical, range).map_err(failed)?,
             None => logical,
         };
-        let plan = series::fill(plan)
+        let plan = series::fill(plan, &mut notes)
             .and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
         let plan = plan.and_then(asof::join).map_err(failed)?;
         let names = column_names(plan.schema(), &used);

@@ -25,7 +25,7 @@ pub use check::{check_influxql, check_sql};
 pub use handle::TableHandle;
 use plan::Planned;
 pub use running::Running;
-use runtime::{IdleThreads, new_runtime, shut_down};
+use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
 use shared::Shared;
 
 use crate::continuous::{ContinuousQuery, TimedRow};
@@ -186,10 +186,14 @@ impl Engine {
     pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
         let threads = self.idle.take()?;
         let (shared, sql) = (self.shared.clone(), sql.to_owned());
-        let result = threads.spawn(async move { shared.collect(&sql, &ReadScope::all()).await });
-        let table = result.await.map_err(|_| QueryError::task_died())??;
-        self.idle.give_back(threads);
-        Ok(table)
+        let result = threads.spawn(async move {
+            (shared.collect(&sql, &ReadScope::all()).await, is_last_task().await)
+        });
+        let (table, is_idle) = result.await.map_err(|_| QueryError::task_died())?;
+        if is_idle {
+            self.idle.give_back(threads);
+        }
+        table
     }
 
     /// As [`Engine::sql`], but runs on the engine's threads and blocks.

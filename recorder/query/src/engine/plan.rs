@@ -65,17 +65,19 @@ impl Shared {
             _ => return Err(read_only(sql)),
         }
 
-        let mut wants_lists = false;
+        let (mut wants_lists, mut notes) = (false, Vec::new());
         if let Some(sql) = names::inner(&mut statement) {
             rewrite::translate(sql)?;
             zone::check(sql)?;
-            wants_lists = lists::wants_lists(sql)?;
+            wants_lists = lists::wants_lists(sql, &mut notes)?;
         }
         let columns_of = |name: &str| {
             let table = tables.iter().find(|table| table.name() == name)?;
             Some(TableColumns { visible: table.schema(), all: table.scan_schema() })
         };
-        let Resolved { used, hidden, notes } = names::resolve(&mut statement, &known, columns_of);
+        let Resolved { used, hidden, notes: of_names } =
+            names::resolve(&mut statement, &known, columns_of);
+        notes.extend(of_names);
         for table in &tables {
             let (name, provider) =
                 (TableReference::bare(table.name()), Provider::new(table.clone(), &hidden));

@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use tokio::sync::{mpsc, oneshot};
 
 use super::execute::Outcome;
-use super::runtime::{IdleThreads, QueryThreads};
+use super::runtime::{IdleThreads, QueryThreads, is_last_task};
 use super::shared::Shared;
 use crate::error::QueryError;
 use crate::source::ReadScope;
@@ -45,14 +45,14 @@ pub struct Running {
     damaged: Vec<String>,
     /// The end or an error was received.
     is_finished: bool,
-    /// `None` after the last row.
+    /// `None` once they are given back.
     threads: Option<QueryThreads>,
     idle: Weak<IdleThreads>,
 }
 
 enum Message {
     Rows(RecordBatch),
-    End { notes: Vec<String>, damaged: Vec<String> },
+    End { notes: Vec<String>, damaged: Vec<String>, is_idle: bool },
 }
 
 struct Header {
@@ -86,7 +86,8 @@ impl Running {
                     for batch in table.batches() {
                         let _ = sender.send(rows(batch, &schema)).await;
                     }
-                    let _ = sender.send(Ok(Message::End { notes: vec![], damaged: vec![] })).await;
+                    let end = Message::End { notes: vec![], damaged: vec![], is_idle: true };
+                    let _ = sender.send(Ok(end)).await;
                 }
                 Outcome::Running(mut execution) => {
                     let schema = public_schema(&execution.stream.schema(), &execution.names);
@@ -104,11 +105,10 @@ impl Running {
                             return;
                         }
                     }
-                    let end = Message::End {
-                        notes: execution.last_notes(),
-                        damaged: execution.diagnostics.damaged(),
-                    };
+                    let (notes, damaged) =
+                        (execution.last_notes(), execution.diagnostics.damaged());
                     drop(execution);
+                    let end = Message::End { notes, damaged, is_idle: is_last_task().await };
                     let _ = sender.send(Ok(end)).await;
                 }
             }
@@ -155,10 +155,12 @@ impl Running {
         self.is_finished = !matches!(message, Ok(Message::Rows(_)));
         match message? {
             Message::Rows(batch) => Ok(Some(batch)),
-            Message::End { notes, damaged } => {
+            Message::End { notes, damaged, is_idle } => {
                 self.notes.extend(notes);
                 self.damaged = damaged;
-                if let (Some(idle), Some(threads)) = (self.idle.upgrade(), self.threads.take()) {
+                if is_idle
+                    && let (Some(idle), Some(threads)) = (self.idle.upgrade(), self.threads.take())
+                {
                     idle.give_back(threads);
                 }
                 Ok(None)

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::oneshot;
 
 use crate::error::QueryError;
@@ -22,12 +22,10 @@ impl IdleThreads {
         idle.map_or_else(QueryThreads::new, Ok)
     }
 
-    /// Keeps the threads of a query that has delivered its last row, unless a part of it still runs.
+    /// Keeps the threads of a query for which [`is_last_task`] was true.
     pub(super) fn give_back(&self, threads: QueryThreads) {
-        // The task that delivered the row may not have returned yet.
-        let is_idle = threads.0.as_ref().is_some_and(|it| it.metrics().num_alive_tasks() <= 1);
         let mut idle = self.list();
-        if is_idle && idle.len() < MAX_IDLE_RUNTIMES {
+        if idle.len() < MAX_IDLE_RUNTIMES {
             idle.push(threads);
         }
     }
@@ -35,6 +33,13 @@ impl IdleThreads {
     fn list(&self) -> MutexGuard<'_, Vec<QueryThreads>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether no other task of the current query runs. After a `LIMIT` some may, and only the end of their threads cancels them.
+pub(super) async fn is_last_task() -> bool {
+    // Tasks that were just aborted need a turn to end.
+    tokio::task::yield_now().await;
+    Handle::current().metrics().num_alive_tasks() <= 1
 }
 
 /// The threads of one query. Dropping this cancels it.

@@ -22,6 +22,7 @@ use super::aggregates::{Input, RollupAggregate};
 use super::choice::{add_clean, coverage, expired, for_expired};
 use super::warnings::{approximate, beginnings, cut, missing, uncounted, unknown};
 use crate::source::{Catalog, Filter, Role, TableSource, depends_only_on, time_literal, time_type};
+use crate::sql::series::looks_outside;
 use crate::sql::{Provider, SECOND, interval, unit};
 
 const DAY: i64 = 86_400 * SECOND;
@@ -53,6 +54,9 @@ impl OptimizerRule for UseRollups {
         _: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         let LogicalPlan::Aggregate(groups) = &plan else { return Ok(Transformed::no(plan)) };
+        if looks_outside(groups) {
+            return Ok(Transformed::no(plan));
+        }
         let whole = inline_common(groups)?;
         let groups = whole.as_ref().unwrap_or(groups);
         Ok(match self.rewritten(groups)? {

@@ -151,7 +151,7 @@ fn in_zone(call: &Function) -> Option<Expr> {
     Some(Expr::Function(Function { args: arguments(args, Vec::new()), ..call.clone() }))
 }
 
-fn plain_arguments(call: &Function) -> Option<Vec<&Expr>> {
+pub(super) fn plain_arguments(call: &Function) -> Option<Vec<&Expr>> {
     let FunctionArguments::List(list) = &call.args else { return None };
     let args = list.args.iter().map(|arg| match arg {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),

@@ -168,7 +168,14 @@ fn buckets_and_ranges_may_come_from_subqueries() {
             "SELECT {FUNCTIONS} FROM plant WHERE machine = 'a' AND time < {} AND time >= (SELECT min(time) + INTERVAL '20 minutes' FROM plant) GROUP BY date_trunc('month', time)",
             at(1800)
         ),
+        format!(
+            "SELECT {FUNCTIONS} FROM plant WHERE machine = 'a' AND {range} GROUP BY date_bin('10 minutes', time) AT TIME ZONE 'Europe/Berlin'"
+        ),
+        format!(
+            "SELECT {FUNCTIONS} FROM plant WHERE machine = 'a' AND {range} GROUP BY time_bucket('10 minutes', time) + INTERVAL '10 minutes'"
+        ),
     ] {
+        assert_eq!(engine.sql_blocking(&sql).unwrap().notes(), [""; 0], "{sql}");
         assert_close(rows(&engine, &sql)[0].as_array().unwrap(), &wanted, &sql);
     }
     // A series without a row in the range has its last value in each bucket.
@@ -185,7 +192,15 @@ fn buckets_and_ranges_may_come_from_subqueries() {
         ),
     );
     assert_eq!(plan.to_string().matches("blocks=ends").count(), 2, "{plan}");
+    for selected in ["WHERE time::date = '2026-01-31'", "JOIN (SELECT now() AS s) ON time < s"] {
+        let result = engine
+            .sql_blocking(&format!("SELECT increase(v) FROM plant {selected} GROUP BY machine"))
+            .unwrap();
+        assert!(result.notes()[0].contains("not the value before"), "{selected}");
+    }
     for (sql, hint) in [
+        ("SELECT time_in_state(true) FROM plant GROUP BY v", "rows of all states"),
+        ("SELECT time_in_state(v > 1) FROM plant WHERE v > 1", "rows of all states"),
         ("SELECT time_in_state(v) FROM plant", "takes a condition"),
         ("SELECT v, time_in_state(v > 1) FROM plant GROUP BY v", "out of GROUP BY"),
         (
@@ -205,6 +220,8 @@ fn buckets_and_ranges_may_come_from_subqueries() {
 fn durations_have_percentiles() {
     let (dir, _store) = plant();
     let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT extract(epoch FROM d), date_part('epoch', e) FROM (SELECT '2026-01-01'::timestamp - '2026-01-01T00:01:01.5'::timestamp AS e, '2026-01-01T00:01:01.5'::timestamp - '2026-01-01'::timestamp AS d)";
+    assert_eq!(rows(&engine, sql), json!([[61.5, -61.5]]));
     let gaps = "SELECT machine, time - lag(time) OVER (PARTITION BY machine ORDER BY time) AS d FROM plant WHERE v IS NOT NULL";
     for function in [
         "median(X)",

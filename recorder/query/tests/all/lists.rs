@@ -157,6 +157,26 @@ fn sequences_are_lists_where_a_statement_needs_them() {
             "SELECT max(header.stamp) FROM (SELECT header.stamp FROM imu WHERE AT3)",
             json!([[stamp]]),
         ),
+        (
+            "SELECT position[array_length(position) - 1], (to_list(position) || [9.0])[0], CAST(to_list(position) AS FLOAT[])[0], coalesce(to_list(position), [])[0] FROM joints WHERE AT3",
+            json!([[3.0, 5.0, 5.0, 5.0]]),
+        ),
+        (
+            "SELECT count(b.orientation), count(b.orientation_covariance), count(b.header.stamp) FROM joints a LEFT JOIN imu b ON a.time = b.time AND b.orientation_covariance[0] < 7",
+            json!([[7, 7, 7]]),
+        ),
+        (
+            "SELECT orientation.x, s.header.stamp, orientation_covariance[0] FROM (SELECT orientation, header, orientation_covariance FROM imu WHERE AT3) s",
+            json!([[0.0, stamp, 3.0]]),
+        ),
+        (
+            r#"WITH c AS (SELECT t.child_frame_id, t.transform.translation.x FROM "/tf", unnest(transforms) t) SELECT max(transform.translation.x) FROM c WHERE child_frame_id = 'arm'"#,
+            json!([[299.0]]),
+        ),
+        (
+            r#"SELECT t.child_frame_id, count(*) FROM "/tf", unnest(transforms) t GROUP BY t.child_frame_id ORDER BY t.child_frame_id"#,
+            json!([["arm", 300], ["hand", 300]]),
+        ),
         // What worked on text or on other lists is as it was.
         (
             "SELECT split_part(name, ',', 2), string_to_array(name, ',')[2], make_array(7, 8)[1], array_length(make_array(name)) FROM joints WHERE AT3",

@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 };
 
 use super::as_list;
+use super::convert::{TO_LIST, to_list};
 use crate::source::lists::{NANOSECONDS, SECONDS, counts_from_zero, list_type};
 use crate::sql::SECOND;
 
@@ -30,7 +31,7 @@ impl ExprPlanner for ListAccess {
         let Ok((_, field)) = access.expr.to_field(schema) else {
             return Ok(PlannerResult::Original(access));
         };
-        let is_ours = list_type(&field).is_some() || counts_from_zero(field.data_type());
+        let is_ours = list_type(&field).is_some() || is_from_topic(&access.expr, schema);
         Ok(PlannerResult::Planned(match &access.field_access {
             GetFieldAccess::ListIndex { key } if is_ours => {
                 if matches!(&**key, Expr::ScalarFunction(call) if call.name() == "array_position") {
@@ -38,7 +39,14 @@ impl ExprPlanner for ListAccess {
                         "array_position counts from 1, and this subscript from 0: write lookup(names, values, 'name')"
                     );
                 }
-                element().call(vec![as_list(access.expr, &field), (**key).clone()])
+                let is_ready = counts_from_zero(field.data_type());
+                let list = if is_ready { access.expr } else { to_list().call(vec![access.expr]) };
+                element().call(vec![list, (**key).clone()])
+            }
+            GetFieldAccess::ListIndex { .. } if field.data_type().is_string() => {
+                return plan_err!(
+                    "text has no elements\n  hint: for a sequence, apply to_list to the column itself, before other functions"
+                );
             }
             GetFieldAccess::ListRange { .. } if is_ours => {
                 return plan_err!(
@@ -63,6 +71,25 @@ impl ExprPlanner for ListAccess {
         let root = (Expr::Column(Column::from((qualifier, field))), field.clone());
         let last = names.iter().fold(root, |(expr, field), name| member(expr, &field, name));
         Ok(PlannerResult::Planned(last.0))
+    }
+}
+
+/// Whether it is a topic's list, also after an operation that does not keep the type.
+fn is_from_topic(list: &Expr, schema: &DFSchema) -> bool {
+    match (list.get_type(schema), list) {
+        (Ok(ty), _) if counts_from_zero(&ty) => true,
+        (Ok(DataType::List(_)), Expr::Cast(cast)) => is_from_topic(&cast.expr, schema),
+        (Ok(DataType::List(_)), Expr::Case(case)) => {
+            let mut results = case.when_then_expr.iter().map(|it| &it.1).chain(&case.else_expr);
+            results.any(|it| is_from_topic(it, schema))
+        }
+        // This is what `||` becomes.
+        (Ok(DataType::List(_)), Expr::ScalarFunction(call))
+            if ["array_concat", "array_append", "array_prepend"].contains(&call.name()) =>
+        {
+            call.args.iter().any(|it| is_from_topic(it, schema))
+        }
+        _ => false,
     }
 }
 
@@ -112,13 +139,25 @@ impl ScalarUDFImpl for Element {
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
-        let names: Vec<String> = args.iter().map(|arg| arg.schema_name().to_string()).collect();
+        let names: Vec<String> = args
+            .iter()
+            .map(|arg| match arg {
+                Expr::ScalarFunction(call) if call.name() == TO_LIST => {
+                    call.args[0].schema_name().to_string()
+                }
+                _ => arg.schema_name().to_string(),
+            })
+            .collect();
         Ok(format!("{}]", names.join("[")))
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         match types {
-            [DataType::List(item), index] if index.is_integer() || index.is_null() => {
+            // An unsigned length minus 1 is a decimal.
+            [DataType::List(item), index]
+                if index.is_integer()
+                    || matches!(index, DataType::Null | DataType::Decimal128(_, 0)) =>
+            {
                 Ok(item.data_type().clone())
             }
             [_, name] if name.is_string() => plan_err!(

@@ -18,7 +18,7 @@ use crate::source::lists::{counts_from_zero, list_type};
 use crate::sql::robot::LOOKUP;
 
 /// The functions, by the positions of their list arguments. Their other arguments may well be text.
-const FUNCTIONS: [(Range<usize>, &str); 4] = [
+const FUNCTIONS: [(Range<usize>, &str); 5] = [
     (
         0..1,
         "array_any_value array_append array_compact array_dims array_distinct array_element array_has array_length array_max \
@@ -28,6 +28,7 @@ const FUNCTIONS: [(Range<usize>, &str); 4] = [
     ),
     (1..2, "array_prepend"),
     (0..2, LOOKUP),
+    (0..0, "coalesce"),
     (
         0..usize::MAX,
         "array_concat array_distance array_except array_has_all array_has_any array_intersect array_union arrays_zip \
@@ -59,12 +60,12 @@ pub(super) struct ListFunction {
 impl ListFunction {
     /// The call that it stands for.
     pub fn expand(&self, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
-        let mut is_ours = false;
         for (_, arg) in args.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
             let (_, field) = arg.to_field(schema)?;
-            is_ours |= list_type(&field).is_some() || counts_from_zero(field.data_type());
             *arg = as_list(std::mem::take(arg), &field);
         }
+        let is_ours =
+            args.iter().any(|arg| arg.get_type(schema).is_ok_and(|ty| counts_from_zero(&ty)));
         let call = self.inner.call(args);
         let is_list = is_ours && from_zero(&call.get_type(schema)?).is_some();
         Ok(if is_list { to_list().call(vec![call]) } else { call })
@@ -97,13 +98,13 @@ impl ScalarUDFImpl for ListFunction {
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let (mut fields, mut is_ours) = (args.arg_fields.to_vec(), false);
+        let mut fields = args.arg_fields.to_vec();
         for (_, field) in fields.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
             if let Some(ty) = list_type(field) {
                 *field = Field::new(field.name(), ty, true).into();
             }
-            is_ours |= counts_from_zero(field.data_type());
         }
+        let is_ours = fields.iter().any(|field| counts_from_zero(field.data_type()));
         let arg_fields = &fields_with_udf(&fields, &*self.inner)?;
         let field = self.inner.return_field_from_args(ReturnFieldArgs { arg_fields, ..args })?;
         Ok(match from_zero(field.data_type()).filter(|_| is_ours) {

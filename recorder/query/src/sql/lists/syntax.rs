@@ -15,10 +15,19 @@ use crate::error::QueryError;
 use crate::sql::macros::{call, name_among};
 
 /// Whether a statement asks for lists in its result.
-pub(crate) fn wants_lists(statement: &Statement) -> Result<bool, QueryError> {
+pub(crate) fn wants_lists(
+    statement: &Statement,
+    notes: &mut Vec<String>,
+) -> Result<bool, QueryError> {
     let Statement::Query(query) = statement else { return Ok(false) };
-    let mut settings = query.settings.iter().flatten();
-    match settings.rfind(|it| it.key.value.eq_ignore_ascii_case("lists")).map(|it| &it.value) {
+    let (settings, others): (Vec<_>, Vec<_>) =
+        query.settings.iter().flatten().partition(|it| it.key.value.eq_ignore_ascii_case("lists"));
+    notes.extend(
+        others
+            .first()
+            .map(|it| format!("the setting {} has no effect: the only one is lists", it.key)),
+    );
+    match settings.last().map(|it| &it.value) {
         None => Ok(false),
         Some(Expr::Value(value)) if let Value::Boolean(wants) = value.value => Ok(wants),
         Some(other) => {

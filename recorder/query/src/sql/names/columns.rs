@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use datafusion::arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut,
+    AccessExpr, Expr, Ident, Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut,
     visit_expressions,
 };
 use tidewire_qos::names::is_called;
@@ -13,9 +13,13 @@ use tidewire_qos::names::is_called;
 use super::path::{Step, path, split_at_subscript, written};
 use super::{TableColumns, Tables, alike, contains, members};
 use crate::source::lists::list_type;
+use crate::sql::macros::{name_among, plain_arguments};
 
 /// Columns that one statement may get from [`members::whole`].
 const MAX_EXPANDED_COLUMNS: usize = 50_000;
+
+/// Longer paths are not searched for a member that a subquery has selected.
+const MAX_PATH_STEPS: usize = 32;
 
 /// Resolves the paths of a statement, and returns the hidden columns that it names.
 pub(super) fn resolve(statement: &mut Statement, tables: &Tables<'_>) -> HashSet<String> {
@@ -38,20 +42,36 @@ struct Columns<'a> {
     columns: HashMap<&'a str, Kind>,
     /// The structs and arrays that are spread over columns, by their paths in lower case.
     members: HashMap<String, &'a str>,
-    /// The select items that are named as they were written, so that outer queries find them by the same path.
-    named: HashSet<String>,
-    /// For each open query and `SELECT`: whether it reads only tables, and whether aliases of columns are in scope.
-    frames: Vec<(bool, bool)>,
+    /// The select items that are named as they were written, so that outer queries find them by the same path. Each has the number of the
+    /// first `SELECT` that has it.
+    named: HashMap<String, usize>,
+    /// Numbers each `SELECT`, the inner ones first. The addresses are only compared.
+    selects: HashMap<*const Select, usize>,
+    /// The aliases of unnested lists, in lower case.
+    elements: HashSet<String>,
+    /// One for each open query and `SELECT`.
+    frames: Vec<Frame>,
     /// The expressions in `GROUP BY`, `HAVING` and `QUALIFY`, where aliases are in scope. They are only compared.
     after_grouping: HashSet<*const Expr>,
     hidden: HashSet<String>,
     expanded: usize,
 }
 
+#[derive(Clone, Copy, Default)]
+struct Frame {
+    /// It reads only tables.
+    is_direct: bool,
+    /// Aliases of columns are in scope.
+    has_aliases: bool,
+    select: usize,
+}
+
 /// What a path refers to, and its qualifier.
 enum Target<'a> {
     Column(Option<Ident>, String),
     Member(Option<Ident>, &'a str, &'a Schema),
+    /// A part of a whole member that a subquery has selected.
+    Part(Option<Ident>, String, Vec<AccessExpr>),
 }
 
 impl<'a> Columns<'a> {
@@ -75,7 +95,9 @@ impl<'a> Columns<'a> {
             tables,
             columns,
             members,
-            named: HashSet::new(),
+            named: HashMap::new(),
+            selects: HashMap::new(),
+            elements: HashSet::new(),
             frames: Vec::new(),
             after_grouping: HashSet::new(),
             hidden: HashSet::new(),
@@ -83,17 +105,37 @@ impl<'a> Columns<'a> {
         }
     }
 
+    fn frame(&self, select: &Select) -> Frame {
+        let is_direct = self.tables.is_direct(select);
+        let select = self.selects.get(&std::ptr::from_ref(select)).copied().unwrap_or(usize::MAX);
+        Frame { is_direct, has_aliases: !is_direct, select }
+    }
+
     fn target(&self, expr: &Expr) -> Option<Target<'a>> {
         let path = path(expr)?;
-        let (is_direct, has_aliases) = self.frames.last().copied().unwrap_or_default();
+        let Frame { is_direct, has_aliases, select } =
+            self.frames.last().copied().unwrap_or_default();
+        let is_named =
+            |name: &String| !is_direct && self.named.get(name).is_some_and(|it| *it < select);
         let has_aliases = has_aliases || self.after_grouping.contains(&std::ptr::from_ref(expr));
         let find = |qualifier: Option<Ident>, table: Option<&'a TableColumns>, path: &[Step]| {
             let name = written(path);
             let is_exact = path.iter().any(|step| step.quoted);
+            if !is_named(&name) {
+                let mut outer = (1..path.len().min(MAX_PATH_STEPS))
+                    .map(|end| (written(&path[..end]), &path[end..]));
+                if let Some((member, rest)) = outer.rfind(|(member, _)| is_named(member)) {
+                    return Some(Target::Part(
+                        qualifier,
+                        member,
+                        rest.iter().map(Step::access).collect(),
+                    ));
+                }
+            }
             if let Some(column) = self.column(&name, is_exact) {
                 return Some(Target::Column(qualifier, column.to_owned()));
             }
-            if !is_direct && self.named.contains(&name) {
+            if is_named(&name) {
                 return Some(Target::Column(qualifier, name));
             }
             let folded = name.to_lowercase();
@@ -141,18 +183,22 @@ impl<'a> Columns<'a> {
         found.next().filter(|_| found.next().is_none()).copied()
     }
 
-    /// Whether an expression becomes a call that was not written: a whole member, or an element of a list.
-    fn is_rewritten(&self, expr: &Expr) -> bool {
-        let is_list = |root: &Expr| match self.target(root) {
+    /// Whether a path is a sequence, or a whole member.
+    fn is_list(&self, expr: &Expr) -> bool {
+        match self.target(expr) {
             Some(Target::Column(_, name)) => self.columns.get(&*name) == Some(&Kind::List),
             other => other.is_some(),
-        };
+        }
+    }
+
+    /// Whether an expression becomes a call that was not written: a whole member, or an element of a list.
+    fn is_rewritten(&self, expr: &Expr) -> bool {
         match (self.target(expr), expr) {
-            (Some(Target::Member(..)), _) => true,
+            (Some(Target::Member(..) | Target::Part(..)), _) => true,
             (None, Expr::CompoundFieldAccess { .. }) => {
                 let mut expr = expr.clone();
                 split_at_subscript(&mut expr);
-                matches!(&expr, Expr::CompoundFieldAccess { root, .. } if is_list(root))
+                matches!(&expr, Expr::CompoundFieldAccess { root, .. } if self.is_list(root))
             }
             _ => false,
         }
@@ -161,8 +207,30 @@ impl<'a> Columns<'a> {
     /// Names the select items that would be rewritten as they were written. Returns the new names.
     fn name_items(&self, select: &mut Select) -> Vec<String> {
         let mut names = Vec::new();
+        let own_name = |item: &SelectItem| match item {
+            SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
+            SelectItem::UnnamedExpr(expr) => path(expr).map(|path| written(&path)),
+            _ => None,
+        };
+        let mut taken: HashSet<String> = select.projection.iter().filter_map(own_name).collect();
         for item in &mut select.projection {
             let SelectItem::UnnamedExpr(expr) = &*item else { continue };
+            // A member of an element is named as a member of a topic is.
+            if let Some([element, member @ ..]) = path(expr).as_deref()
+                && !member.is_empty()
+                && self.elements.contains(&element.text.to_lowercase())
+            {
+                let short = written(member);
+                let name = if short.starts_with('[') || taken.contains(&short) {
+                    expr.to_string()
+                } else {
+                    short
+                };
+                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&name) };
+                taken.insert(name.clone());
+                names.push(name);
+                continue;
+            }
             // The parts of a path are no paths of their own.
             let mut parts = HashSet::new();
             let search = visit_expressions(expr, |expr| {
@@ -199,19 +267,32 @@ fn addresses(node: &impl datafusion::sql::sqlparser::ast::Visit) -> Vec<*const E
     all
 }
 
-/// Names the items of each `SELECT` that reads tables. Outer queries are visited before these, so it is a pass of its own.
+/// Names select items, from the innermost query outwards, before their paths are resolved.
 struct NameItems<'c, 'a>(&'c mut Columns<'a>);
 
 impl VisitorMut for NameItems<'_, '_> {
     type Break = ();
 
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        if self.0.tables.is_direct(select) {
-            self.0.frames = vec![(true, false)];
-            let names = self.0.name_items(select);
-            self.0.named.extend(names);
-            self.0.frames.clear();
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        let columns = &mut *self.0;
+        let number = columns.selects.len();
+        columns.selects.insert(select, number);
+        columns.frames = vec![columns.frame(select)];
+        for name in columns.name_items(select) {
+            columns.named.entry(name).or_insert(number);
         }
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { expr: Expr::Function(call), alias } = item
+                && name_among(call, &["unnest"]).is_some()
+                && let Some([list]) = plain_arguments(call).as_deref()
+                && (columns.is_list(list)
+                    || path(list)
+                        .is_some_and(|it| columns.elements.contains(&it[0].text.to_lowercase())))
+            {
+                columns.elements.insert(alias.value.to_lowercase());
+            }
+        }
+        columns.frames.clear();
         ControlFlow::Continue(())
     }
 }
@@ -220,8 +301,11 @@ impl VisitorMut for Columns<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        let is_direct = matches!(&*query.body, SetExpr::Select(it) if self.tables.is_direct(it));
-        self.frames.push((is_direct, true));
+        let frame = match &*query.body {
+            SetExpr::Select(select) => self.frame(select),
+            _ => Frame { select: usize::MAX, ..Frame::default() },
+        };
+        self.frames.push(Frame { has_aliases: true, ..frame });
         ControlFlow::Continue(())
     }
 
@@ -231,15 +315,13 @@ impl VisitorMut for Columns<'_> {
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let is_direct = self.tables.is_direct(select);
-        self.frames.push((is_direct, !is_direct));
-        if is_direct {
+        let frame = self.frame(select);
+        self.frames.push(frame);
+        if frame.is_direct {
             self.after_grouping.extend(addresses(&select.group_by));
             self.after_grouping.extend(addresses(&select.having));
             self.after_grouping.extend(addresses(&select.qualify));
             self.after_grouping.extend(addresses(&select.distinct));
-        } else {
-            self.name_items(select);
         }
         ControlFlow::Continue(())
     }
@@ -268,6 +350,12 @@ impl VisitorMut for Columns<'_> {
                     self.expanded += 1;
                     column(&qualifier, name)
                 });
+            }
+            Some(Target::Part(qualifier, member, access_chain)) => {
+                *expr = Expr::CompoundFieldAccess {
+                    root: column(&qualifier, &member).into(),
+                    access_chain,
+                };
             }
             _ => split_at_subscript(expr),
         }

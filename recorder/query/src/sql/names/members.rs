@@ -1,7 +1,8 @@
 //! Structs and short arrays are spread over columns. An expression puts them together where a statement names the whole member.
 
 use datafusion::arrow::datatypes::{Field, Schema};
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Value};
+use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
+use datafusion::sql::sqlparser::ast::{BinaryOperator, CaseWhen, Expr, Value};
 
 use crate::source::lists::{NANOSECONDS, SECONDS, is_duration, list_type};
 use crate::sql::lists::TO_LIST;
@@ -26,7 +27,19 @@ pub(super) fn has(schema: &Schema, member: &str) -> bool {
 
 /// The member as a struct or list, or as a time or duration if it is one of ROS 2. `column` refers to a column.
 pub(super) fn whole(schema: &Schema, member: &str, column: &mut dyn FnMut(&str) -> Expr) -> Expr {
-    join(&Vec::from_iter(parts(schema, member)), 0, column)
+    let parts = Vec::from_iter(parts(schema, member));
+    let result = join(&parts, 0, column);
+    // On the missing side of an outer join, all its columns are NULL.
+    let mut present: Vec<Expr> =
+        parts.iter().map(|it| Expr::IsNotNull(column(it.1.name()).into())).collect();
+    while present.len() > 1 {
+        let either =
+            |pair: &[Expr]| pair.iter().cloned().reduce(|a, b| binary(a, BinaryOperator::Or, b));
+        present = present.chunks(2).filter_map(either).collect();
+    }
+    let conditions = Vec::from_iter(present.pop().map(|condition| CaseWhen { condition, result }));
+    let (case_token, end_token) = (AttachedToken::empty(), AttachedToken::empty());
+    Expr::Case { case_token, end_token, operand: None, conditions, else_result: None }
 }
 
 fn join(parts: &[Part<'_>], depth: usize, column: &mut dyn FnMut(&str) -> Expr) -> Expr {

@@ -13,6 +13,17 @@ impl Step {
     pub fn ident(ident: &Ident) -> Self {
         Self { text: ident.value.clone(), quoted: ident.quote_style.is_some(), subscript: false }
     }
+
+    /// As a part of an expression, after [`split_at_subscript`].
+    pub fn access(&self) -> AccessExpr {
+        match self.subscript {
+            true => {
+                let number = Value::Number(self.text.trim_matches(['[', ']']).into(), false);
+                AccessExpr::Subscript(Subscript::Index { index: Expr::value(number) })
+            }
+            false => AccessExpr::Dot(Expr::value(Value::SingleQuotedString(self.text.clone()))),
+        }
+    }
 }
 
 /// The expression as a path of names and constant subscripts, if it is nothing else.

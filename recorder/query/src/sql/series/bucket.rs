@@ -61,6 +61,7 @@ pub(crate) fn buckets(
 }
 
 pub(super) fn no_length<T>(name: &str) -> Result<T> {
+    let name = if name == WALL_CLOCK { "date_bin" } else { name };
     plan_err!(
         "{name} needs the length of a bucket first, in months or in shorter units: {name}(INTERVAL '5 minutes', time)"
     )

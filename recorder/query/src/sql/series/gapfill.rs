@@ -41,11 +41,11 @@ struct Filled {
 }
 
 /// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
-pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn fill(plan: LogicalPlan, notes: &mut Vec<String>) -> Result<LogicalPlan> {
     let (mut latest, mut is_new) = (None, false);
     let plan = plan.transform_up_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(own) = &node
-            && let Some(borders) = Borders::of(own)?
+            && let Some(borders) = Borders::of(own, notes)?
         {
             let (summaries, mut rows) = borders.summaries()?;
             if has_gaps(own) {

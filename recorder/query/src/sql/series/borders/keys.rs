@@ -1,8 +1,10 @@
 //! Finds the time bucket among the keys of an aggregate.
 
+use std::ops::Add;
+
 use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, cast, lit};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit};
 
 use super::range::{in_any_zone, no_time, one_level_down};
 use crate::source::time_type;
@@ -14,7 +16,7 @@ pub(super) enum Key {
     /// Nothing: it tells series apart.
     Series,
     Bucket(Box<Bucket>),
-    /// It is a time that is no regular bucket, such as the start of a session.
+    /// It is another time, such as the start of a session or batch.
     Window,
     /// It is computed from the time, such as the hour of the day.
     OfTime,
@@ -25,15 +27,14 @@ pub(super) struct Bucket {
     /// The type of its times, which has their zone.
     pub ty: DataType,
     origin: Option<Expr>,
-    is_date: bool,
+    /// What to add to the key for a time within its bucket.
+    shift: Option<Expr>,
 }
 
 impl Bucket {
     /// A time within the bucket of this key.
     pub fn time(&self, key: Expr) -> Expr {
-        let noon = lit(ScalarValue::new_interval_mdn(0, 0, 12 * 3600 * SECOND));
-        let start = cast(key, self.ty.clone());
-        if self.is_date { start + noon } else { start }
+        self.shift.iter().cloned().fold(cast(key, self.ty.clone()), Expr::add)
     }
 
     pub fn origin(&self) -> Expr {
@@ -53,19 +54,43 @@ impl Key {
         {
             (key, time, rows) = (key_below.unalias(), time_below, input);
         }
-        if let Some((stride, binned, origin)) = buckets(&key)
+        // A bucket may be shown in another zone, or by its end.
+        let (bucket, shift) = match in_any_zone(&key) {
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus, right })
+                if !right.any_column_refs() =>
+            {
+                (&**left, Some(-(**right).clone()))
+            }
+            date @ Expr::Cast(_) => {
+                (date, Some(lit(ScalarValue::new_interval_mdn(0, 0, 12 * 3600 * SECOND))))
+            }
+            bucket => (bucket, None),
+        };
+        let bucket = if let Expr::Alias(alias) = bucket { &alias.expr } else { bucket };
+        if let Some((stride, binned, origin)) = buckets(bucket)
             && in_any_zone(binned) == in_any_zone(&time)
             && !origin.as_ref().is_some_and(Expr::any_column_refs)
+            && is_same_instant(&key, rows)
         {
-            let (ty, is_date) =
-                (bucket_type(&binned.get_type(rows.schema())?), matches!(key, Expr::Cast(_)));
-            return Ok(Self::Bucket(Bucket { stride, ty, origin, is_date }.into()));
+            let ty = bucket_type(&binned.get_type(rows.schema())?);
+            return Ok(Self::Bucket(Bucket { stride, ty, origin, shift }.into()));
         }
         Ok(match key.column_refs().is_disjoint(&time.column_refs()) {
-            _ if is_time => Self::Window,
+            true if is_time => Self::Window,
             true => Self::Series,
             false => Self::OfTime,
         })
+    }
+}
+
+/// Whether the casts around a time keep its instant. One from no zone to a zone does not.
+fn is_same_instant(time: &Expr, rows: &LogicalPlan) -> bool {
+    match time {
+        Expr::Cast(cast) if matches!(cast.field.data_type(), DataType::Timestamp(..)) => {
+            matches!(cast.expr.get_type(rows.schema()), Ok(DataType::Timestamp(_, Some(_))))
+                && is_same_instant(&cast.expr, rows)
+        }
+        _ => true,
     }
 }
 

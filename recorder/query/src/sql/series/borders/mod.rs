@@ -12,6 +12,7 @@ use datafusion::common::{Column, NullEquality, Result, ScalarValue, plan_err};
 use datafusion::functions::core::expr_fn::coalesce;
 use datafusion::functions_aggregate::first_last::{first_value_udaf, last_value_udaf};
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, WindowFunction};
+use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Aggregate, Expr, JoinType, LogicalPlan, LogicalPlanBuilder, cast, lit, when,
 };
@@ -49,13 +50,21 @@ fn function(expr: &Expr) -> Option<&AggregateFunction> {
     }
 }
 
+/// Whether an aggregate looks for the rows around a range. It has no bound on one side, but the user's range has.
+pub(crate) fn looks_outside(aggregate: &Aggregate) -> bool {
+    let is_ours =
+        |name: &str| name.starts_with("value before ") || name.starts_with("value after ");
+    aggregate.aggr_expr.iter().any(|expr| matches!(expr, Expr::Alias(it) if is_ours(&it.name)))
+}
+
 /// An intermediate column.
 fn named(name: impl Into<String>) -> Expr {
     Column::new_unqualified(name).into()
 }
 
 impl<'a> Borders<'a> {
-    pub fn of(own: &'a Aggregate) -> Result<Option<Self>> {
+    /// `notes` gets what the user should know about rows that do not count.
+    pub fn of(own: &'a Aggregate, notes: &mut Vec<String>) -> Result<Option<Self>> {
         let calls = own.aggr_expr.iter().enumerate().filter_map(|(index, expr)| {
             let call = function(expr)?;
             let kind = Kind::named(call.func.name()).filter(|kind| kind.crosses_borders())?;
@@ -72,6 +81,31 @@ impl<'a> Borders<'a> {
             return refuse(
                 "and the other time-series aggregates of a SELECT must have the same time",
             );
+        }
+        let states = || calls.iter().filter(|it| it.kind == Kind::TimeInState);
+        let filtered = if let LogicalPlan::Filter(it) = &*own.input {
+            split_conjunction(&it.predicate)
+        } else {
+            Vec::new()
+        };
+        let hides_changes = |it: &Call<'_>| {
+            let mut conditions = filtered.iter().filter(|it| !matches!(it, Expr::IsNotNull(_)));
+            !it.value().any_column_refs()
+                || conditions.any(|condition| condition.column_refs() == it.value().column_refs())
+        };
+        if states().any(hides_changes) {
+            return plan_err!(
+                "time_in_state needs the rows of all states, to see when one ends: name the state in the call, as in time_in_state(state = 'running'), and not in WHERE or GROUP BY"
+            );
+        }
+        let range = TimeRange::of(&own.input, time)?;
+        if let Some(call) = calls.iter().find(|it| it.kind != Kind::Integral)
+            && range.has_other_conditions()?
+        {
+            notes.push(format!(
+                "{} sees only the rows that a condition on the time selects, and not the value before them: write the range as time >= … AND time < … in its own WHERE",
+                call.kind.name()
+            ));
         }
         let mut bucket = None;
         for (at, key) in own.group_expr.iter().enumerate() {
@@ -97,7 +131,6 @@ impl<'a> Borders<'a> {
             }
         }
         calls.retain(|it| bucket.is_some() || it.kind != Kind::Integral);
-        let range = TimeRange::of(&own.input, time)?;
         Ok((!calls.is_empty()).then_some(Self { own, calls, bucket, range }))
     }
 

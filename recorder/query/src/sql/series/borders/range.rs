@@ -12,6 +12,7 @@ use datafusion::logical_expr::{
 };
 
 use crate::source::time_type;
+use crate::sql::asof::ASOF;
 
 pub(super) struct TimeRange {
     time: Expr,
@@ -85,6 +86,31 @@ impl TimeRange {
             );
         }
         Ok(true)
+    }
+
+    /// Whether another condition, in a filter or join, selects rows by their time.
+    pub fn has_other_conditions(&self) -> Result<bool> {
+        let names: Vec<&String> = self.time.column_refs().into_iter().map(|it| &it.name).collect();
+        let is_on_time = |condition: &&Expr| match condition {
+            // These pair rows, and select none by a range.
+            Expr::ScalarFunction(call) if call.name() == ASOF => false,
+            Expr::BinaryExpr(it)
+                if it.op == Operator::Eq
+                    && it.left.any_column_refs()
+                    && it.right.any_column_refs() =>
+            {
+                false
+            }
+            _ => condition.column_refs().iter().any(|column| names.contains(&&column.name)),
+        };
+        self.all.exists(|node| {
+            let condition = match node {
+                LogicalPlan::Filter(filter) => Some(&filter.predicate),
+                LogicalPlan::Join(join) => join.filter.as_ref(),
+                _ => None,
+            };
+            Ok(condition.is_some_and(|it| split_conjunction(it).iter().any(is_on_time)))
+        })
     }
 
     pub fn start(&self) -> Expr {
