@@ -97,7 +97,8 @@ pub struct Extracted<'a> {
 impl Extractor {
     /// Chooses fields of a type: `None` takes every numeric one; a name takes that column or, for a
     /// struct or an array, all columns below it (`position` takes `position[0]`, `position[1]`,
-    /// ...). In a sequence, a name takes one number: `effort[2]`, `poses[0].position.x`. The type of lines knows no fields: they have to be named.
+    /// ...). In a sequence, a name takes one number: `effort[2]`, `poses[0].position.x`.
+    /// The type of lines knows no fields: they have to be named.
     ///
     /// # Errors
     /// When a name matches no numeric column, or when the type has none at all.

@@ -169,7 +169,7 @@ def open(
     if isinstance(path, str) and re.match(r"[a-z]+://", path) and not os.path.exists(path):
         return _Served(path, os.environ.get("TIDEWIRE_TOKEN") if token is None else token, ca_file, partial)
     if token is not None or ca_file is not None:
-        raise RecordingError(f"`token` and `ca_file` are for a server, and {path} is no address: write http://HOST:8080")
+        raise RecordingError(f"`token` and `ca_file` are for a server, and {path} is not an address: write http://HOST:8080")
     place = Path(path).expanduser()
     if not place.exists():
         raise RecordingError(f"there is no {place} (looked in {os.getcwd()}): give the folder of a recording, or a file")

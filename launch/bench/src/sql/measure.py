@@ -148,7 +148,7 @@ def ask_tidewire(port: int) -> Ask:
     return ask
 
 
-def wait_for(server: "subprocess.Popen[bytes]", ask: Ask) -> None:
+def wait_for(server: "subprocess.Popen[bytes]", ask: Ask, log: Path) -> None:
     while server.poll() is None:
         try:
             ask("SELECT 1")
@@ -156,7 +156,7 @@ def wait_for(server: "subprocess.Popen[bytes]", ask: Ask) -> None:
             time.sleep(0.05)
         else:
             return
-    sys.exit("tidewire serve has ended: see its output above")
+    sys.exit(f"tidewire serve has exited: {log.read_text()}")
 
 
 def race(engines: dict[str, Ask], only: str, runs: int) -> None:
@@ -205,11 +205,10 @@ def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
         engines["clickhouse"] = load_clickhouse(work)
     else:
         print("note: ClickHouse is not measured: pip install chdb", file=sys.stderr)
-    with subprocess.Popen(
-        [program, "serve", "-d", work / "tidewire", "--http", f"127.0.0.1:{port}"], stdout=subprocess.DEVNULL
-    ) as server:
+    serve = [program, "serve", "-d", str(work / "tidewire"), "--http", f"127.0.0.1:{port}"]
+    with open(work / "log", "wb") as log, subprocess.Popen(serve, stdout=log, stderr=log) as server:
         try:
-            wait_for(server, engines["tidewire"])
+            wait_for(server, engines["tidewire"], work / "log")
             race(engines, only, runs)
         finally:
             server.terminate()
