@@ -1,8 +1,11 @@
 import contextlib
 import datetime
+import http.client
+import http.server
 import json
 import os
 import socket
+import threading
 from pathlib import Path
 
 import duckdb
@@ -161,7 +164,7 @@ def test_sequences_are_text_or_lists(bus):
     arm = tidewire.open("arm")
     assert arm["/joint_states"]["position"].to_pylist() == ["[0.25,0.5]"]
     assert pl.from_arrow(arm.table("/joint_states", lists=True))["position"].to_list() == [[0.25, 0.5]]
-    run("tidewire", "export", "arm", "--sql", 'SELECT * FROM "/joint_states" SETTINGS lists = true', "-o", "arm.parquet")
+    run("tidewire", "export", "-d", "arm", "--sql", 'SELECT * FROM "/joint_states" SETTINGS lists = true', "-o", "arm.parquet")
     assert duckdb.sql("SELECT name[2], list_sum(position) FROM 'arm.parquet'").fetchall() == [("knee", 0.75)]
 
 
@@ -183,7 +186,28 @@ def test_a_server_is_opened_like_a_folder(recording, start):
     assert sum(it.num_rows for it in server.batches("SELECT * FROM range(?)", [500_000])) == 500_000
     with pytest.raises(tidewire.QueryError, match="nothing"):
         server.sql("SELECT * FROM nothing")
+    fails_late = "SELECT 1 / (2000000 - value) FROM range(3000000)"
     with pytest.raises(tidewire.QueryError, match="incomplete"):
-        server.sql("SELECT 1 / (2000000 - value) FROM range(3000000)")
-    with pytest.raises(tidewire.RecordingError, match="token"):
-        tidewire.open(f"http://{place}", token="wrong")
+        server.sql(fails_late)
+    assert "cannot be read" in run("tidewire", "query", "--server", f"http://{place}", "--token", token, fails_late, code=1).stderr
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        """Only a client that comes from elsewhere needs a token."""
+
+        def do_POST(self):
+            with contextlib.closing(http.client.HTTPConnection(place)) as upstream:
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                upstream.request("POST", self.path, body, {**self.headers, "X-Forwarded-For": "192.0.2.1"})
+                response = upstream.getresponse()
+                self.send_response(response.status)
+                self.end_headers()
+                self.wfile.write(response.read())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        remote = f"http://127.0.0.1:{proxy.server_port}"
+        assert list(tidewire.open(remote, token=token)) == [name]
+        for wrong in ("wrong", None):
+            with pytest.raises(tidewire.RecordingError, match="token"):
+                tidewire.open(remote, token=wrong)
+        proxy.shutdown()

@@ -1,5 +1,6 @@
 //! Queries on a server, over HTTP. They have the interface of those on a recording.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -63,7 +64,12 @@ impl Server {
         let mut stream = stream.map_err(|error| broken(&error))?;
         let (schema, (sender, batches)) = (stream.schema(), sync_channel(PREFETCH_BATCHES));
         // When the answer is closed, this ends and closes the connection.
-        Task::start(move || stream.try_for_each(|batch| sender.send(batch)).is_ok())?;
+        Task::start(move || {
+            stream.try_for_each(|batch| sender.send(batch)).ok()?;
+            // The server reports damage by aborting the response after the last batch.
+            let error = io::copy(stream.get_mut(), &mut io::sink()).err()?;
+            sender.send(Err(error.into())).ok()
+        })?;
         let batches = ForkSafe::new("query", batches.into());
         Ok(ServerAnswer { schema, notes: notes.unwrap_or_default(), batches })
     }

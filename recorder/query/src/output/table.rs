@@ -101,10 +101,12 @@ impl Table {
     /// The stream is truncated or invalid.
     pub fn read(stream: impl io::Read, notes: Vec<String>) -> Result<Self, QueryError> {
         let broken = |error| QueryError::Plan(format!("the result cannot be read: {error}"));
-        let stream = StreamReader::try_new(stream, None).map_err(broken)?;
+        let mut stream = StreamReader::try_new(stream, None).map_err(broken)?;
         let schema = stream.schema();
         let names = schema.fields().iter().map(|field| field.name().clone()).collect();
-        let batches = stream.collect::<Result<_, _>>().map_err(broken)?;
+        let batches = stream.by_ref().collect::<Result<_, _>>().map_err(broken)?;
+        // A server reports damage by aborting the response after the last batch.
+        io::copy(stream.get_mut(), &mut io::sink()).map_err(|error| broken(error.into()))?;
         Ok(Self::new(schema, batches, names, notes))
     }
 

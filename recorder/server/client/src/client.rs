@@ -71,7 +71,11 @@ pub struct QueryResult {
 
 impl Read for QueryResult {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.body.read(buffer)
+        // Arrow's reader would take an unexpected end between two batches for the end of the result.
+        self.body.read(buffer).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => io::Error::new(io::ErrorKind::ConnectionAborted, error),
+            _ => error,
+        })
     }
 }
 
