@@ -149,6 +149,10 @@ def test_parameters_are_values(recording):
         ("time <= $end AND point = ANY($points)", {"points": ["oven"], "end": pd.Timestamp(BEGIN + ten) - pd.Timedelta(1)}, 5),
         ("time < ?", [np.datetime64("2027-01-15T08:00:10")], 10),
         ("point = ?", [None], 0),
+        ("point = $a AND celsius < $b", pd.Series({"b": 10, "a": "oven"}), 5),
+        ("point = ANY(?) AND celsius = ANY(?)", [pd.Series(["oven"]).unique(), pl.Series([0.0, 1.0, 2.0])], 2),
+        ("point = ANY(?) AND celsius = ANY(?)", [pa.array(["oven"]), range(5)], 3),
+        ("time < ? OR celsius = ?", [pd.NaT, pd.NA], 0),
         ("true", [], 1000),
     ]:
         assert recording.sql(count + condition, values)["n"].to_pylist() == [wanted], condition
@@ -156,6 +160,10 @@ def test_parameters_are_values(recording):
     for values in ([], [1, 2], [object()], [{"a": 1}]):
         with pytest.raises(tidewire.QueryError, match="parameter"):
             recording.sql("SELECT ?", values)
+    with pytest.raises(tidewire.QueryError, match="give a list"):
+        recording.sql("SELECT ?", {"a": 1})
+    with pytest.raises(TypeError, match="in order"):
+        recording.sql("SELECT ?", {1})
 
 
 def test_sequences_are_text_or_lists(bus):

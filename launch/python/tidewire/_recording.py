@@ -6,6 +6,8 @@ import datetime
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -202,9 +204,17 @@ def _bind(statement: str, parameters: Parameters | None) -> str:
 
     if parameters is None:
         return statement
-    if isinstance(parameters, str | bytes):
-        raise TypeError(f"parameters are a sequence or mapping of values: write [{parameters!r}]")
-    values = parameters if isinstance(parameters, Mapping) else {str(at): it for at, it in enumerate(parameters, 1)}
+    if isinstance(parameters, str | bytes | AbstractSet):
+        raise TypeError(f"parameters are a list of values in order, or a dict, and not {parameters!r}")
+    # A row of pandas has names, but is not a Mapping.
+    if hasattr(parameters, "items") and re.search(r"\$[^\W\d]", statement):
+        values = {str(name): it for name, it in parameters.items()}
+    elif isinstance(parameters, Mapping):
+        if parameters and re.search(r"\?|\$\d", statement):
+            raise QueryError("a dict has the values of $name: give a list for ? and $1")
+        values = {}
+    else:
+        values = {str(at): it for at, it in enumerate(parameters, 1)}
     row = pa.table({name: _column(name, value) for name, value in values.items()})
     stream = pa.BufferOutputStream()
     with pa.ipc.new_stream(stream, row.schema) as writer:
@@ -217,8 +227,17 @@ def _column(name: str, value: object) -> pa.Array[Any]:
     import numpy as np
     import pyarrow as pa
 
-    # Inferred types would drop the nanoseconds of pandas.
-    value = value.to_numpy() if type(value).__name__ in ("Timestamp", "Timedelta") and hasattr(value, "to_numpy") else value
+    if type(value).__name__ in ("NaTType", "NAType"):
+        value = None
+    elif hasattr(value, "to_pylist"):
+        value = value.to_pylist()
+    elif hasattr(value, "to_numpy"):
+        # Collections of pandas and polars, and times of pandas, which keep their nanoseconds this way.
+        value = value.to_numpy()
+    elif isinstance(value, range):
+        value = list(value)
+    elif isinstance(value, Decimal) and value.is_finite() and value == int(value):
+        value = int(value)
     try:
         if isinstance(value, np.datetime64 | np.timedelta64):
             values: Any = np.array([value], f"{value.dtype.kind}8[ns]")
