@@ -112,7 +112,7 @@ pub use run::{Affected, Options, affected, predicate, run};
 pub use sketch::{ERROR, Sketch};
 pub use source::{
     Cells, Chunk, Column, Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take,
-    TakePiece,
+    TakePiece, Windows,
 };
 pub use statement::Statement;
 pub use totals::Totals;

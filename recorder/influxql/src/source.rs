@@ -5,6 +5,9 @@
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
+use jiff::tz::TimeZone;
+
+use crate::calendar::{Buckets, Length};
 use crate::sketch::Sketch;
 use crate::value::{FieldType, Value};
 
@@ -80,6 +83,23 @@ pub trait Table: Sync {
         self.scan(scan, &mut |series, chunk| take(series, Piece::Rows(chunk)))
     }
 
+    /// [`Table::scan_summed`] with the windows as a value, which a table can send to another process.
+    fn scan_windows(
+        &self,
+        scan: &Scan<'_>,
+        windows: &Windows,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        match windows {
+            Windows::None => self.scan_summed(scan, &|_| false, take),
+            Windows::One => self.scan_summed(scan, &|_| true, take),
+            Windows::Every { length, offset, zone } => {
+                let buckets = Buckets::new(Length::Nanoseconds(*length), *offset, zone.clone());
+                self.scan_summed(scan, &|it| buckets.around(*it.start()).1 > *it.end(), take)
+            }
+        }
+    }
+
     /// The summary of a field in a range, without reading its rows. `None` if there is none, or a scan is as fast.
     fn summary(
         &self,
@@ -89,6 +109,17 @@ pub trait Table: Sync {
     ) -> Option<Summary> {
         None
     }
+}
+
+/// The time windows within which a summary may replace rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Windows {
+    /// Rows are needed wherever they exist.
+    None,
+    /// One for all time.
+    One,
+    /// Those of `GROUP BY time(length, offset)`, in nanoseconds.
+    Every { length: i64, offset: i64, zone: Option<TimeZone> },
 }
 
 /// Receives the number of a series and some of its rows.

@@ -17,6 +17,9 @@ pub const MAX_TAGS: usize = 1024;
 /// Scratch tables take their numbers from here on, in a cycle: above the stored tables and below the watched ones.
 const SCRATCH_IDS: u32 = 1 << 30;
 
+/// The tables of a staging registry take their numbers from here on, so that caches tell them from stored ones.
+const STAGING_IDS: u32 = 1 << 29;
+
 /// A table without its rows.
 #[derive(Debug)]
 pub struct Table {
@@ -98,6 +101,8 @@ pub struct Registry {
     inner: RwLock<Inner>,
     watch: OnceLock<Watch>,
     scratch_tables: AtomicU32,
+    /// Set for a [staging registry](Self::staging).
+    stored: Option<Arc<Registry>>,
 }
 
 #[derive(Debug, Default)]
@@ -110,6 +115,22 @@ struct Inner {
 }
 
 impl Registry {
+    /// A registry for rows that are parsed here and may be stored elsewhere. Its tables begin with the columns of the `stored`
+    /// ones, and can be [forgotten](Self::forget) at any time.
+    pub fn staging(stored: Arc<Self>) -> Self {
+        let inner = Inner { next_watched: STAGING_IDS, ..Inner::default() };
+        Self { inner: inner.into(), stored: Some(stored), ..Self::default() }
+    }
+
+    /// The number of series in all tables.
+    pub fn series_count(&self) -> usize {
+        let inner = self.inner.read();
+        let tables = inner.names.values().map(|at| &inner.tables[*at as usize]);
+        let tables: Vec<Arc<Table>> = tables.chain(inner.watched.values()).cloned().collect();
+        drop(inner);
+        tables.iter().map(|table| table.series.read().len()).sum()
+    }
+
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
         let inner = self.inner.read();
         inner.names.get(name).map(|id| inner.tables[*id as usize].clone())
@@ -125,7 +146,11 @@ impl Registry {
             return inner.tables[*id as usize].clone();
         }
         let id = inner.tables.len() as u32;
-        let table = Arc::new(Table::new(id, name, false));
+        let first_id = if self.stored.is_some() { STAGING_IDS } else { 0 };
+        let table = Arc::new(Table::new(first_id + id, name, false));
+        if let Some(stored) = self.stored.as_ref().and_then(|stored| stored.find(name)) {
+            table.schema.write().clone_from(&stored.schema.read());
+        }
         inner.tables.push(table.clone());
         inner.names.insert(name.clone(), id);
         table

@@ -131,7 +131,7 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
     let latched: HashSet<&str> =
         topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
     for Volume { id, seq, .. } in away {
-        // A recorder of a cluster has no manifest.
+        // Other recorders of a cluster may have it.
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
         let old = |object: &Object| {
             let (table, is_topic, before) =
@@ -146,7 +146,7 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
             let times = object.item.first..object.item.last.saturating_add(1);
             (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
         };
-        let reader = LazyCell::new(|| StoreReader::open(store.dir()).ok());
+        let reader = LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());
         let is_state = |object: &Object| {
             latched.contains(&*object.title()) && has_last_sample(object, reader.as_ref())
         };

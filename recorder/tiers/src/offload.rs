@@ -61,8 +61,9 @@ pub fn offload(
     sweep(store)?;
     let mut sender = Offloader { store, place, is_cancelled, progress, moved: Moved::default() };
     loop {
-        let own = store.volumes().into_iter().find(|own| own.volume.away.is_none());
-        match own.filter(|own| own.volume.until <= until) {
+        let mut local = store.volumes().into_iter().filter(|own| own.volume.away.is_none());
+        let is_released = |id| store.replicator().is_none_or(|it| it.release_volume(id));
+        match local.find(|own| own.volume.until <= until && is_released(own.volume.id)) {
             Some(own) => sender.volume(own.volume.id)?,
             None if begin(store, until)? => {}
             None => return Ok(sender.moved),
@@ -81,8 +82,13 @@ fn begin(store: &Store, until: i64) -> Result<bool, TierError> {
     if end <= from || !store.has_before(end) {
         return Ok(false);
     }
-    store.begin_volume(id + 1, end)?;
-    Ok(true)
+    match store.replicator() {
+        Some(cluster) => {
+            let last = || store.volumes().last().map(|last| last.volume.until);
+            Ok(cluster.begin_volume(end) && last() >= Some(end))
+        }
+        None => Ok(store.begin_volume(id + 1, end).map(|()| true)?),
+    }
 }
 
 /// Removes objects that an interrupted move has left behind.
@@ -152,6 +158,10 @@ impl Offloader<'_> {
             self.resume()?;
             if let Some(present) = self.store.open_volume(id)? {
                 return Ok(present);
+            }
+            // A cluster may have placed it on other recorders meanwhile.
+            if self.store.volumes().iter().any(|it| it.volume.id == id && it.volume.away.is_some()) {
+                return Err(TierError::Ended);
             }
             if since.elapsed() > SPLIT_TIMEOUT {
                 let volumes = self.store.volumes();

@@ -110,6 +110,19 @@ impl RemoteVolumes for Tiers {
         })
     }
 
+    fn holds(&self, volume: u64) -> bool {
+        Manifest::path(&self.dir, volume).exists()
+    }
+
+    fn discard(&self, volume: u64) -> Result<(), String> {
+        let _replacing = self.replacing.lock();
+        crate::offload::discard(self, volume).or_else(|error| {
+            tracing::warn!("{error}; some objects of volume {volume} are left behind");
+            Heads::remove(&self.dir, volume, None);
+            Manifest::remove(&self.dir, volume).map_err(|error| error.to_string())
+        })
+    }
+
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
         remove::from(self, volume, what).map(Some).map_err(|error| error.to_string())
     }

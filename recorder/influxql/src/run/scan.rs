@@ -11,7 +11,7 @@ use crate::run::fold::{Accumulator, Part, Point, all};
 use crate::run::group::{Group, Member, OpenTable};
 use crate::run::read::{Binding, BoundTable, Rows};
 use crate::run::window::{Grid, until};
-use crate::source::{Chunk, Column, Piece, Scan, Summary};
+use crate::source::{self, Chunk, Column, Piece, Scan, Summary};
 use crate::value::FieldType;
 
 /// The windows that have rows, numbered in order of discovery.
@@ -171,10 +171,12 @@ impl Pass<'_> {
         let read = if !member.open && self.is_summed(bound) {
             // The first row, the last one and percentiles come from raw rows where those exist.
             let wants_rows = scan.sketches || wants(Aggregate::is_end);
-            let together = |times: &RangeInclusive<i64>| {
-                !wants_rows && grid.is_none_or(|grid| grid.around(*times.start()).1 > *times.end())
+            let windows = match grid {
+                _ if wants_rows => source::Windows::None,
+                None => source::Windows::One,
+                Some(grid) => grid.windows(),
             };
-            bound.table.scan_summed(&scan, &together, &mut take)
+            bound.table.scan_windows(&scan, &windows, &mut take)
         } else {
             let mut take = |series, chunk: &Chunk<'_>| take(series, Piece::Rows(chunk));
             bound.table.miss(&scan).and_then(|()| bound.table.scan(&scan, &mut take))

@@ -3,18 +3,25 @@
 use jiff::tz::TimeZone;
 
 use crate::calendar::{Buckets, Length};
+use crate::source::Windows;
 
 /// Tumbling windows, aligned to the Unix epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Grid {
     every: i64,
     buckets: Buckets,
+    windows: Windows,
 }
 
 impl Grid {
     /// `every` is more than 0. With a zone, windows begin at round local times plus the offset.
     pub fn new(every: i64, offset: i64, zone: Option<TimeZone>) -> Self {
-        Self { every, buckets: Buckets::new(Length::Nanoseconds(every), offset, zone) }
+        let windows = Windows::Every { length: every, offset, zone: zone.clone() };
+        Self { every, windows, buckets: Buckets::new(Length::Nanoseconds(every), offset, zone) }
+    }
+
+    pub fn windows(&self) -> Windows {
+        self.windows.clone()
     }
 
     /// The length of a window in nanoseconds.

@@ -131,7 +131,7 @@ impl Pattern {
     /// The only strings that match, if the pattern lists them: `^(a|b)$`
     ///
     /// Dashboards write the values of a variable like this.
-    pub(crate) fn texts(&self) -> Option<Vec<String>> {
+    pub fn texts(&self) -> Option<Vec<String>> {
         let inner = self.text.strip_prefix('^')?.strip_suffix('$')?;
         let listed = inner.strip_prefix('(').and_then(|inner| inner.strip_suffix(')'));
         let mut texts = vec![String::new()];

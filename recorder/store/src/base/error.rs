@@ -103,6 +103,9 @@ pub enum StoreError {
     #[error("rows and samples from {} to {} are unavailable now: {what}", time(*first), time(*last))]
     #[doc(alias = "VolumeUnavailable")]
     Unlent { first: i64, last: i64, what: String },
+    /// A group of a sharded cluster cannot be reached.
+    #[error("group {group} of the cluster is unavailable: {what}")]
+    GroupUnavailable { group: String, what: String },
     #[error("the store is closed; open it again to resume recording")]
     Closed,
 }

@@ -99,7 +99,7 @@ impl Shared {
     ) -> Result<u64, StoreError> {
         let _deleting = self.begin_deletion();
         let all = self.tables();
-        let tables = if is_replica { all.clone().own() } else { all.clone() };
+        let tables = if is_replica { all.clone().held() } else { all.clone() };
         let mut selected = self.select(&tables, predicate, false)?;
         let times = predicate.deletion.times();
         for one in selected.iter_mut().filter(|_| is_replica) {

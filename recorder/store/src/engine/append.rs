@@ -7,6 +7,7 @@ use tidewire_idl::Sample;
 
 use super::shared::Shared;
 use super::state::State;
+use super::write::Origin;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_len};
@@ -30,13 +31,13 @@ impl Shared {
         &self,
         topic: TopicId,
         sample: &Sample,
-        is_committed: bool,
+        origin: Origin,
     ) -> Result<u64, StoreError> {
         let size = sample.payload.len();
         if size > MAX_BODY - SAMPLE_FIXED {
             return Err(StoreError::TooLarge { bytes: size, max: MAX_BODY - SAMPLE_FIXED });
         }
-        let mut state = self.wait_for_capacity(sample_len(size), is_committed)?;
+        let mut state = self.wait_for_capacity(sample_len(size), origin != Origin::Client)?;
         let state = &mut *state;
         let info = &sample.info;
         let series = state.topics.series_at(topic, &info.point)?;
@@ -44,7 +45,10 @@ impl Shared {
         let put = |out: &mut Vec<u8>| record::put_sample(out, &head, &sample.payload);
         let wake = state.journal.push(head.seq, self.options.commit_bytes, put);
         let topic = state.topics.count(topic, 1, size as u64);
-        state.subscribers.sample(head.seq, &topic.meta, sample);
+        if origin != Origin::Moved {
+            state.subscribers.sample(head.seq, &topic.meta, sample);
+            self.written.fetch_add(1, Ordering::Relaxed);
+        }
         if state.samples.push(
             &state.tables.volumes,
             self.options.block_bytes,

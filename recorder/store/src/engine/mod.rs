@@ -119,6 +119,7 @@ impl Engine {
             is_replica: AtomicBool::new(false),
             clock,
             registry: recovered.registry,
+            written: AtomicU64::default(),
             damage: Default::default(),
             progress: Condvar::new(),
             evicted_before: AtomicI64::new(i64::MIN),

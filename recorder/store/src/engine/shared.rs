@@ -43,6 +43,8 @@ pub struct Shared {
     pub rewrite: RewriteLock,
     /// Held during a deletion, so that no rollup is built from a partial one. Lock it before `rewrite`.
     pub deleting: Mutex<()>,
+    /// Counts new rows and samples.
+    pub written: AtomicU64,
     /// Counts deletions.
     pub deletions: AtomicU64,
     /// Whether it is in a cluster.

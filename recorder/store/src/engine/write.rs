@@ -1,6 +1,7 @@
 //! The write path of rows: one journal record, and the same rows in the memtable.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tidewire_table::{Batch, Run, Table, wire};
@@ -24,6 +25,8 @@ pub enum Origin {
     Local,
     /// The replicated log.
     Replicated,
+    /// Another group, through the replicated log. They are not new.
+    Moved,
 }
 
 impl Shared {
@@ -40,9 +43,9 @@ impl Shared {
     }
 
     /// Applies a committed batch.
-    pub fn write_bytes(&self, batch: &[u8]) -> Result<u64, StoreError> {
+    pub fn write_bytes(&self, batch: &[u8], origin: Origin) -> Result<u64, StoreError> {
         let runs = wire::get(batch, &self.registry).map_err(invalid_batch)?;
-        self.insert(batch, runs, Origin::Replicated)
+        self.insert(batch, runs, origin)
     }
 
     fn insert(
@@ -51,7 +54,7 @@ impl Shared {
         runs: Vec<(Arc<Table>, Run)>,
         origin: Origin,
     ) -> Result<u64, StoreError> {
-        let rows = runs.iter().map(|(_, run)| run.len()).sum();
+        let rows: usize = runs.iter().map(|(_, run)| run.len()).sum();
         let crc = batch_crc(batch);
         let mut runs: Vec<_> =
             runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
@@ -72,9 +75,12 @@ impl Shared {
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;
         }
-        state.subscribers.rows(seq, &runs);
+        if origin != Origin::Moved {
+            state.subscribers.rows(seq, &runs);
+            self.written.fetch_add(rows as u64, Ordering::Relaxed);
+        }
         state.tables.add(seq, runs);
-        if origin != Origin::Replicated {
+        if matches!(origin, Origin::Client | Origin::Local) {
             Arc::make_mut(&mut state.tables.active).is_own = true;
         }
         let full = state.tables.active.bytes >= state.tables.limits(&self.options).0;

@@ -25,6 +25,18 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         true
     }
 
+    /// Whether this recording has a copy of its own there, to which it applies deletions itself.
+    fn holds(&self, volume: u64) -> bool {
+        let _ = volume;
+        false
+    }
+
+    /// Gives up that copy.
+    fn discard(&self, volume: u64) -> Result<(), String> {
+        let _ = volume;
+        Ok(())
+    }
+
     /// Removes data from a volume and returns the remaining content. `None` if its holders apply the removal themselves.
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
         let _ = (volume, what);
@@ -84,6 +96,7 @@ pub fn set_remote_finder(find: Find) {
     FIND.get_or_init(|| find);
 }
 
+/// The tier of a recording, if it has one.
 pub fn find(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
     FIND.get().and_then(|find| find(dir))
 }

@@ -95,6 +95,10 @@ impl Volumes {
         self.volumes.iter()
     }
 
+    pub(crate) fn only(&self, keep: impl Fn(u64) -> bool) -> Self {
+        Self { volumes: self.volumes.iter().filter(|volume| keep(volume.id)).copied().collect() }
+    }
+
     /// The volumes up to an id.
     pub(crate) fn through(&self, last: Option<u64>) -> Self {
         let volumes = self.volumes.iter().filter(|volume| Some(volume.id) <= last);

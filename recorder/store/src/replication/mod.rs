@@ -49,6 +49,8 @@ mod membership;
 mod placement;
 pub(crate) mod samples;
 mod seen;
+#[doc(hidden)]
+pub mod shards;
 mod shipping;
 pub mod volumes;
 
@@ -59,14 +61,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_idl::SampleInfo;
+use tidewire_table::Batch;
 
 use crate::base::StoreError;
 use crate::deletion::predicate::Deletion;
-use crate::index::{RemoteFiles, RemoteVolumes};
+use crate::index::{Content, RemoteFiles, RemoteVolumes, Removal};
 use crate::lock::WriterLock;
 use crate::reader::StoreReader;
+use crate::rows::to_bytes;
 
 pub use crate::catalog::tables::Table;
+#[doc(hidden)]
+pub use crate::rows::batch::encode_runs;
 pub use crate::rows::batch::tags_of;
 pub use command::{Captured, Change, IdempotencyKey, Span, WriteOutcome, deletion};
 pub use membership::{Member, MembershipError, OnPeerDown};
@@ -80,6 +86,36 @@ pub trait Replicator: Debug + Send + Sync {
     /// is known is skipped.
     fn rows(&self, batch: Vec<u8>, key: Option<IdempotencyKey>)
     -> Result<WriteOutcome, StoreError>;
+
+    /// As [`Self::rows`], for a batch that is not encoded yet. A sharded cluster splits it.
+    fn write(&self, batch: Batch, key: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
+        to_bytes(batch)?.map_or(Ok(WriteOutcome::Written), |batch| self.rows(batch, key))
+    }
+
+    #[doc(hidden)]
+    fn shards(&self) -> Option<Arc<dyn shards::Shards>> {
+        None
+    }
+
+    /// This replica's own tier.
+    #[doc(hidden)]
+    fn tier(&self) -> Option<Arc<dyn RemoteVolumes>> {
+        None
+    }
+
+    /// Begins a volume on all replicas, for their tiers. Returns `false` if that is up to another one.
+    #[doc(hidden)]
+    fn begin_volume(&self, until: i64) -> bool {
+        let _ = until;
+        false
+    }
+
+    /// Whether this replica may move a volume to its tier now.
+    #[doc(hidden)]
+    fn release_volume(&self, volume: u64) -> bool {
+        let _ = volume;
+        false
+    }
 
     /// Replicates a change of databases, tables or topics.
     fn change(&self, change: Change) -> Result<(), StoreError>;
@@ -228,6 +264,14 @@ pub fn while_closed<T>(dir: &Path, work: impl FnOnce() -> T) -> Result<T, StoreE
 impl RemoteVolumes for Arc<dyn Replicator> {
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         Replicator::borrow(&**self, volume)
+    }
+
+    fn holds(&self, volume: u64) -> bool {
+        self.tier().is_some_and(|tier| tier.holds(volume))
+    }
+
+    fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
+        self.tier().filter(|tier| tier.holds(volume)).map_or(Ok(None), |it| it.remove(volume, what))
     }
 }
 

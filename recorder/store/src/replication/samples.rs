@@ -57,20 +57,32 @@ impl Samples {
         id: TopicId,
         sample: &Sample,
     ) -> Result<(), StoreError> {
-        let topic = match self.topics.get(&id) {
-            Some(known) => *known,
-            None => {
-                let meta = shared.state.lock().topics.meta(id.0);
-                let meta = meta.ok_or(StoreError::UnknownTopicId(id.0))?;
-                self.bytes.extend([TOPIC, meta.keyed.into()]);
-                self.bytes.put_u32_le(descriptor_crc(&meta));
-                put(&mut self.bytes, meta.name.as_bytes());
-                put(&mut self.bytes, meta.type_name.as_bytes());
-                let next = self.topics.len() as u32;
-                self.topics.insert(id, next);
-                next
-            }
-        };
+        if !self.topics.contains_key(&id) {
+            let meta = shared.state.lock().topics.meta(id.0);
+            self.describe(id, &*meta.ok_or(StoreError::UnknownTopicId(id.0))?);
+        }
+        self.put_sample(self.topics[&id], sample);
+        Ok(())
+    }
+
+    /// Adds a sample of a topic that the caller has numbered.
+    pub(crate) fn put(&mut self, number: u32, meta: &TopicMeta, sample: &Sample) {
+        let id = TopicId(number);
+        if !self.topics.contains_key(&id) {
+            self.describe(id, meta);
+        }
+        self.put_sample(self.topics[&id], sample);
+    }
+
+    fn describe(&mut self, id: TopicId, meta: &TopicMeta) {
+        self.bytes.extend([TOPIC, meta.keyed.into()]);
+        self.bytes.put_u32_le(descriptor_crc(meta));
+        put(&mut self.bytes, meta.name.as_bytes());
+        put(&mut self.bytes, meta.type_name.as_bytes());
+        self.topics.insert(id, self.topics.len() as u32);
+    }
+
+    fn put_sample(&mut self, topic: u32, sample: &Sample) {
         let (info, out) = (&sample.info, &mut self.bytes);
         out.extend([SAMPLE, info.state as u8]);
         out.put_u32_le(topic);
@@ -81,7 +93,6 @@ impl Samples {
         out.put_slice(&info.key.0);
         put(out, info.point.as_bytes());
         put(out, &sample.payload);
-        Ok(())
     }
 
     pub fn into_bytes(self) -> Vec<u8> {

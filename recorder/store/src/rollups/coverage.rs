@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use tidewire_table::TableName;
 
 use crate::base::StoreError;
@@ -9,9 +10,18 @@ use crate::index::{AllMarks, Marks, Ranges, Rollup, Windows, rollup_table};
 use crate::reader::StoreReader;
 use crate::rows::Tables;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Deserialize, Serialize)]
+#[serde(remote = "TableName")]
+struct TableNameFields {
+    database: String,
+    policy: String,
+    name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct Coverage {
+    #[serde(with = "TableNameFields")]
     pub table: TableName,
     /// The length of a window in ns.
     pub every: i64,

@@ -13,13 +13,17 @@ pub fn encode(batch: Batch) -> Result<Option<Encoded>, StoreError> {
     if runs.iter().all(|(_, run)| run.is_empty()) {
         return Ok(None);
     }
+    Ok(Some((encode_runs(&runs)?, runs)))
+}
+
+pub fn encode_runs(runs: &[(Arc<Table>, Run)]) -> Result<Vec<u8>, StoreError> {
     let mut bytes = Vec::new();
-    wire::put(&mut bytes, &runs);
+    wire::put(&mut bytes, runs);
     let len = rows_len(bytes.len());
     if len - PREFIX > MAX_BODY {
         return Err(StoreError::TooLarge { bytes: len, max: MAX_BODY });
     }
-    Ok(Some((bytes, runs)))
+    Ok(bytes)
 }
 
 type Encoded = (Vec<u8>, Vec<(Arc<Table>, Run)>);

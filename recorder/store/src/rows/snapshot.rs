@@ -4,11 +4,12 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use tidewire_table::part::Cache;
-use tidewire_table::{Layer, Registry, Run, TableName, TableView};
+use tidewire_table::{Layer, Registry, Run, Table, TableName, TableView};
 
 use super::file::{Parts, RowFile};
 use super::memtable::Memtable;
 use super::remote::Borrowed;
+use super::state::TableState;
 use crate::base::StoreError;
 use crate::catalog::tables::Catalog;
 use crate::index::{AllMarks, Rollup, Volumes};
@@ -31,6 +32,27 @@ pub struct Tables {
 }
 
 impl Tables {
+    /// The names of tables whose rows are elsewhere.
+    #[doc(hidden)]
+    pub fn without_rows(catalog: Arc<Catalog>) -> Self {
+        let state = TableState { catalog, ..TableState::default() };
+        state.snapshot(&Arc::default(), &Arc::new(Cache::new(0)))
+    }
+
+    /// The columns and series of a table.
+    #[doc(hidden)]
+    pub fn table(&self, name: &TableName) -> Option<Arc<Table>> {
+        self.registry.find(name).filter(|_| self.catalog.tables.contains(name))
+    }
+
+    /// Restricts the snapshot to the data that this replica is responsible for: local files, and its own objects in a tier.
+    pub(crate) fn held(mut self) -> Self {
+        let source = self.borrowed.source();
+        let holds = |volume: u64| source.as_ref().is_some_and(|source| source.holds(volume));
+        self.volumes = self.volumes.only(holds).into();
+        self
+    }
+
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }

@@ -58,7 +58,7 @@ impl Store {
         if self.is_replicated() { Ok(()) } else { self.mark_sources() }
     }
 
-    fn await_rollups(&self, predicate: &Predicate<'_>) -> Result<(), StoreError> {
+    pub(super) fn await_rollups(&self, predicate: &Predicate<'_>) -> Result<(), StoreError> {
         let (seq, began, now) = (self.sync()?, Instant::now(), predicate.deletion.now);
         let closed = self.rollups().iter().map(|rollup| rollup.window(now)).min().unwrap_or(now);
         let selected = self.shared.select(&self.tables(), predicate, false)?;

@@ -29,6 +29,7 @@ mod deletion;
 mod maintenance;
 mod replication;
 mod rollups;
+mod shards;
 mod volumes;
 pub(crate) mod write_hook;
 
@@ -40,17 +41,17 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::RwLock;
 use tidewire_idl::Sample;
 use tidewire_table::part::Cache;
-use tidewire_table::{Batch, TableName};
+use tidewire_table::{Batch, Registry, TableName};
 
 use crate::base::{Manifest, StoreError, StoreOptions};
 use crate::catalog::tables::Catalog;
 use crate::catalog::{Policy, TopicId, TopicMeta};
-use crate::engine::{Engine, Shared, prepare};
+use crate::engine::{Engine, Origin, Shared, prepare};
 use crate::lock::WriterLock;
 use crate::maintenance::compaction::Compactor;
 use crate::replication::Replicator;
 use crate::replication::command::Change;
-use crate::rows::{Tables, to_bytes};
+use crate::rows::Tables;
 use write_hook::Hooks;
 
 pub use crate::base::layout::{JOURNAL, disk_bytes};
@@ -72,6 +73,7 @@ pub struct Store {
     engine: Engine,
     pub(crate) shared: Arc<Shared>,
     hooks: Hooks,
+    staging: Arc<Registry>,
     replicator: RwLock<Option<Arc<dyn Replicator>>>,
 }
 
@@ -108,6 +110,7 @@ impl Store {
         let engine = Engine::start(dir, options, existed, lock, clock, Compactor::run_on)?;
         Ok(Self {
             shared: engine.shared.clone(),
+            staging: Registry::staging(engine.shared.registry.clone()).into(),
             engine,
             hooks: Hooks::default(),
             replicator: RwLock::default(),
@@ -159,9 +162,7 @@ impl Store {
         let batch = self.run_write_hook(batch)?;
         let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
         self.refusal().map_or(Ok(()), Err)?;
-        if let Some(batch) = to_bytes(batch)? {
-            replicator.rows(batch, None)?;
-        }
+        replicator.write(batch, None)?;
         // It is durable already.
         Ok(0)
     }
@@ -312,7 +313,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.screen(topic, sample)?.map_or_else(|| self.shared.append(topic, sample, false), Ok)
+        self.screen(topic, sample)?.map_or_else(|| self.shared.append(topic, sample, Origin::Client), Ok)
     }
 
     /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].

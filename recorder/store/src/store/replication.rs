@@ -45,10 +45,7 @@ impl Store {
         let Some(replicator) = self.replicator() else { return Ok(None) };
         self.refusal().map_or(Ok(()), Err)?;
         let batch = self.run_write_hook(std::mem::replace(batch, self.batch()))?;
-        match to_bytes(batch)? {
-            Some(batch) => replicator.rows(batch, Some(key)).map(Some),
-            None => Ok(Some(WriteOutcome::Written)),
-        }
+        replicator.write(batch, Some(key)).map(Some)
     }
 
     /// Applies a committed batch and returns its journal seq.
@@ -56,7 +53,7 @@ impl Store {
     /// # Errors
     /// As [`Store::write`], and if the bytes are not a batch.
     pub fn apply_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
-        self.shared.write_bytes(batch)
+        self.shared.write_bytes(batch, Origin::Replicated)
     }
 
     /// Applies rows that every replica derives from committed entries.
@@ -71,7 +68,7 @@ impl Store {
 
     /// Applies a committed sample.
     pub fn apply_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.shared.append(topic, sample, true)
+        self.shared.append(topic, sample, Origin::Replicated)
     }
 
     /// Applies a committed change.
@@ -79,6 +76,9 @@ impl Store {
         let shared = &self.shared;
         // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
         shared.changed.fetch_add(1, Ordering::AcqRel);
+        if let Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. } = change {
+            self.staging.forget(|_| true);
+        }
         match change {
             Change::CreateDatabase { name } => shared.create_database(&name),
             Change::SetPolicy { database, name, policy, default } => {

@@ -51,6 +51,8 @@ impl Store {
     /// Sets the write hook. Batches that were begun before bypass it. Only the first call counts.
     pub fn set_write_hook(&self, hook: Arc<dyn WriteHook>) {
         if self.hooks.hook.set(hook.clone()).is_ok() {
+            let same = hook.clone();
+            self.staging.watch(move |table| same.watches(table));
             self.shared.registry.watch(move |table| hook.watches(table));
         }
     }

@@ -89,6 +89,23 @@ impl Run {
         Self { spans, times, columns }
     }
 
+    /// A copy of some rows. Each span is a part of one of its own, and they ascend.
+    pub fn select(&self, parts: &[Span]) -> Self {
+        let (mut spans, mut len) = (Vec::<Span>::with_capacity(parts.len()), 0);
+        for part in parts {
+            let start = len;
+            len += part.end - part.start;
+            match spans.last_mut().filter(|last| last.series == part.series) {
+                Some(last) => last.end = len,
+                None => spans.push(Span { series: part.series, start, end: len }),
+            }
+        }
+        let takes: Vec<_> = parts.iter().map(|it| combine::Take::Rows(0, it.start, it.end)).collect();
+        let input = combine::Input { times: &self.times, columns: &self.columns };
+        let (times, columns) = combine::assemble(&[input], &takes, &[], len as usize, &[]);
+        Self { spans, times, columns }
+    }
+
     /// Sorts the spans by series, if necessary.
     pub(crate) fn ordered(self) -> Self {
         match self.spans.is_sorted_by(|a, b| a.series < b.series) {

@@ -13,7 +13,7 @@ use crate::error::TableError;
 use crate::part::{ColumnStats, PartTable};
 use crate::registry::Table;
 use crate::run::{Run, within};
-use crate::schema::{Column, Field};
+use crate::schema::{Column, Field, Schema};
 use crate::series::Series;
 
 /// One run or file with rows of a table.
@@ -117,7 +117,7 @@ impl TableView {
     }
 
     /// A view in which each column is a field of its own, for copying rows unchanged.
-    pub(crate) fn columns(table: Arc<Table>, layers: Vec<Layer>) -> Self {
+    pub fn columns(table: Arc<Table>, layers: Vec<Layer>) -> Self {
         let mut view = Self::new(table, layers);
         let schema = view.table.schema.read();
         let field = |(number, column): (u32, &Column)| Field {
@@ -129,6 +129,17 @@ impl TableView {
         view.together = schema.field_of_columns();
         drop(schema);
         view
+    }
+
+    /// The same rows with the fields of another schema. Columns that only it has are NULL, and those that it lacks are hidden.
+    pub fn with_schema(mut self, other: &Schema) -> Self {
+        self.fields = other.fields();
+        let own = self.table.schema.read();
+        for column in self.fields.iter_mut().flat_map(|field| &mut field.columns) {
+            *column = own.find(&other.columns()[*column as usize]).unwrap_or(u32::MAX);
+        }
+        drop(own);
+        self
     }
 
     pub fn table(&self) -> &Arc<Table> {

@@ -8,6 +8,8 @@
 pub(crate) mod local;
 mod offload;
 
+#[doc(hidden)]
+pub use crate::index::remote::find as find_tier;
 pub use crate::index::remote::{Find, RemoteVolumes, Removal, SampleTest, set_remote_finder};
 pub use crate::index::remote_file::{Item, RemoteFile, RemoteFiles, SeriesSummary, TopicName};
 pub use crate::index::volumes::{Content, Volume, VolumeState, Volumes, has_more};

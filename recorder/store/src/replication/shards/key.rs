@@ -1,0 +1,230 @@
+//! The shard key: which slot a series belongs to.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::{Series, TableName};
+
+use crate::catalog::selects;
+
+/// The number of hash slots. It is part of the stored format.
+pub const SLOTS: usize = 4096;
+/// The tag with the collection point.
+pub const POINT: &str = "point";
+/// Separates the parts of a key. No UTF-8 text has this byte.
+const SEPARATOR: u8 = 0xff;
+/// A condition with more combinations of key values counts as none.
+const MAX_COMBINATIONS: usize = 1024;
+const HOUR: i64 = 3_600_000_000_000;
+
+pub type Slot = u16;
+
+/// Conditions that all rows of a query meet: a tag, and the values that it may have, none of them empty.
+pub type TagValues = Vec<(String, Vec<String>)>;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum HashFunction {
+    /// XXH64 with the seed 0.
+    #[default]
+    Xxh64,
+    /// CRC-32 as in zlib.
+    Crc32,
+    /// FNV-1a with 64 bits.
+    Fnv1a,
+}
+
+/// The shard key of some tables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRule {
+    /// A shell pattern for `table` or `database.table`.
+    pub tables: String,
+    pub tags: Vec<String>,
+}
+
+/// How series are divided.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharding {
+    /// The first rule that matches a table applies.
+    pub keys: Vec<KeyRule>,
+    pub hash: HashFunction,
+    /// Owners change only at multiples of this, in ns since the Unix epoch.
+    pub period: i64,
+}
+
+/// The shard key of one table or topic.
+///
+/// A series is hashed by the first of these that it has: the tags of the table's rule, its collection point, or the table's name
+/// with all its tags. The retention policy does not count, so that rollups stay with their rows.
+#[derive(Clone, Copy, Debug)]
+pub struct TableKey<'a> {
+    hash: HashFunction,
+    table: &'a str,
+    tags: &'a [String],
+    is_topic: bool,
+}
+
+/// A [`TableKey`] for the series of one index.
+#[derive(Debug)]
+pub struct SeriesKey<'a> {
+    key: TableKey<'a>,
+    series: &'a Series,
+    tags: Vec<Option<usize>>,
+    point: Option<usize>,
+    /// Ascending by name.
+    all: Vec<(&'a str, usize)>,
+    bytes: Vec<u8>,
+}
+
+impl HashFunction {
+    pub const NAMES: [&str; 3] = ["xxh64", "crc32", "fnv1a"];
+
+    pub fn slot(self, bytes: &[u8]) -> Slot {
+        let hash = match self {
+            Self::Xxh64 => twox_hash::XxHash64::oneshot(0, bytes),
+            Self::Crc32 => crc32fast::hash(bytes).into(),
+            Self::Fnv1a => bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+                (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
+            }),
+        };
+        (hash % SLOTS as u64) as Slot
+    }
+}
+
+impl FromStr for HashFunction {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let at = Self::NAMES.iter().position(|known| *known == name);
+        at.map(|at| [Self::Xxh64, Self::Crc32, Self::Fnv1a][at]).ok_or_else(|| {
+            format!("`{name}` is not a hash function: write one of {}", Self::NAMES.join(", "))
+        })
+    }
+}
+
+impl Default for Sharding {
+    fn default() -> Self {
+        Self { keys: Vec::new(), hash: HashFunction::default(), period: HOUR }
+    }
+}
+
+impl Sharding {
+    /// `is_topic` also holds for the rollups of a topic. Their key is always the collection point.
+    pub fn key<'a>(&'a self, table: &'a TableName, is_topic: bool) -> TableKey<'a> {
+        let matches = |rule: &&KeyRule| {
+            selects(&rule.tables, &table.name)
+                || selects(&rule.tables, &format!("{}.{}", table.database, table.name))
+        };
+        let rule = self.keys.iter().find(matches).filter(|_| !is_topic);
+        let tags = rule.map_or(&[][..], |rule| &rule.tags);
+        TableKey { hash: self.hash, table: &table.name, tags, is_topic }
+    }
+
+    /// The slot of a topic's samples from a collection point.
+    pub fn slot_of_point(&self, point: &str) -> Slot {
+        self.hash.slot(point.as_bytes())
+    }
+}
+
+impl<'a> TableKey<'a> {
+    pub fn of(self, series: &'a Series) -> SeriesKey<'a> {
+        let mut all: Vec<(&str, usize)> = series.tags().map(|tag| &**tag).zip(0..).collect();
+        all.sort_unstable();
+        let tags = self.tags.iter().map(|tag| series.tag(tag)).collect();
+        SeriesKey { key: self, series, tags, point: series.tag(POINT), all, bytes: Vec::new() }
+    }
+
+    /// The slots of all series that meet some conditions. `None` if any slot may have some. `all_tags` are the tags of the table,
+    /// if it is certain that no series has another one.
+    pub fn slots(&self, conditions: &TagValues, all_tags: Option<&[String]>) -> Option<Vec<Slot>> {
+        let values = |tag: &str| {
+            let own = conditions.iter().filter(|(name, _)| name == tag);
+            own.map(|(_, values)| values).min_by_key(|values| values.len())
+        };
+        let point = [POINT.to_owned()];
+        let by_key = || match self.tags {
+            [] => values(POINT).map(|_| &point[..]),
+            tags => tags.iter().all(|tag| values(tag).is_some()).then_some(tags),
+        };
+        let tags = by_key().or(all_tags.filter(|_| !self.is_topic))?;
+        let mut sets: Vec<Vec<(&str, &str)>> = vec![Vec::new()];
+        for tag in tags {
+            let values = values(tag).filter(|it| it.len() * sets.len() <= MAX_COMBINATIONS)?;
+            let pairs = sets.iter().flat_map(|set| values.iter().map(move |value| (set, value)));
+            sets = pairs.map(|(set, value)| [&set[..], &[(&**tag, &**value)]].concat()).collect();
+        }
+        let mut series = Series::default();
+        let numbers: Vec<u32> = sets.into_iter().map(|set| series.add(set)).collect();
+        let mut key = self.of(&series);
+        Some(numbers.into_iter().map(|number| key.slot(number)).collect())
+    }
+}
+
+impl SeriesKey<'_> {
+    pub fn slot(&mut self, series: u32) -> Slot {
+        let Self { key, series: all_series, tags, point, all, bytes } = self;
+        let value = |tag: &Option<usize>| tag.map_or("", |tag| all_series.value(series, tag));
+        bytes.clear();
+        let mut put = |text: &str| {
+            bytes.extend_from_slice(text.as_bytes());
+            bytes.push(SEPARATOR);
+        };
+        if tags.iter().any(|tag| !value(tag).is_empty()) {
+            tags.iter().for_each(|tag| put(value(tag)));
+        } else if key.is_topic || !value(point).is_empty() {
+            put(value(point));
+        } else {
+            put(key.table);
+            let pairs = all.iter().map(|(name, tag)| [*name, all_series.value(series, *tag)]);
+            pairs.filter(|[_, value]| !value.is_empty()).flatten().for_each(put);
+        }
+        key.hash.slot(&bytes[..bytes.len() - 1])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values are those of the functions' specifications. Stored rows depend on them.
+    #[test]
+    fn hash_functions_are_the_published_ones() {
+        let slot = |hash: u64| (hash % SLOTS as u64) as Slot;
+        assert_eq!(HashFunction::Xxh64.slot(b"abc"), slot(0x44bc_2cf5_ad77_0999));
+        assert_eq!(HashFunction::Crc32.slot(b"123456789"), slot(0xcbf4_3926));
+        assert_eq!(HashFunction::Fnv1a.slot(b"foobar"), slot(0x8594_4171_f739_67e8));
+    }
+
+    #[test]
+    fn a_series_is_hashed_by_its_rule_else_its_point_else_all_tags() {
+        let keys = vec![KeyRule { tables: "plant.p*".into(), tags: vec!["site".into()] }];
+        let sharding = Sharding { keys, ..Sharding::default() };
+        let slot = |table: &TableName, is_topic, tags: &[(&str, &str)]| {
+            let mut series = Series::default();
+            series.add([("unrelated", "x")]);
+            let number = series.add(tags.iter().copied());
+            sharding.key(table, is_topic).of(&series).slot(number)
+        };
+        let hash = |bytes: &[u8]| HashFunction::Xxh64.slot(bytes);
+        let (pump, cpu) = (TableName::of("plant", "rollup_1m", "pump"), TableName::new("cpu"));
+        let both = [("site", "oslo"), ("point", "p1")];
+        assert_eq!(slot(&pump, false, &both), hash(b"oslo"));
+        assert_eq!(slot(&pump, true, &both), sharding.slot_of_point("p1"));
+        assert_eq!(slot(&pump, false, &both[1..]), hash(b"p1"));
+        assert_eq!(slot(&cpu, false, &both), hash(b"p1"));
+        assert_eq!(slot(&cpu, false, &[("b", "2"), ("a", "1")]), hash(b"cpu\xffa\xff1\xffb\xff2"));
+    }
+
+    #[test]
+    fn only_conditions_on_the_whole_key_select_slots() {
+        let (sharding, cpu) = (Sharding::default(), TableName::new("cpu"));
+        let key = sharding.key(&cpu, false);
+        let on = |tag: &str| vec![(tag.to_owned(), vec!["x".to_owned(), "y".to_owned()])];
+        let of_points = ["x", "y"].map(|point| sharding.slot_of_point(point));
+        assert_eq!(key.slots(&on("point"), None), Some(of_points.into()));
+        assert_eq!(key.slots(&on("host"), None), None);
+        assert_eq!(key.slots(&on("host"), Some(&["host".into(), "rack".into()])), None);
+        let slots = key.slots(&on("host"), Some(&["host".into()])).unwrap();
+        assert_eq!(slots[0], HashFunction::Xxh64.slot(b"cpu\xffhost\xffx"));
+    }
+}

@@ -1,0 +1,316 @@
+//! The shard map: the group that owns each slot at each time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::TableName;
+
+use super::key::{SLOTS, Sharding, Slot, TagValues};
+
+/// The database in which each group has rows of its own. They are neither routed nor moved.
+pub const INTERNAL_DATABASE: &str = "_internal";
+
+/// No number is used twice in a cluster.
+pub type GroupId = u16;
+
+/// A replica group: recorders that replicate the same rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    pub id: GroupId,
+    pub name: String,
+    /// The node id of its first recorder.
+    pub founder: u64,
+    /// The cluster addresses of its recorders. Empty after a restore, until its folder is started.
+    pub nodes: Vec<String>,
+    /// Whether one of them records topics.
+    pub records: bool,
+    pub draining: bool,
+    /// Counts how often it has gained slots.
+    pub generation: u64,
+}
+
+/// The group of each slot. It is serialised as runs: a group, and its number of consecutive slots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Vec<(GroupId, usize)>", into = "Vec<(GroupId, usize)>")]
+pub struct Owners(Arc<[GroupId]>);
+
+/// The owner of every series.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    pub sharding: Sharding,
+    pub owners: Owners,
+}
+
+/// An assignment for all time: epochs, each from its start in ns since the Unix epoch to that of the next one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Epochs(Vec<(i64, Assignment)>);
+
+/// A change of owners that is under way. Rows that change their owner are being copied, and cannot be written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Move {
+    pub times: RangeInclusive<i64>,
+    pub to: Assignment,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardMap {
+    /// A group accepts a write or a query only for the version that it has.
+    pub version: u64,
+    /// Ascending by id. The first one coordinates changes.
+    pub groups: Vec<Group>,
+    pub next_id: GroupId,
+    /// Who stores rows and samples.
+    pub owners: Epochs,
+    /// Whose recorders take samples from the bus. Unlike `owners` it changes only for the future, so that recorders with different
+    /// versions of the map agree.
+    pub captors: Epochs,
+    pub moving: Option<Move>,
+}
+
+impl TryFrom<Vec<(GroupId, usize)>> for Owners {
+    type Error = String;
+
+    fn try_from(runs: Vec<(GroupId, usize)>) -> Result<Self, String> {
+        let slots = runs.into_iter().flat_map(|(group, count)| std::iter::repeat_n(group, count));
+        let slots: Arc<[GroupId]> = slots.take(SLOTS + 1).collect();
+        if slots.len() == SLOTS { Ok(Self(slots)) } else { Err(format!("not {SLOTS} slots")) }
+    }
+}
+
+impl From<Owners> for Vec<(GroupId, usize)> {
+    fn from(owners: Owners) -> Self {
+        owners.0.chunk_by(GroupId::eq).map(|run| (run[0], run.len())).collect()
+    }
+}
+
+impl Owners {
+    pub fn all(group: GroupId) -> Self {
+        Self(vec![group; SLOTS].into())
+    }
+
+    #[inline]
+    pub fn of(&self, slot: Slot) -> GroupId {
+        self.0[usize::from(slot)]
+    }
+
+    /// The number of slots of each group that has any.
+    pub fn counts(&self) -> BTreeMap<GroupId, usize> {
+        let mut counts = BTreeMap::new();
+        for run in self.0.chunk_by(GroupId::eq) {
+            *counts.entry(run[0]).or_default() += run.len();
+        }
+        counts
+    }
+
+    pub fn has(&self, group: GroupId) -> bool {
+        self.0.contains(&group)
+    }
+
+    pub fn map(&self, mut change: impl FnMut(Slot, GroupId) -> GroupId) -> Self {
+        Self((0..).zip(self.0.iter()).map(|(slot, group)| change(slot, *group)).collect())
+    }
+
+    /// Equal shares for some groups, of which there is at least one. As few slots as possible change their owner.
+    pub fn balanced(&self, groups: &[GroupId]) -> Self {
+        let counts = self.counts();
+        let count = |group: &GroupId| counts.get(group).copied().unwrap_or(0);
+        let mut order = groups.to_vec();
+        order.sort_by_key(|group| std::cmp::Reverse(count(group)));
+        let share = |at: usize| SLOTS / order.len() + usize::from(at < SLOTS % order.len());
+        let mut left: BTreeMap<GroupId, usize> =
+            order.iter().enumerate().map(|(at, group)| (*group, share(at))).collect();
+        let lacking = left.iter().map(|(group, share)| (*group, share.saturating_sub(count(group))));
+        let lacking: Vec<_> = lacking.collect();
+        let mut heirs = lacking.into_iter().flat_map(|(it, slots)| std::iter::repeat_n(it, slots));
+        self.map(|_, group| match left.get_mut(&group).filter(|left| **left > 0) {
+            Some(left) => {
+                *left -= 1;
+                group
+            }
+            None => heirs.next().unwrap_or(group),
+        })
+    }
+}
+
+impl Assignment {
+    pub fn of_point(&self, point: &str) -> GroupId {
+        self.owners.of(self.sharding.slot_of_point(point))
+    }
+
+    /// The groups that may gain rows if it replaces another assignment, and those that may lose some.
+    pub fn gains_and_losses(&self, old: &Self) -> [BTreeSet<GroupId>; 2] {
+        let is_same_key =
+            (&self.sharding.keys, self.sharding.hash) == (&old.sharding.keys, old.sharding.hash);
+        let pairs = self.owners.0.iter().copied().zip(old.owners.0.iter().copied());
+        let (gains, losses) = pairs.filter(|(new, old)| !is_same_key || new != old).unzip();
+        [gains, losses]
+    }
+}
+
+impl Epochs {
+    pub fn new(assignment: Assignment) -> Self {
+        Self(vec![(i64::MIN, assignment)])
+    }
+
+    pub fn at(&self, time: i64) -> &Assignment {
+        &self.0[self.0.partition_point(|(from, _)| *from <= time).saturating_sub(1)].1
+    }
+
+    /// The epochs that overlap a time range, cut to it.
+    pub fn within<'a>(
+        &'a self,
+        times: &RangeInclusive<i64>,
+    ) -> impl DoubleEndedIterator<Item = (RangeInclusive<i64>, &'a Assignment)> + use<'a> {
+        let (first, last) = (*times.start(), *times.end());
+        self.0.iter().enumerate().filter_map(move |(at, (from, assignment))| {
+            let end = self.0.get(at + 1).map_or(i64::MAX, |(next, _)| next - 1);
+            let times = first.max(*from)..=last.min(end);
+            (!times.is_empty()).then_some((times, assignment))
+        })
+    }
+
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = (RangeInclusive<i64>, &Assignment)> {
+        self.within(&(i64::MIN..=i64::MAX))
+    }
+
+    /// Replaces the assignment of a time range.
+    pub fn set(&mut self, times: &RangeInclusive<i64>, assignment: Assignment) {
+        let after = times.end().checked_add(1).map(|from| (from, self.at(from).clone()));
+        let end = after.as_ref().map_or(i64::MAX, |(from, _)| *from);
+        self.0.retain(|(from, _)| !(*times.start()..=end).contains(from));
+        self.0.extend([(*times.start(), assignment)].into_iter().chain(after));
+        self.0.sort_by_key(|(from, _)| *from);
+        self.0.dedup_by(|next, before| next.1 == before.1);
+    }
+
+    /// Gives a group's slots to the owners that `heirs` has for them.
+    pub fn replace(&mut self, group: GroupId, heirs: &Owners) {
+        for (_, Assignment { owners, .. }) in &mut self.0 {
+            *owners = owners.map(|slot, old| if old == group { heirs.of(slot) } else { old });
+        }
+        self.0.dedup_by(|next, before| next.1 == before.1);
+    }
+
+    /// Drops the oldest epochs until there are at most `max`. The oldest remaining one takes their place.
+    pub fn truncate(&mut self, max: usize) {
+        self.0.drain(..self.0.len().saturating_sub(max));
+        self.0[0].0 = i64::MIN;
+    }
+}
+
+impl ShardMap {
+    /// The map of a cluster whose only group owns everything.
+    pub fn new(first: Group, sharding: Sharding) -> Self {
+        let all = Epochs::new(Assignment { sharding, owners: Owners::all(first.id) });
+        let (next_id, groups) = (first.id + 1, vec![first]);
+        Self { version: 1, groups, next_id, owners: all.clone(), captors: all, moving: None }
+    }
+
+    pub fn group(&self, id: GroupId) -> Option<&Group> {
+        self.groups.binary_search_by_key(&id, |it| it.id).ok().map(|at| &self.groups[at])
+    }
+
+    pub fn group_mut(&mut self, id: GroupId) -> Option<&mut Group> {
+        self.groups.iter_mut().find(|group| group.id == id)
+    }
+
+    pub fn named(&self, name: &str) -> Option<&Group> {
+        self.groups.iter().find(|group| group.name == name)
+    }
+
+    /// The name of a group, for messages.
+    pub fn name(&self, id: GroupId) -> String {
+        self.group(id).map_or_else(|| format!("#{id}"), |group| group.name.clone())
+    }
+
+    /// The group whose log orders the changes of the map, of databases and of retention policies.
+    pub fn coordinator(&self) -> GroupId {
+        self.groups.first().map_or(0, |group| group.id)
+    }
+
+    pub fn owns_anything(&self, group: GroupId) -> bool {
+        self.owners.all().any(|(_, assignment)| assignment.owners.has(group))
+    }
+
+    /// The groups that may have rows of a table that meet some conditions. See [`TableKey::slots`](super::TableKey::slots).
+    pub fn groups_for(
+        &self,
+        (table, is_topic): (&TableName, bool),
+        times: &RangeInclusive<i64>,
+        conditions: &TagValues,
+        all_tags: Option<&[String]>,
+    ) -> BTreeSet<GroupId> {
+        if table.database == INTERNAL_DATABASE {
+            return self.groups.iter().map(|group| group.id).collect();
+        }
+        let mut groups = BTreeSet::new();
+        for (_, Assignment { sharding, owners }) in self.owners.within(times) {
+            match sharding.key(table, is_topic).slots(conditions, all_tags) {
+                Some(slots) => groups.extend(slots.into_iter().map(|slot| owners.of(slot))),
+                None => groups.extend(owners.counts().into_keys()),
+            }
+        }
+        groups
+    }
+
+    /// The epochs of the move that is under way: their times, and the old and the new assignment.
+    pub fn moves(&self) -> impl Iterator<Item = (RangeInclusive<i64>, &Assignment, &Assignment)> {
+        self.moving.iter().flat_map(|Move { times, to }| {
+            self.owners.within(times).map(move |(times, from)| (times, from, to))
+        })
+    }
+
+    /// Ends the move that is under way with a change of owners.
+    pub fn finish_move(&mut self) {
+        let gains = self.moves().flat_map(|(_, from, to)| {
+            let [gains, _] = to.gains_and_losses(from);
+            gains
+        });
+        let gains: BTreeSet<GroupId> = gains.collect();
+        self.groups.iter_mut().filter(|it| gains.contains(&it.id)).for_each(|it| it.generation += 1);
+        if let Some(Move { times, to }) = self.moving.take() {
+            self.owners.set(&times, to);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn balancing_moves_only_what_it_must() {
+        let mut owners = Owners::all(0);
+        for count in 2..40 {
+            let groups: Vec<GroupId> = (0..count).collect();
+            let next = owners.balanced(&groups);
+            let moved = (0..SLOTS as Slot).filter(|slot| owners.of(*slot) != next.of(*slot));
+            assert!(moved.into_iter().all(|slot| next.of(slot) == count - 1));
+            let even = SLOTS / groups.len();
+            assert!(next.counts().values().all(|slots| (even..=even + 1).contains(slots)));
+            assert_eq!(next.balanced(&groups), next);
+            owners = next;
+        }
+        let without = owners.balanced(&(1..39).collect::<Vec<_>>());
+        assert!((0..SLOTS as Slot).all(|at| owners.of(at) == 0 || owners.of(at) == without.of(at)));
+        assert!(!without.has(0));
+        let text = serde_json::to_string(&without).unwrap();
+        assert_eq!(serde_json::from_str::<Owners>(&text).unwrap(), without);
+    }
+
+    #[test]
+    fn epochs_split_and_merge() {
+        let of = |group| Assignment { sharding: Sharding::default(), owners: Owners::all(group) };
+        let list = |epochs: &Epochs| -> Vec<_> {
+            epochs.all().map(|(times, it)| (times, it.owners.of(0))).collect()
+        };
+        let mut epochs = Epochs::new(of(0));
+        epochs.set(&(10..=i64::MAX), of(1));
+        epochs.set(&(5..=11), of(2));
+        assert_eq!(list(&epochs), [(i64::MIN..=4, 0), (5..=11, 2), (12..=i64::MAX, 1)]);
+        epochs.set(&(i64::MIN..=11), of(1));
+        assert_eq!(list(&epochs), [(i64::MIN..=i64::MAX, 1)]);
+    }
+}

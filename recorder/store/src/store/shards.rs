@@ -1,0 +1,91 @@
+//! The part of a store in a sharded cluster.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tidewire_idl::Sample;
+use tidewire_table::{Batch, Registry};
+
+use super::Store;
+use crate::base::StoreError;
+use crate::catalog::TopicId;
+use crate::deletion::predicate::{Deletion, Predicate};
+use crate::engine::Origin;
+use crate::reader::StoreReader;
+use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer};
+
+/// Beyond this, a recorder forgets the series that it has parsed for all groups.
+const MAX_STAGED_SERIES: usize = 200_000;
+
+#[doc(hidden)]
+impl Store {
+    /// The groups of its cluster, if there has ever been more than one.
+    pub fn shards(&self) -> Option<Arc<dyn Shards>> {
+        self.replicator()?.shards().filter(|shards| !matches!(shards.map(), Ok(None)))
+    }
+
+    /// A batch for [`Self::write`], [`Self::write_once`] or [`Self::pack`] whose series take no lasting memory here if another
+    /// group stores them.
+    pub fn routed_batch(&self) -> Batch {
+        Batch::new(if self.shards().is_some() { self.staging() } else { self.shared.registry.clone() })
+    }
+
+    /// The registry for rows that any group may own.
+    pub fn staging(&self) -> Arc<Registry> {
+        if self.staging.series_count() > MAX_STAGED_SERIES {
+            self.staging.forget(|_| true);
+        }
+        self.staging.clone()
+    }
+
+    /// Rows and samples that were written since it was opened, without those that were moved here.
+    pub fn written(&self) -> u64 {
+        self.shared.written.load(Ordering::Relaxed)
+    }
+
+    /// The first time, the last time and the row count of each file and offloaded volume. It flushes first.
+    pub fn extents(&self) -> Result<Vec<(i64, i64, u64)>, StoreError> {
+        self.seal()?;
+        let files = self.shared.index.lock().listing.parts.clone();
+        let volumes = self.shared.state.lock().tables.volumes.clone();
+        let away = volumes.away().map(|(_, it)| (it.first, it.last, it.rows + it.samples));
+        let all = files.iter().map(|it| (it.min, it.max, it.rows)).chain(away);
+        Ok(all.filter(|(.., rows)| *rows > 0).collect())
+    }
+
+    /// Returns once the rollups that a deletion keeps have its rows.
+    pub fn prepare_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
+        self.await_rollups(&Predicate::new(deletion)?)
+    }
+
+    /// Passes everything that this group loses in the move of a map to `send`.
+    pub fn export_moved(
+        &self,
+        map: &ShardMap,
+        own: GroupId,
+        send: &mut transfer::Send<'_>,
+    ) -> Result<(), StoreError> {
+        self.sync()?;
+        let open = || StoreReader::open_among(self.dir(), self.replicator());
+        transfer::export(&self.between_deletions(open)?, map, own, send)
+    }
+
+    /// As [`Self::apply_rows`], but subscribers do not see them.
+    pub fn apply_moved_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
+        self.shared.write_bytes(batch, Origin::Moved)
+    }
+
+    /// As [`Self::apply_sample`], but subscribers do not see it.
+    pub fn apply_moved_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
+        self.shared.append(topic, sample, Origin::Moved)
+    }
+
+    pub fn apply_moved_marks(&self, marks: &MovedMarks) -> Result<(), StoreError> {
+        self.shared.apply_moved_marks(marks)
+    }
+
+    /// Applies a change of the map: removes the rows and samples of the old one's move that this group does not own.
+    pub fn apply_map(&self, old: &ShardMap, new: &ShardMap, own: GroupId) -> Result<(), StoreError> {
+        self.shared.purge(old, new, own)
+    }
+}
