@@ -447,7 +447,7 @@ impl ClusterFeed {
     ) -> Vec<Captured> {
         let (mut retry_at, mut loads) = (samples, Vec::new());
         while !retry_at.is_empty() {
-            let mut batch = self.store.batch();
+            let mut batch = self.store.routed_batch();
             let before = samples.len() - retry_at.len();
             let mut note = |at: usize, error| invalid.push((before + at, error));
             let taken = rows::fill(&mut batch, retry_at, |topic| &topics[topic].table, &mut note);

@@ -4,15 +4,14 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles, RemoteVolumes};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::ClusterError;
-use crate::cluster::Identity;
+use crate::identity::Identity;
 use crate::raft::applied::AppliedState;
 use crate::raft::files;
-use crate::rpc::{Handshaker, Peer, Request, Response, Tls};
+use crate::rpc::{Handshaker, Peer, Request, Response};
 use crate::snapshot::DIR;
 use crate::volumes::serve::MAX_READ_BYTES;
 
@@ -42,14 +41,7 @@ impl BackupClient {
             return Ok(None);
         };
         let saved: AppliedState = files::read(&dir.join(AppliedState::FILE))?.unwrap_or_default();
-        let handshaker = Arc::new(Handshaker {
-            node: 0,
-            name: "backup".into(),
-            cluster: Mutex::new(identity.cluster),
-            secret: secret.to_owned(),
-            tls: Tls::new(secret, false),
-            ..Handshaker::default()
-        });
+        let handshaker = Arc::new(Handshaker::client(&identity, secret));
         let peer = |address: String, node| Peer::new(address, Some(node), handshaker.clone());
         let others = saved.members.nodes().filter(|(node, _)| **node != identity.node);
         let runtime = Builder::new_current_thread().enable_all().build();

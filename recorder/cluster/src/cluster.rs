@@ -12,22 +12,27 @@ use std::time::{Duration, Instant};
 use openraft::error::Fatal;
 use openraft::{BasicNode, Config};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tidewire_store::Store;
 use tidewire_store::replication::Replicator;
+use tidewire_store::replication::shards::Share;
 use tidewire_store::tables::Catalog;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
 
-use crate::proposer::{Proposer, RaftReplicator, Stopped};
+use crate::identity::{FIRST_GROUP, Identity};
+use crate::join::Joiner;
+use crate::proposer::Proposer;
 use crate::raft::idempotency::IdempotencyKeys;
 use crate::raft::log::Log;
 use crate::raft::network::Network;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::{Raft, config, files, repair};
+use crate::replicator::{RaftReplicator, Stopped};
 use crate::rpc::{Handshaker, Peer, Request, Tls, listen};
 use crate::rpc_handler::RpcHandler;
+use crate::shards::{self, GroupTasks, Link, MemberShards};
 use crate::{
     ClusterError, ClusterOptions, Extensions, failure_detector, file_shipping, gossip, heal,
     maintenance, snapshot, volumes,
@@ -52,6 +57,11 @@ pub struct Cluster {
 pub struct View(Arc<Proposer>);
 
 impl View {
+    /// The name of this recorder's group, once it has joined one.
+    pub fn group(&self) -> Option<String> {
+        self.0.handshaker.group.lock().clone()
+    }
+
     /// The current membership.
     pub fn status(&self) -> Status {
         let known = self.0.raft.metrics().borrow().clone();
@@ -73,24 +83,6 @@ pub struct Status {
     pub leader: Option<u64>,
     /// The node ids and addresses of all voters and learners.
     pub nodes: Vec<(u64, String)>,
-}
-
-/// A recorder's node id, and the name of its cluster.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Identity {
-    pub node: u64,
-    pub cluster: Option<String>,
-    /// Where it listened last.
-    #[serde(default)]
-    pub address: Option<SocketAddr>,
-}
-
-impl Identity {
-    pub const FILE: &str = "node.json";
-
-    pub fn write(&self, dir: &Path) -> std::io::Result<()> {
-        files::write(&dir.join(Self::FILE), self)
-    }
 }
 
 impl Cluster {
@@ -122,6 +114,9 @@ impl Cluster {
         let has_secret = options.secret.as_ref().is_some_and(|secret| !secret.is_empty());
         if extensions.encrypt && !has_secret {
             return Err(ClusterError::NoKey);
+        }
+        if let Some(name) = extensions.group.as_ref().filter(|name| !is_group_name(name)) {
+            return Err(ClusterError::GroupName(name.clone()));
         }
         let address = options.address;
         if address.ip().is_unspecified() {
@@ -203,6 +198,11 @@ impl Cluster {
         self.view().status()
     }
 
+    /// The name of this recorder's group, once it has joined one.
+    pub fn group(&self) -> Option<String> {
+        self.view().group()
+    }
+
     /// A handle on the membership that may outlive this one.
     pub fn view(&self) -> View {
         View(self.proposer.clone())
@@ -216,7 +216,9 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.store.set_replicator(Some(Arc::new(Stopped)));
+        let shards = Arc::new(MemberShards(self.proposer.clone()));
+        self.store.set_replicator(Some(Arc::new(Stopped { tier: self.proposer.tier(), shards })));
+        self.proposer.groups.standby.report_unsent();
         self.store.on_packed(None);
         self.store.expect_packed(false);
         if let Some(runtime) = self.runtime.take() {
@@ -225,6 +227,22 @@ impl Drop for Cluster {
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
     }
+}
+
+/// Whether a replica group may have this name.
+pub fn is_group_name(name: &str) -> bool {
+    let is_plain = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || b"-_".contains(&c);
+    (1..=32).contains(&name.len()) && name.bytes().all(is_plain)
+}
+
+/// The share that a folder holds. Without a Raft log it was restored, and the addresses in its map no longer hold.
+fn read_share(recording: &Path, is_member: bool) -> Result<Option<Share>, ClusterError> {
+    let mut share = Share::read(recording)?;
+    if let Some(share) = share.as_mut().filter(|_| !is_member) {
+        share.map.groups.iter_mut().for_each(|group| group.nodes.clear());
+        share.write(recording).map_err(ClusterError::io(recording))?;
+    }
+    Ok(share)
 }
 
 async fn begin(
@@ -236,7 +254,9 @@ async fn begin(
     let file = dir.join(Identity::FILE);
     let known: Option<Identity> = files::read(&file)?;
     let has_rows = store.has_topics() || *store.catalog() != Catalog::default();
-    if known.is_none() && has_rows && !options.join.is_empty() {
+    let share = read_share(store.dir(), known.is_some())?;
+    let own_group = share.as_ref().and_then(|share| share.map.group(share.group));
+    if known.is_none() && has_rows && share.is_none() && !options.join.is_empty() {
         return Err(ClusterError::HasRows(store.dir().to_owned()));
     }
     let address = options.address;
@@ -267,7 +287,7 @@ async fn begin(
             // 53 bits, which every JSON parser keeps exact.
             let node = rand::random::<u64>() >> 11;
             let cluster = alone.then(new_name).flatten();
-            let new = Identity { node, cluster, address: Some(address) };
+            let new = Identity { node, cluster, address: Some(address), ..Identity::default() };
             if has_rows {
                 maintenance::mark_unlogged_rows(&dir).map_err(ClusterError::io(&dir))?;
                 IdempotencyKeys::forget_log(store)?;
@@ -276,6 +296,8 @@ async fn begin(
             new
         }
     };
+    identity.sharded |= share.is_some();
+    identity.group = identity.group.or(own_group.map(|group| group.name.clone()));
     let node_id = identity.node;
     let secret = options.secret.clone().unwrap_or_default();
     let handshaker = Arc::new(Handshaker {
@@ -283,6 +305,7 @@ async fn begin(
         name: name.clone(),
         http: options.http.clone(),
         cluster: Mutex::new(identity.cluster.clone()),
+        is_sharded: identity.sharded.into(),
         tls: Tls::new(&secret, extensions.encrypt),
         secret,
         ..Handshaker::default()
@@ -310,14 +333,34 @@ async fn begin(
     let config = Config { enable_elect: repair.is_none(), ..config() };
     let raft = Raft::new(node_id, Arc::new(config), network, log.clone(), machine).await;
     let raft = raft.map_err(|error| start(&error))?;
-    let proposer = Proposer::new(raft.clone(), handshaker.clone(), shared, store);
+    let begun = raft.is_initialized().await.map_err(|error| start(&error))?;
+    if identity.group.is_none() && (begun || options.join.is_empty()) {
+        // A log without a group's name is from a release without groups.
+        let given = extensions.group.clone().filter(|_| !begun);
+        identity.group = given.or(Some(FIRST_GROUP.into()));
+        identity.write(&dir).map_err(ClusterError::io(&file))?;
+    }
+    if let Some((own, wanted)) = identity.group.clone().zip(extensions.group.clone())
+        && own != wanted
+    {
+        return Err(ClusterError::OtherGroup { dir: store.dir().to_owned(), own, wanted });
+    }
+    handshaker.group.lock().clone_from(&identity.group);
+    let link = Link::new(handshaker.clone(), Handle::current());
+    share.as_ref().map(|share| link.learn(share.map.clone().into()));
+    let groups = GroupTasks::new(extensions.records, extensions.sharding);
+    let proposer = Proposer::new(raft.clone(), link, groups, shared, store);
     *proposer.repair.lock() = repair;
     proposer.unsynced.store(extensions.gossip.len(), Ordering::Release);
     let states = extensions.gossip.clone();
     let handler = RpcHandler::new(proposer.clone(), store.clone(), log.clone(), states);
     tokio::spawn(listen(listener, handshaker, Arc::new(handler)));
-    let begun = raft.is_initialized().await.map_err(|error| start(&error))?;
     if !begun && options.join.is_empty() {
+        if identity.sharded && share.is_none() {
+            let what =
+                "this folder has begun to join a cluster: give --join, or use an empty folder";
+            return Err(ClusterError::Start(what.into()));
+        }
         if identity.cluster.is_none() {
             // An earlier start was to join a cluster, and never did.
             identity.cluster = new_name();
@@ -336,6 +379,9 @@ async fn begin(
     tokio::spawn(file_shipping::ship(proposer.clone(), store.clone()));
     tokio::spawn(volumes::reconcile::run(proposer.clone(), store.clone()));
     tokio::spawn(volumes::leader::run(proposer.clone(), store.clone()));
-    tokio::spawn(maintenance::join_cluster(proposer.clone(), identity, name, options.join));
+    shards::spawn_tasks(&proposer);
+    let is_restored = own_group.is_some_and(|group| group.nodes.is_empty());
+    let (group, seeds, restored) = (extensions.group, options.join, share.filter(|_| is_restored));
+    tokio::spawn(Joiner { proposer: proposer.clone(), identity, group, seeds, restored }.run());
     Ok((proposer, address))
 }

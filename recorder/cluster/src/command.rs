@@ -2,7 +2,9 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::shards::{GroupId, MovedMarks, ShardMap};
 use tidewire_store::replication::{Change, IdempotencyKey, Span, WriteOutcome};
 
 use crate::chunks::Chunks;
@@ -49,6 +51,77 @@ pub struct CommandHeader {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "step")]
     pub placement_command: Option<PlacementCommand>,
+    /// Once a group has a shard map, it applies a command only if this matches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<Fence>,
+    /// Replaces an older shard map.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub map: Option<Box<ShardMap>>,
+    /// The rows or samples come from their previous owner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moved: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub marks: Option<Box<MovedMarks>>,
+    /// The samples were captured by this other group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub captor: Option<GroupId>,
+    /// Like `from`, for samples without a sequence number.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends: Vec<InstanceEnd>,
+}
+
+/// The group that a command is for, and the version of the shard map by which it was routed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Fence {
+    pub group: GroupId,
+    /// `None` if the command holds for any version.
+    pub version: Option<u64>,
+}
+
+/// Identifies a dispose or unregister that has no sequence number.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct InstanceEnd {
+    writer: [u8; 16],
+    time: i64,
+    key: [u8; 16],
+}
+
+impl Fence {
+    pub fn any(group: GroupId) -> Option<Self> {
+        Some(Self { group, version: None })
+    }
+
+    pub fn at(group: GroupId, map: &ShardMap) -> Option<Self> {
+        Some(Self { group, version: Some(map.version) })
+    }
+}
+
+impl CommandHeader {
+    pub fn of_change(change: Change, fence: Option<Fence>) -> Self {
+        Self { change: Some(change), fence, ..Self::default() }
+    }
+
+    pub fn of_map(map: &ShardMap, group: GroupId) -> Self {
+        Self { map: Some(map.clone().into()), fence: Fence::any(group), ..Self::default() }
+    }
+}
+
+impl InstanceEnd {
+    pub fn of(info: &SampleInfo) -> Self {
+        Self { writer: info.writer.0, time: info.source_time, key: info.key.0 }
+    }
+
+    pub fn info(&self) -> SampleInfo {
+        SampleInfo {
+            source_time: self.time,
+            reception_time: self.time,
+            writer: Guid(self.writer),
+            sequence: 0,
+            key: KeyHash(self.key),
+            state: InstanceState::Disposed,
+            point: "".into(),
+        }
+    }
 }
 
 /// The outcome of a command.
@@ -61,6 +134,9 @@ pub struct Applied {
     /// Samples that other recorders had proposed before.
     #[serde(default)]
     pub known: u64,
+    /// It was not applied, since its [`Fence`] does not match.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
 }
 
 const BAD: &str = "a command that this release does not understand";

@@ -55,6 +55,22 @@ pub enum ClusterError {
         "{}: this recording is not empty, and joining a cluster would discard its data; join with a new folder, or start the cluster from this one", .0.display()
     )]
     HasRows(PathBuf),
+    /// The name of a group is invalid.
+    #[error("`{0}` is not a name for a group: write 1 to 32 of a-z, 0-9, - and _")]
+    GroupName(String),
+    /// The folder belongs to another group than the given one.
+    #[error(
+        "{}: this folder belongs to group {own}; to join group {wanted}, start with an empty folder",
+        dir.display()
+    )]
+    OtherGroup {
+        /// The folder.
+        dir: PathBuf,
+        /// Its group.
+        own: String,
+        /// The given one.
+        wanted: String,
+    },
     /// A recorder with the same node id is running.
     #[error(
         "{}: this folder is a copy of that of the recorder at {address}, which is running: join with an empty folder",

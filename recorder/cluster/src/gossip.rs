@@ -1,4 +1,4 @@
-//! Replicated state outside the Raft log, such as tokens. Each recorder pulls it from all peers and merges it, so it needs no
+//! Replicated state outside the Raft log, such as tokens. Each recorder pulls it from its group and from some others, and merges it, so it needs no
 //! quorum (`docs/decisions/0020-gossip.md`).
 
 use std::collections::{BTreeMap, HashMap};
@@ -59,12 +59,16 @@ pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>)
             (merged, own) = (HashMap::new(), now);
         }
         let mut calls = JoinSet::new();
-        for (address, peer) in proposer.others() {
+        let members = proposer.others();
+        let is_alone = members.is_empty();
+        for (address, peer) in members.into_iter().chain(proposer.gossip_partners()) {
             let known = merged.get(&address).unwrap_or(&own).clone();
             let call = Request::Gossip { name: name.clone(), known };
             calls.spawn(async move { (address, peer.fetch(call, PROBE_TIMEOUT).await) });
         }
-        let mut has_response = calls.is_empty() && proposer.leader().is_some();
+        // A new group waits for another one. After a restart it does not depend on any.
+        let needs_none = calls.is_empty() || is_alone && proposer.share.get().is_some();
+        let mut has_response = needs_none && proposer.leader().is_some();
         while let Some(Ok((address, response))) = calls.join_next().await {
             let Ok((response, theirs)) = response else { continue };
             // An older release has nothing to share.

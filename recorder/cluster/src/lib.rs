@@ -5,7 +5,8 @@
 //! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A [`Cluster`] turns each write into a
 //! `command`. The `proposer` forwards it to the leader, whose `batcher` appends it to the `raft` log. The write returns once a
 //! quorum has committed it. `rpc` connects the recorders, `snapshot` catches up followers that lag too far, and `volumes` places
-//! old data on some recorders only. `docs/concepts/replication.md` has the guarantees and the files on disk.
+//! old data on some recorders only. `shards` divides the series among several such Raft groups.
+//! `docs/concepts/replication.md` has the guarantees and the files on disk.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -38,18 +39,24 @@ mod failure_detector;
 mod file_shipping;
 mod gossip;
 mod heal;
+mod identity;
+mod join;
 mod maintenance;
 mod options;
 mod proposer;
 mod raft;
+mod replicator;
 mod rpc;
 mod rpc_handler;
+mod session;
+mod shards;
 mod snapshot;
 mod volumes;
 
 pub use backup_client::BackupClient;
-pub use cluster::{Cluster, Status, View};
+pub use cluster::{Cluster, Status, View, is_group_name};
 pub use error::ClusterError;
 pub use gossip::Gossip;
-pub use options::{ClusterOptions, Extensions};
+pub use options::{ClusterOptions, Extensions, WantedSharding};
 pub use raft::repair::verify;
+pub use shards::ShardClient;

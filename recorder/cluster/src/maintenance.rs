@@ -1,7 +1,6 @@
-//! Background tasks: snapshots, log purging, leadership handover on a full disk, and joining the cluster.
+//! Background tasks: snapshots, log purging, and leadership handover on a full disk.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +10,10 @@ use tidewire_store::replication::Member;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::Identity;
 use crate::proposer::Proposer;
 use crate::raft::files;
 use crate::raft::log::{Log, MAX_CAUGHT_UP_LAG};
 use crate::raft::repair::Repair;
-use crate::rpc::{OTHER_CLUSTER, Request, Response};
 
 const TICK: Duration = Duration::from_millis(500);
 
@@ -25,11 +22,6 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often the peers' status is polled.
 const STATUS_INTERVAL: Duration = Duration::from_secs(3);
-
-const JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(300);
-
-/// Failed attempts to join are not logged for this long.
-const JOIN_WARN_DELAY: Duration = Duration::from_secs(5);
 
 /// Exists while the recording has rows from before the cluster began, which no Raft log has.
 const UNLOGGED_ROWS: &str = "apart.json";
@@ -111,47 +103,6 @@ async fn yield_leadership(proposer: &Proposer, store: &Store) {
     proposer.raft.runtime_config().elect(!able(0) && proposer.repair.lock().is_none());
 }
 
-/// Sends a join request to another recorder.
-async fn request_join(
-    proposer: &Proposer,
-    identity: &mut Identity,
-    other: &str,
-    address: &str,
-) -> Result<(), String> {
-    let peer = proposer.peer(other);
-    peer.request(Request::Status).await.map_err(|error| match error.kind() {
-        io::ErrorKind::ConnectionRefused => {
-            "connection refused: start that recorder, or join another one".to_owned()
-        }
-        _ => error.to_string(),
-    })?;
-    // IMPORTANT: the cluster's name is on disk first. A recorder that forgot it could join another cluster with this log.
-    let cluster = proposer.handshaker.cluster.lock().clone();
-    let cluster = cluster.ok_or("it is joining a cluster itself")?;
-    if identity.cluster.as_ref() != Some(&cluster) {
-        identity.cluster = Some(cluster);
-        identity.write(&proposer.dir).map_err(|error| error.to_string())?;
-    }
-    match peer.request(Request::Join { node: proposer.node_id, address: address.to_owned() }).await
-    {
-        Ok(Response::Joined) => Ok(()),
-        other => Err(Response::error_text(other)),
-    }
-}
-
-/// Detects a single-node cluster whose join addresses belong to another cluster: the operator meant it to join that one.
-async fn find_other_cluster(proposer: &Proposer, join: &[String]) -> Option<String> {
-    for other in join {
-        let error = proposer.peer(other).request(Request::Status).await.err();
-        if error.is_some_and(|error| error.to_string() == OTHER_CLUSTER) {
-            return Some(format!(
-                "{other} belongs to another cluster, and this folder to one of its own: to join, start with an empty folder"
-            ));
-        }
-    }
-    None
-}
-
 /// Logs peers that stop responding, and those that are back.
 async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32>) {
     for Member { address, answers, here, .. } in proposer.members().await {
@@ -168,50 +119,5 @@ async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32
                 );
             }
         }
-    }
-}
-
-/// Sends join requests until this recorder is a voter under its current address.
-pub async fn join_cluster(
-    proposer: Arc<Proposer>,
-    mut identity: Identity,
-    address: String,
-    join: Vec<String>,
-) {
-    let (begun, mut warned, mut joined) = (Instant::now(), String::new(), false);
-    loop {
-        let (members, node) = (proposer.membership(), proposer.node_id);
-        let members = members.membership();
-        let mut here = members.nodes().filter(|(_, it)| it.addr == address);
-        let own = here.next().is_some_and(|(id, _)| *id == node) && here.next().is_none();
-        let is_voter = members.voter_ids().any(|voter| voter == node);
-        let others = members.nodes().filter(|(id, _)| **id != node);
-        let others: Vec<String> = others.map(|(_, it)| it.addr.clone()).collect();
-        // The cluster may have removed this recorder without its knowledge.
-        joined |= own && others.is_empty();
-        if own && is_voter && joined && members.get_joint_config().len() == 1 {
-            *proposer.refused.lock() = None;
-            if others.is_empty() {
-                *proposer.fatal.lock() = find_other_cluster(&proposer, &join).await;
-            }
-            if let Err(error) = identity.write(&proposer.dir) {
-                tracing::error!(%error, "this recorder's address could not be saved");
-            }
-            tracing::info!(node, recorders = members.nodes().count(), "in the cluster");
-            return;
-        }
-        for other in join.iter().chain(&others) {
-            let Err(what) = request_join(&proposer, &mut identity, other, &address).await else {
-                joined = true;
-                break;
-            };
-            // The peers may still be starting.
-            if warned != what && begun.elapsed() > JOIN_WARN_DELAY {
-                tracing::warn!("cannot join through {other}, retrying: {what}");
-                warned.clone_from(&what);
-            }
-            *proposer.refused.lock() = Some(format!("{other}: {what}"));
-        }
-        sleep(JOIN_RETRY_INTERVAL).await;
     }
 }

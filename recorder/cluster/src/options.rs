@@ -4,7 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use tidewire_store::replication::shards::Sharding;
+
 use crate::Gossip;
+
+/// The current setting of how series are divided among groups. `None` keeps that of the shard map.
+pub type WantedSharding = Arc<dyn Fn() -> Option<Sharding> + Send + Sync>;
 
 /// Settings of [`Cluster::start`](crate::Cluster::start).
 ///
@@ -43,6 +48,12 @@ pub struct Extensions {
     pub encrypt: bool,
     /// State outside the Raft log that is replicated by gossip, by name.
     pub gossip: BTreeMap<String, Arc<dyn Gossip>>,
+    /// The replica group to join or create. Without one, it is that of the recorder that it joins.
+    pub group: Option<String>,
+    /// Whether this recorder records topics.
+    pub records: bool,
+    /// A change applies from the next period on.
+    pub sharding: Option<WantedSharding>,
 }
 
 impl std::fmt::Debug for Extensions {

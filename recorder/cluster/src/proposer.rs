@@ -1,39 +1,32 @@
 //! The proposer forwards this recorder's writes to the leader. It also holds the state that the cluster's tasks share.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::net::TcpStream;
+use std::collections::{HashMap, VecDeque};
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use std::{fmt, fs, io};
 
 use bytes::Bytes;
 use openraft::{BasicNode, StoredMembership};
 use parking_lot::{Mutex, RwLock};
-use sha2::{Digest, Sha256};
-use tidewire_idl::SampleInfo;
-use tidewire_store::deletion::Deletion;
-use tidewire_store::replication::{
-    Captured, Change, ConnectionHandler, IdempotencyKey, Member, MembershipError, OnPeerDown,
-    Placement, PlacementChange, Replicator, WriteOutcome,
-};
-use tidewire_store::store::now_ns;
-use tidewire_store::volumes::RemoteFiles;
+use tidewire_store::replication::shards::{GroupId, Service, ShardMap};
+use tidewire_store::replication::{ConnectionHandler, Member, MembershipError, OnPeerDown};
 use tidewire_store::{Store, StoreError};
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batcher::Batcher;
-use crate::command::{Applied, Command, CommandHeader};
+use crate::command::{Applied, CommandHeader};
 use crate::file_shipping::FileShipping;
 use crate::raft::repair::Repair;
+use crate::raft::share::OwnShare;
 use crate::raft::state_machine::Shared;
 use crate::raft::writers::SeenWriters;
 use crate::raft::{ELECTION_TIMEOUT_MS, Raft};
-use crate::rpc::{Handshaker, NodeStatus, Peer, Request, Response, upgrade};
+use crate::rpc::{Handshaker, NodeStatus, Peer, Request, Response};
+use crate::session::InFlight;
+use crate::shards::{GroupTasks, Link};
 use crate::snapshot::DIR;
 use crate::volumes::fetch::RemoteCache;
 use crate::volumes::{PlacementCommand, SharedPlacement};
@@ -42,13 +35,10 @@ use crate::volumes::{PlacementCommand, SharedPlacement};
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a committed write waits until it is applied here too.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+pub const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A leader without a quorum's acknowledgement for this long counts as partitioned.
 const QUORUM_TIMEOUT_MS: u64 = 2 * ELECTION_TIMEOUT_MS.1;
-
-/// The file with this recorder's id on the bus, while it has one.
-const BUS_ID_FILE: &str = "called";
 
 const NO_QUORUM: &str = "no quorum: too few recorders of the cluster are reachable";
 
@@ -70,9 +60,8 @@ pub struct Proposer {
     /// IMPORTANT: weak, so that running queries do not keep it open.
     pub store: Weak<Store>,
     pub dir: PathBuf,
-    pub handle: Handle,
     /// Takes connections that were upgraded to another protocol.
-    pub on_upgrade: Mutex<Option<ConnectionHandler>>,
+    pub on_upgrade: Mutex<HashMap<Service, ConnectionHandler>>,
     /// This recorder's id on the bus, and the callback for dead peers.
     pub bus_id: Mutex<Option<(String, OnPeerDown)>>,
     /// The ids of the peers that it has lately declared dead.
@@ -89,16 +78,10 @@ pub struct Proposer {
     pub repair: Mutex<Option<Repair>>,
     /// Gossiped states that it has not pulled since its start.
     pub unsynced: AtomicUsize,
-    sender: u64,
-    numbers: Mutex<Numbers>,
+    pub share: Arc<OwnShare>,
+    pub link: Arc<Link>,
+    pub groups: GroupTasks,
     peers: Mutex<HashMap<String, Arc<Peer>>>,
-}
-
-#[derive(Debug, Default)]
-struct Numbers {
-    last: u64,
-    /// The numbers of commands in flight.
-    open: BTreeSet<u64>,
 }
 
 impl fmt::Debug for Proposer {
@@ -107,23 +90,16 @@ impl fmt::Debug for Proposer {
     }
 }
 
-/// Marks a command as in flight until it is dropped.
-struct InFlight<'a>(&'a Proposer, u64);
-
-impl Drop for InFlight<'_> {
-    fn drop(&mut self) {
-        self.0.numbers.lock().open.remove(&self.1);
-    }
-}
-
 impl Proposer {
     pub fn new(
         raft: Raft,
-        handshaker: Arc<Handshaker>,
+        link: Arc<Link>,
+        groups: GroupTasks,
         shared: Shared,
         store: &Arc<Store>,
     ) -> Arc<Self> {
-        let (applied_index, writers, volumes, seq_index) = shared;
+        let Shared { applied_index, writers, volumes, seq_index, share } = shared;
+        let handshaker = link.handshaker.clone();
         Arc::new(Self {
             node_id: handshaker.node,
             batcher: Batcher::open(raft.clone()),
@@ -136,7 +112,6 @@ impl Proposer {
             shipping: FileShipping::new(seq_index),
             store: Arc::downgrade(store),
             dir: store.dir().join(DIR),
-            handle: Handle::current(),
             on_upgrade: Mutex::default(),
             bus_id: Mutex::default(),
             dead_peers: Mutex::default(),
@@ -146,8 +121,9 @@ impl Proposer {
             fatal: Mutex::default(),
             repair: Mutex::default(),
             unsynced: AtomicUsize::default(),
-            sender: rand::random::<u64>() >> 11,
-            numbers: Mutex::default(),
+            share,
+            link,
+            groups,
             peers: Mutex::default(),
         })
     }
@@ -192,6 +168,28 @@ impl Proposer {
         Some((leader, node.addr.clone()))
     }
 
+    pub fn open_store(&self) -> Result<Arc<Store>, StoreError> {
+        self.store.upgrade().ok_or(StoreError::Closed)
+    }
+
+    /// This recorder's group and the newest known shard map. `None` if the cluster has no map.
+    pub fn route(&self) -> Result<Option<(GroupId, Arc<ShardMap>)>, String> {
+        let Some((own, applied)) = self.share.get() else {
+            return match self.handshaker.is_sharded.load(Ordering::Acquire) {
+                true => Err("this recorder is waiting for the shard map".into()),
+                false => Ok(None),
+            };
+        };
+        let map = self.link.learn(applied);
+        if map.group(own).is_none() {
+            let name = self.handshaker.group.lock().clone().unwrap_or_default();
+            return Err(format!(
+                "group {name} was removed from the cluster: stop this recorder, and use one of another group"
+            ));
+        }
+        Ok(Some((own, map)))
+    }
+
     /// Why nothing can be written now, if so.
     pub fn trouble(&self) -> Option<String> {
         let known = self.raft.metrics().borrow().clone();
@@ -202,6 +200,9 @@ impl Proposer {
         }
         if !members.voter_ids().any(|voter| voter == self.node_id) {
             return Some(format!("this recorder is joining its cluster{}", why()));
+        }
+        if let Err(what) = self.route() {
+            return Some(format!("{what}{}", why()));
         }
         // A partitioned leader does not learn that it was deposed.
         let silent = known.millis_since_quorum_ack.is_some_and(|silent| silent > QUORUM_TIMEOUT_MS);
@@ -257,24 +258,70 @@ impl Proposer {
         self.membership().nodes().next().is_none() && self.refused.lock().is_some()
     }
 
-    /// Blocks until the command is committed. `None` without a quorum.
-    fn propose(self: &Arc<Self>, rows: Vec<u8>, mut head: CommandHeader) -> Option<Applied> {
-        if self.is_outside() {
-            return None;
-        }
-        let open = {
-            let mut numbers = self.numbers.lock();
-            numbers.last += 1;
-            let number = numbers.last;
-            numbers.open.insert(number);
-            head.settled = numbers.open.first().copied().unwrap_or(number);
-            (head.sender, head.number, head.time) = (self.sender, number, now_ns());
-            InFlight(self, number)
+    /// Commits a command in a group; `None` is this recorder's. After a stale command both sides have the newer shard map.
+    async fn submit_to(
+        &self,
+        group: Option<GroupId>,
+        command: InFlight,
+    ) -> Result<Applied, StoreError> {
+        let own = self.share.get().map(|(own, _)| own);
+        let done = match group.filter(|group| own.is_some_and(|own| own != *group)) {
+            Some(other) => self.link.commit(other, &command).await?,
+            None => self.commit_here(&command).await?,
         };
-        let command = Command { head, rows: rows.into() }.encode();
-        let done = self.wait(|own| async move { own.commit(command).await }).flatten();
-        drop(open);
-        done
+        if let Some(group) = group.filter(|_| done.stale) {
+            self.sync_map(group).await?;
+        }
+        Ok(done)
+    }
+
+    async fn commit_here(&self, command: &InFlight) -> Result<Applied, StoreError> {
+        let done = if self.is_outside() { None } else { self.commit(command.bytes.clone()).await };
+        let what = || self.trouble().unwrap_or_else(|| NO_QUORUM.into());
+        done.ok_or_else(|| StoreError::Alone { what: what() })
+    }
+
+    /// Brings this recorder and a group to the newer of their shard maps.
+    pub async fn sync_map(&self, group: GroupId) -> Result<(), StoreError> {
+        let Some((own, applied)) = self.share.get() else { return Ok(()) };
+        let newest = self.link.learn(applied.clone());
+        if group != own {
+            self.link.sync(group).await?;
+        } else if newest.version > applied.version {
+            let head = CommandHeader::of_map(&newest, own);
+            self.commit_here(&self.link.session.begin(head, Vec::new())).await?;
+        }
+        Ok(())
+    }
+
+    /// Commits a command in the group that its fence names, else in this one.
+    pub async fn submit(&self, head: CommandHeader, rows: Vec<u8>) -> Result<Applied, StoreError> {
+        let group = head.fence.map(|fence| fence.group);
+        self.submit_to(group, self.link.session.begin(head, rows)).await
+    }
+
+    /// Blocks on [`Self::submit`].
+    pub fn propose(
+        self: &Arc<Self>,
+        head: CommandHeader,
+        rows: Vec<u8>,
+    ) -> Result<Applied, StoreError> {
+        self.propose_all(vec![(head, rows)]).remove(0)
+    }
+
+    /// Commits several commands at the same time, and returns the result of each.
+    pub fn propose_all(
+        self: &Arc<Self>,
+        commands: Vec<(CommandHeader, Vec<u8>)>,
+    ) -> Vec<Result<Applied, StoreError>> {
+        let start = |(head, rows): (CommandHeader, Vec<u8>)| {
+            let (own, group) = (self.clone(), head.fence.map(|fence| fence.group));
+            let command = self.link.session.begin(head, rows);
+            self.link.start(async move { own.submit_to(group, command).await })
+        };
+        let pending: Vec<_> = commands.into_iter().map(start).collect();
+        let stopped = |_| Err(StoreError::Alone { what: "this recorder is stopping".into() });
+        pending.into_iter().map(|done| done.recv().unwrap_or_else(stopped)).collect()
     }
 
     /// Blocks on a future, from outside the runtime; `None` if the cluster stops meanwhile.
@@ -282,9 +329,7 @@ impl Proposer {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        let (work, (reply, done)) = (work(self.clone()), sync_channel(1));
-        self.handle.spawn(async move { drop(reply.send(work.await)) });
-        done.recv().ok()
+        self.link.start(work(self.clone())).recv().ok()
     }
 
     /// Polls the status of all members, including this one.
@@ -330,10 +375,10 @@ impl Proposer {
     /// Proposes a change of placement; `false` without a quorum.
     pub fn propose_placement(self: &Arc<Self>, command: PlacementCommand) -> bool {
         let head = CommandHeader { placement_command: Some(command), ..Default::default() };
-        self.propose(Vec::new(), head).is_some()
+        self.propose(head, Vec::new()).is_ok()
     }
 
-    async fn remove(&self, address: String) -> Result<(), MembershipError> {
+    pub async fn remove(&self, address: String) -> Result<(), MembershipError> {
         let members = self.members().await;
         let Some(member) = members.iter().find(|member| member.address == address) else {
             let known: Vec<&str> = members.iter().map(|member| member.address.as_str()).collect();
@@ -356,164 +401,5 @@ impl Proposer {
             Ok(Response::Left) => Ok(()),
             other => Err(MembershipError::Alone(Response::error_text(other))),
         }
-    }
-}
-
-/// The store's replicator.
-#[derive(Debug)]
-pub struct RaftReplicator(pub Arc<Proposer>);
-
-impl RaftReplicator {
-    fn propose(&self, rows: Vec<u8>, head: CommandHeader) -> Result<Applied, StoreError> {
-        let what = || self.trouble().unwrap_or_else(|| NO_QUORUM.into());
-        self.0.propose(rows, head).ok_or_else(|| StoreError::Alone { what: what() })
-    }
-}
-
-impl Replicator for RaftReplicator {
-    fn rows(
-        &self,
-        batch: Vec<u8>,
-        key: Option<IdempotencyKey>,
-    ) -> Result<WriteOutcome, StoreError> {
-        Ok(self.propose(batch, CommandHeader { key, ..Default::default() })?.outcome)
-    }
-
-    fn change(&self, change: Change) -> Result<(), StoreError> {
-        let head = CommandHeader { change: Some(change), ..Default::default() };
-        self.propose(Vec::new(), head).map(drop)
-    }
-
-    fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
-        self.propose(Vec::new(), CommandHeader { deletion: Some(deletion), ..Default::default() })?;
-        let repeat = |it| CommandHeader { change: Some(it), repeats: true, ..Default::default() };
-        resolved.into_iter().try_for_each(|it| self.propose(Vec::new(), repeat(it)).map(drop))
-    }
-
-    fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
-        let done =
-            self.propose(batch, CommandHeader { basis: Some(basis), ..Default::default() })?;
-        Ok((done.outcome == WriteOutcome::Written).then_some(done.index))
-    }
-
-    fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
-        let (payload, samples, from) = match captured {
-            Captured::Samples(samples) => (samples, true, Vec::new()),
-            Captured::Rows { batch, from } => (batch, false, from),
-        };
-        Ok(self.propose(payload, CommandHeader { samples, from, ..Default::default() })?.known)
-    }
-
-    fn known(&self, samples: &mut dyn Iterator<Item = &SampleInfo>) -> usize {
-        self.0.writers.read().known(samples)
-    }
-
-    fn rank(&self, topic: &str) -> usize {
-        let known = self.0.membership();
-        let weight = |node: u64| {
-            let mut hash = Sha256::new_with_prefix(node.to_le_bytes());
-            hash.update(topic);
-            hash.finalize()
-        };
-        let own = weight(self.0.node_id);
-        let is_in = known.voter_ids().any(|node| node == self.0.node_id);
-        let others = known.voter_ids().filter(|node| *node != self.0.node_id);
-        // A learner ranks last.
-        others.filter(|node| !is_in || weight(*node) > own).count().max(usize::from(!is_in))
-    }
-
-    fn is_over(&self) -> bool {
-        self.0.raft.metrics().borrow().running_state.is_err()
-    }
-
-    fn trouble(&self) -> Option<String> {
-        self.0.trouble()
-    }
-
-    fn introduce(&self, own: Option<(String, OnPeerDown)>) {
-        let file = self.0.dir.join(BUS_ID_FILE);
-        let written = match &own {
-            Some((bus_id, on_peer_down)) => {
-                // The previous run was killed, maybe before the peers knew its id.
-                if let Ok(before) = fs::read_to_string(&file) {
-                    on_peer_down(&before);
-                }
-                fs::write(&file, bus_id)
-            }
-            None => fs::remove_file(&file),
-        };
-        if let Err(error) = written {
-            tracing::debug!(%error, "{}", file.display());
-        }
-        *self.0.bus_id.lock() = own;
-    }
-
-    fn reached(&self) -> u64 {
-        *self.0.applied_index.borrow()
-    }
-
-    fn wait_for(&self, index: u64) -> bool {
-        let wait = |own: Arc<Proposer>| async move { own.wait_applied(index, APPLY_TIMEOUT).await };
-        Replicator::reached(self) >= index || self.0.wait(wait).flatten().is_some()
-    }
-
-    fn catch_up(&self) {
-        if let Some(Some(last)) = self.0.wait(|own| async move { own.leader_last_index().await }) {
-            self.wait_for(last);
-        }
-    }
-
-    fn visit(&self, address: &str) -> io::Result<TcpStream> {
-        let address = address.to_owned();
-        let connected = self.0.wait(|own| async move { upgrade(&address, &own.handshaker).await });
-        connected.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
-    }
-
-    fn welcome(&self, host: ConnectionHandler) {
-        *self.0.on_upgrade.lock() = Some(host);
-    }
-
-    fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
-        self.0.remote_files(volume)
-    }
-
-    fn lost(&self) -> u64 {
-        self.0.remote.lost.load(Ordering::Acquire)
-    }
-
-    fn shares(&self) -> Placement {
-        self.0.shares()
-    }
-
-    fn arrange(&self, change: PlacementChange) -> Result<(), MembershipError> {
-        self.0.arrange(change)
-    }
-
-    fn members(&self) -> Vec<Member> {
-        self.0.wait(|own| async move { own.members().await }).unwrap_or_default()
-    }
-
-    fn members_with_damage(&self) -> Vec<(Member, u64)> {
-        self.0.wait(|own| async move { own.members_with_damage().await }).unwrap_or_default()
-    }
-
-    fn remove(&self, address: &str) -> Result<(), MembershipError> {
-        let address = address.to_owned();
-        let removed = self.0.wait(|own| async move { own.remove(address).await });
-        removed.unwrap_or_else(|| Err(MembershipError::Alone("this recorder is stopping".into())))
-    }
-}
-
-/// The replicator after the cluster has stopped. It refuses writes, which would not be replicated.
-#[derive(Debug)]
-pub struct Stopped;
-
-impl Replicator for Stopped {
-    fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
-        Err(StoreError::Closed)
-    }
-
-    fn change(&self, _: Change) -> Result<(), StoreError> {
-        Err(StoreError::Closed)
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{BasicNode, ChangeMembers, CommittedLeaderId, RaftMetrics};
 use tidewire_store::Store;
+use tidewire_store::replication::shards::Service;
 use tidewire_store::volumes::VolumeState;
 use tokio::sync::Mutex;
 use tokio::task::block_in_place;
@@ -18,7 +19,6 @@ use tokio::time::timeout;
 use crate::error::text;
 use crate::gossip::{self, States};
 use crate::heal::Transfers;
-use crate::maintenance;
 use crate::proposer::{PROPOSAL_TIMEOUT, Proposer};
 use crate::raft::applied::AppliedState;
 use crate::raft::log::{Log, MAX_CAUGHT_UP_LAG};
@@ -26,6 +26,7 @@ use crate::raft::{Vote, entry};
 use crate::rpc::{Handler, NodeStatus, PROBE_TIMEOUT, Peer, Request, Response};
 use crate::snapshot::{Incoming, Purpose};
 use crate::volumes::serve::ServedFiles;
+use crate::{maintenance, shards};
 
 /// How long a request waits for a learner, or for this recorder, to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -126,7 +127,12 @@ impl RpcHandler {
                 there.then_some(Response::Bytes).ok_or_else(|| "it lags behind the leader".into())
             }
             Request::Read { .. } | Request::Gossip { .. } => Err("it has a payload".into()),
-            Request::Upgrade => Err("only a new connection can be upgraded".into()),
+            Request::Group { group, request } => {
+                Ok(Response::Group(shards::respond(proposer, group, *request, body).await?.into()))
+            }
+            Request::Upgrade | Request::UpgradeTo { .. } => {
+                Err("only a new connection can be upgraded".into())
+            }
             Request::BeginSnapshot { vote, number, bytes } => {
                 let own = raft.with_raft_state(|state| *state.vote_ref()).await.map_err(text)?;
                 if own > vote {
@@ -182,7 +188,7 @@ impl RpcHandler {
         self.served.close_idle();
         let (stats, full, own) = (store.stats(), store.refusal().is_some(), store.volumes());
         let keeps = |own: &&VolumeState| proposer.is_replica(own.volume.id);
-        let moving = own.iter().filter(|own| own.volume.away.is_none() != keeps(own));
+        let moving = own.iter().filter(|own| proposer.is_moving(own));
         let known = proposer.raft.metrics().borrow().clone();
         NodeStatus {
             applied: known.last_applied.map_or(0, |id| id.index),
@@ -194,6 +200,7 @@ impl RpcHandler {
             volumes: Some(own.iter().filter(keeps).count() as u64),
             moving: moving.count() as u64,
             damaged: store.damage().len() as u64,
+            records: Some(proposer.groups.records),
         }
     }
 
@@ -334,8 +341,8 @@ impl Handler for RpcHandler {
         self.respond(call, body).await.unwrap_or_else(failed)
     }
 
-    fn upgrade(&self, stream: std::net::TcpStream) {
-        if let Some(on_upgrade) = &*self.proposer.on_upgrade.lock() {
+    fn upgrade(&self, service: Service, stream: std::net::TcpStream) {
+        if let Some(on_upgrade) = self.proposer.on_upgrade.lock().get(&service) {
             on_upgrade(stream);
         }
     }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::sync_dir;
 use tidewire_store::replication::while_closed;
-use tidewire_store::volumes::has_more;
+use tidewire_store::volumes::{find_tier, has_more};
 use tidewire_store::{Problem, Store, StoreError};
 use tokio::task::{block_in_place, spawn_blocking};
 
@@ -284,6 +284,15 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
 
 fn install(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), ClusterError> {
     let Some(ready) = files::read::<Ready>(&incoming.join(READY))? else { return Ok(()) };
+    if ready.purpose == Purpose::CatchUp
+        && let Some(tier) = find_tier(recording)
+    {
+        // The tier is no part of a snapshot, and lacks the deletions in the entries that are skipped.
+        let own = files::read::<AppliedState>(&cluster.join(AppliedState::FILE)).ok().flatten();
+        if own.is_none_or(|own| own.applied_index() < ready.saved.rollups_changed) {
+            tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;
+        }
+    }
     let before = cluster.join(BEFORE);
     // After a crash in between, `before` already exists if it is needed.
     let has_more = match has_more(recording, &incoming.join(RECORDING)) {

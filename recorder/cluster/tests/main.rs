@@ -2,6 +2,7 @@
 
 mod file_shipping;
 mod replication;
+mod shards;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{BasicNode, SnapshotMeta, StoredMembership};
 use serde::{Deserialize, Serialize};
+use tidewire_store::replication::shards::Share;
 
 use super::LogId;
 use super::writers::SeenWriters;
@@ -32,6 +33,8 @@ pub struct AppliedState {
     /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are left out.
     #[serde(default)]
     pub rollups_changed: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +43,9 @@ struct Session {
     settled: u64,
     /// The commands from there on that were applied.
     done: BTreeSet<u64>,
+    /// Those of them that were stale.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    stale: BTreeSet<u64>,
     /// The last entry with a command of this session.
     entry: u64,
 }
@@ -58,12 +64,35 @@ impl AppliedState {
         if head.settled > sender.settled {
             sender.settled = head.settled;
             sender.done = sender.done.split_off(&head.settled);
+            sender.stale = sender.stale.split_off(&head.settled);
         }
         if entry > sender.entry {
             sender.entry = entry;
             self.senders.retain(|_, sender| entry - sender.entry < SESSION_EXPIRY_ENTRIES);
         }
         is_new
+    }
+
+    /// Whether a command was routed by another shard map than this group's. A retry gets the result of the first attempt.
+    pub fn is_stale(&mut self, head: &CommandHeader, entry: u64) -> bool {
+        let session = self.senders.get(&head.sender);
+        if let Some(session) = session.filter(|session| session.done.contains(&head.number)) {
+            return session.stale.contains(&head.number);
+        }
+        let fits = match (&self.share, head.fence) {
+            (None, fence) => fence.is_none() || head.map.is_some(),
+            // These concern one group alone.
+            (Some(_), None) => head.basis.is_some() || head.placement_command.is_some(),
+            (Some(Share { group, map }), Some(fence)) => {
+                fence.group == *group
+                    && fence.version.is_none_or(|version| version == map.version)
+                    && head.map.as_ref().is_none_or(|new| new.version > map.version)
+            }
+        };
+        if !fits && self.is_new(head, entry) {
+            self.senders.entry(head.sender).or_default().stale.insert(head.number);
+        }
+        !fits
     }
 
     pub fn meta(&self) -> SnapshotMeta<u64, BasicNode> {

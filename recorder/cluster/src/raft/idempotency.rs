@@ -11,7 +11,7 @@ use tidewire_store::{Batch, Kind, POLICY, Store, StoreError, TableName, Value, W
 const DATABASE: &str = "_internal";
 const TABLE: &str = "requests";
 
-const TTL_NS: i64 = 24 * 3_600_000_000_000;
+pub const TTL_NS: i64 = 24 * 3_600_000_000_000;
 
 const CLOCK_SKEW_NS: i64 = 2 * 3_600_000_000_000;
 

@@ -8,6 +8,7 @@ pub mod log;
 pub mod network;
 pub mod repair;
 pub mod replay;
+pub mod share;
 pub mod state_machine;
 pub mod writers;
 

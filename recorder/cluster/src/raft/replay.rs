@@ -4,8 +4,10 @@
 //! be stored twice.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use tidewire_idl::{Guid, KeyHash, Sample, SampleInfo};
+use tidewire_store::replication::{Change, IdempotencyKey, Replicator, WriteOutcome};
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TopicId};
 
 /// How much older than the first samples later ones may be.
@@ -25,10 +27,24 @@ struct LoadedIds {
     ids: HashSet<SampleId>,
 }
 
-/// `None` if the data is on other recorders.
+/// Serves no volumes, so that a reader needs neither a peer nor a tier.
+#[derive(Debug)]
+struct LocalOnly;
+
+impl Replicator for LocalOnly {
+    fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
+        Err(StoreError::Closed)
+    }
+
+    fn change(&self, _: Change) -> Result<(), StoreError> {
+        Err(StoreError::Closed)
+    }
+}
+
+/// `None` if the data is on other recorders or in a tier.
 fn if_local<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match read {
-        Err(StoreError::Away { .. }) => Ok(None),
+        Err(StoreError::Unlent { .. }) => Ok(None),
         read => read.map(Some),
     }
 }
@@ -45,7 +61,7 @@ impl ReplayFilter {
         if until <= applied || !store.has_topics() {
             return Ok(None);
         }
-        let reader = StoreReader::open(store.dir())?;
+        let reader = StoreReader::open_among(store.dir(), Some(Arc::new(LocalOnly)))?;
         Ok(Some(Self { reader, until, topics: HashMap::new() }))
     }
 

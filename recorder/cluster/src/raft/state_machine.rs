@@ -17,6 +17,7 @@ use openraft::{
     StorageIOError, StoredMembership,
 };
 use parking_lot::{Mutex, RwLock};
+use tidewire_store::replication::shards::Share;
 use tidewire_store::replication::{Change, WriteOutcome};
 use tidewire_store::{Store, StoreError};
 use tokio::sync::watch;
@@ -25,19 +26,25 @@ use tokio::task::block_in_place;
 use super::applied::AppliedState;
 use super::idempotency::{IdempotencyKeys, Verdict};
 use super::replay::ReplayFilter;
+use super::share::OwnShare;
 use super::writers::SeenWriters;
 use super::{Entry, LogId, StorageError, Types, files};
 use crate::ClusterError;
-use crate::command::{Applied, Command};
+use crate::command::{Applied, Command, CommandHeader};
 use crate::file_shipping::SeqIndex;
 use crate::volumes::{Effect, SharedPlacement};
 
 /// Pause between attempts while the store refuses writes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the proposer reads of the state machine: the applied index, the seen samples, the placement and the journal's seqs.
-pub type Shared =
-    (watch::Receiver<u64>, Arc<RwLock<SeenWriters>>, Arc<SharedPlacement>, Arc<Mutex<SeqIndex>>);
+/// What the proposer reads of the state machine.
+pub struct Shared {
+    pub applied_index: watch::Receiver<u64>,
+    pub writers: Arc<RwLock<SeenWriters>>,
+    pub volumes: Arc<SharedPlacement>,
+    pub seq_index: Arc<Mutex<SeqIndex>>,
+    pub share: Arc<OwnShare>,
+}
 
 pub struct StateMachine {
     store: Arc<Store>,
@@ -48,6 +55,7 @@ pub struct StateMachine {
     /// Shared in the same way.
     volumes: Arc<SharedPlacement>,
     seq_index: Arc<Mutex<SeqIndex>>,
+    share: Arc<OwnShare>,
     replay: Option<ReplayFilter>,
     checkpointer: Checkpointer,
     applied: watch::Sender<u64>,
@@ -77,16 +85,29 @@ impl StateMachine {
             (Arc::new(Mutex::new(saved)), watch::Sender::new(state.applied_index()));
         let checkpointer = Checkpointer { store: store.clone(), file, state: state.clone(), last };
         let (keys, seq_index) = (IdempotencyKeys::read(&store)?, Arc::default());
-        Ok(Self { keys, store, state, writers, volumes, seq_index, replay, checkpointer, applied })
+        let share = OwnShare::open(store.dir(), state.share.as_ref())?.into();
+        Ok(Self {
+            keys,
+            store,
+            state,
+            writers,
+            volumes,
+            seq_index,
+            share,
+            replay,
+            checkpointer,
+            applied,
+        })
     }
 
     pub fn shared(&self) -> Shared {
-        (
-            self.applied.subscribe(),
-            self.writers.clone(),
-            self.volumes.clone(),
-            self.seq_index.clone(),
-        )
+        Shared {
+            applied_index: self.applied.subscribe(),
+            writers: self.writers.clone(),
+            volumes: self.volumes.clone(),
+            seq_index: self.seq_index.clone(),
+            share: self.share.clone(),
+        }
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<Vec<Applied>, String> {
@@ -100,12 +121,14 @@ impl StateMachine {
                 // The same request may have come to two recorders at once.
                 let mut seen = HashSet::new();
                 for command in batch.commands()? {
+                    let stale = self.state.is_stale(&command.head, id.index);
                     let taken = match command.head.samples {
+                        _ if stale => Ok((WriteOutcome::Written, 0)),
                         true => self.apply_samples(command, id.index),
                         false => self.apply_command(command, id.index, &mut seen),
                     };
                     let (outcome, known) = taken.map_err(|error| error.to_string())?;
-                    done.push(Applied { index: id.index, outcome, known });
+                    done.push(Applied { index: id.index, outcome, known, stale });
                 }
             }
         }
@@ -136,17 +159,50 @@ impl StateMachine {
             }
             let is_new: Vec<bool> = {
                 let mut writers = self.writers.write();
-                some.iter().map(|(_, sample)| writers.take(&sample.info, entry)).collect()
+                let take = |info| match head.captor {
+                    _ if head.moved => true,
+                    Some(captor) => writers.take_relayed(info, captor, entry),
+                    None => writers.take(info, entry),
+                };
+                some.iter().map(|(_, sample)| &sample.info).map(take).collect()
             };
             for ((_, sample), is_new) in some.iter().zip(is_new) {
                 let is_there = self.replay.as_ref().is_some_and(|it| it.has(topic, &sample.info));
                 if is_new && !is_there {
-                    persist(|| self.store.apply_sample(topic, sample))?;
+                    persist(|| match head.moved {
+                        true => self.store.apply_moved_sample(topic, sample),
+                        false => self.store.apply_sample(topic, sample),
+                    })?;
                 }
                 known += u64::from(!is_new);
             }
         }
+        self.note_samples(&head, entry);
         Ok((WriteOutcome::Written, known))
+    }
+
+    /// Notes the samples that a command stands for, and returns the number of duplicate spans.
+    fn note_samples(&self, head: &CommandHeader, entry: u64) -> u64 {
+        if head.from.is_empty() && head.ends.is_empty() {
+            return 0;
+        }
+        let mut writers = self.writers.write();
+        for end in &head.ends {
+            writers.take(&end.info(), entry);
+        }
+        head.from.iter().map(|span| u64::from(!writers.take_span(span, entry))).sum()
+    }
+
+    /// Installs a shard map. If that ends a move, the rows that this group does not own are purged.
+    fn apply_map(&mut self, new: Share, entry: u64) -> Result<(), StoreError> {
+        let old = self.state.share.replace(new.clone()).filter(|old| old.map.moving.is_some());
+        self.share.replace(&new, || {
+            let Some(old) = old else { return Ok(()) };
+            self.volumes.changed.store(entry, Ordering::Release);
+            self.state.rollups_changed = entry;
+            persist(|| self.store.apply_map(&old.map, &new.map, new.group))?;
+            self.replay.as_mut().map_or(Ok(()), |replay| replay.refresh(&self.store))
+        })
     }
 
     /// `seen` has the keys of earlier commands in the same entry. Also returns the number of duplicate spans of samples.
@@ -183,10 +239,18 @@ impl StateMachine {
             }
         } else if is_new {
             if !rows.is_empty() {
-                persist(|| self.store.apply_rows(&rows))?;
+                persist(|| match head.moved {
+                    true => self.store.apply_moved_rows(&rows),
+                    false => self.store.apply_rows(&rows),
+                })?;
             }
-            for span in &head.from {
-                known += u64::from(!self.writers.write().take_span(span, entry));
+            known = self.note_samples(&head, entry);
+            if let Some(marks) = &head.marks {
+                self.state.rollups_changed = entry;
+                persist(|| self.store.apply_moved_marks(marks))?;
+            }
+            if let Some((map, fence)) = head.map.zip(head.fence) {
+                self.apply_map(Share { group: fence.group, map: *map }, entry)?;
             }
             if let Some(placement) = head.placement_command {
                 let effect = self.volumes.placement.write().apply(placement, entry);
@@ -230,7 +294,8 @@ fn persist<T>(mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, Stor
             Err(
                 error @ (StoreError::Busy { .. }
                 | StoreError::DiskFull { .. }
-                | StoreError::Refusing { .. }),
+                | StoreError::Refusing { .. }
+                | StoreError::Unlent { .. }),
             ) => {
                 if !std::mem::replace(&mut warned, true) {
                     tracing::warn!(%error, "this recorder lags: it cannot apply committed entries");

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::SampleInfo;
+use tidewire_store::replication::shards::GroupId;
 use tidewire_store::replication::{SeenSamples, Span};
 
 /// The writers that have been silent longest are evicted first.
@@ -51,6 +52,20 @@ impl SeenWriters {
     /// Notes a sample of an entry, and returns whether it is new.
     pub fn take(&mut self, info: &SampleInfo, entry: u64) -> bool {
         self.of(info.writer.0, entry).add(info)
+    }
+
+    /// Notes a sample that another group has captured. This group's recorders may have skipped it, so it is counted apart.
+    pub fn take_relayed(&mut self, info: &SampleInfo, captor: GroupId, entry: u64) -> bool {
+        let salt = u128::from(captor) << 112 | 0x72_65_6c_61_79 << 64;
+        self.of((u128::from_be_bytes(info.writer.0) ^ salt).to_be_bytes(), entry).add(info)
+    }
+
+    pub fn has(&self, info: &SampleInfo) -> bool {
+        self.0.get(&info.writer.0).is_some_and(|writer| writer.heard.has(info))
+    }
+
+    pub fn has_span(&self, span: &Span) -> bool {
+        self.0.get(&span.writer).is_some_and(|it| it.heard.has_span(span.first, span.last))
     }
 
     /// Notes a span of samples, and returns whether any is new.

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
@@ -10,10 +11,13 @@ use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::chunks::Chunks;
+use crate::identity::Identity;
 
 /// This release's protocol version, and the oldest it supports. A release supports its predecessor's.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 const MIN_VERSION: u32 = 1;
+/// The first version with groups. An earlier release would apply commands regardless of their fences.
+const SHARDED_VERSION: u32 = 2;
 
 const MAX_HELLO_BYTES: usize = 4096;
 
@@ -28,12 +32,25 @@ pub struct Handshaker {
     pub http: String,
     /// The cluster's name; a joining recorder learns it from the first handshake.
     pub cluster: Mutex<Option<String>>,
+    /// Its group's name, once it knows that.
+    pub group: Mutex<Option<String>>,
+    /// Whether the cluster has a shard map.
+    pub is_sharded: AtomicBool,
     pub secret: String,
     pub tls: Option<super::Tls>,
     /// Members that restarted at another address than the committed one: the old and the new address.
     pub moved: Mutex<HashMap<u64, (String, String)>>,
     /// Recorders of other clusters that have connected.
     pub foreign_peers: Mutex<HashSet<String>>,
+}
+
+/// Who must respond at an address.
+#[derive(Clone, Copy, Debug)]
+pub enum Expect {
+    /// A recorder that has lost its disk has a new node id, and must not respond in place of the old one.
+    Node(u64),
+    OwnGroup,
+    AnyGroup,
 }
 
 /// Peers of all releases match this text and [`TLS_ONLY`] exactly.
@@ -53,6 +70,7 @@ struct Hello {
     node: u64,
     name: String,
     cluster: Option<String>,
+    group: Option<String>,
     /// A nonce.
     once: String,
     /// The HMAC that proves that this side knows the secret.
@@ -61,14 +79,30 @@ struct Hello {
 }
 
 impl Handshaker {
+    /// For a process that reads a recorder's folder, and is not a member.
+    pub fn client(identity: &Identity, secret: &str) -> Self {
+        Self {
+            name: "client".into(),
+            cluster: Mutex::new(identity.cluster.clone()),
+            secret: secret.to_owned(),
+            tls: super::Tls::new(secret, false),
+            ..Self::default()
+        }
+    }
+
+    fn min_version(&self) -> u32 {
+        if self.is_sharded.load(Ordering::Acquire) { SHARDED_VERSION } else { MIN_VERSION }
+    }
+
     fn hello(&self) -> Hello {
         Hello {
             speaks: VERSION,
-            understands: MIN_VERSION,
+            understands: self.min_version(),
             release: env!("CARGO_PKG_VERSION").into(),
             node: self.node,
             name: self.name.clone(),
             cluster: self.cluster.lock().clone(),
+            group: self.group.lock().clone(),
             once: format!("{:032x}", rand::random::<u128>()),
             ..Hello::default()
         }
@@ -95,7 +129,7 @@ impl Handshaker {
     }
 
     fn check_compatible(&self, other: &Hello) -> Result<(), String> {
-        if other.speaks < MIN_VERSION || other.understands > VERSION {
+        if other.speaks < self.min_version() || other.understands > VERSION {
             return Err(format!(
                 "release {} and release {} are incompatible: upgrade the older one first",
                 env!("CARGO_PKG_VERSION"),
@@ -108,19 +142,25 @@ impl Handshaker {
         }
     }
 
-    /// The connecting side. `node` is the id that the peer must have: a recorder that has lost its disk has a new one, and must not
-    /// respond in place of the old one.
+    /// The connecting side.
     pub async fn connect(
         &self,
         to: &mut (impl AsyncRead + AsyncWrite + Unpin),
-        node: Option<u64>,
+        expect: Expect,
     ) -> io::Result<()> {
         let own = self.hello();
         send(to, &own).await?;
         let other = receive(to).await?;
         self.check_compatible(&other).map_err(io::Error::other)?;
         self.check(&other.proof, "called", &own.once, &other.once).map_err(io::Error::other)?;
-        if node.is_some_and(|node| node != other.node) {
+        let is_expected = match expect {
+            Expect::Node(node) => node == other.node,
+            Expect::OwnGroup => {
+                self.group.lock().as_ref().zip(other.group.as_ref()).is_none_or(|(a, b)| a == b)
+            }
+            Expect::AnyGroup => true,
+        };
+        if !is_expected {
             return Err(io::Error::other("another recorder has this address now"));
         }
         let proof = self.proof("caller", &own.once, &other.once);
@@ -204,7 +244,7 @@ mod tests {
             met
         };
         let caller = async {
-            let met = one.connect(&mut here, node).await;
+            let met = one.connect(&mut here, node.map_or(Expect::OwnGroup, Expect::Node)).await;
             drop(here);
             met
         };
@@ -236,5 +276,23 @@ mod tests {
         assert!(caller.unwrap_err().to_string().contains("another cluster") && accepted.is_err());
         let (caller, _, _) = meet(handshaker(None, "s"), handshaker(None, "s"), Some(8)).await;
         assert!(caller.unwrap_err().to_string().contains("another recorder"));
+    }
+
+    #[tokio::test]
+    async fn a_recorder_of_another_group_is_not_taken_for_a_member() {
+        let of = |group: &str| Handshaker {
+            group: Mutex::new(Some(group.into())),
+            ..handshaker(Some("c"), "s")
+        };
+        assert!(meet(of("a"), of("a"), None).await.0.is_ok());
+        assert!(meet(of("a"), of("b"), None).await.0.is_err());
+    }
+
+    #[test]
+    fn a_sharded_cluster_refuses_releases_without_groups() {
+        let (own, old) = (handshaker(None, "s"), Hello { speaks: 1, ..Hello::default() });
+        assert!(own.check_compatible(&old).is_ok());
+        own.is_sharded.store(true, Ordering::Release);
+        assert!(own.check_compatible(&old).unwrap_err().contains("upgrade the older one"));
     }
 }

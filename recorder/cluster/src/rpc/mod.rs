@@ -3,6 +3,7 @@
 //! After the [`handshake`] both sides send frames: `length u32`, `length of the header u32`, the header in JSON, and a payload.
 //! Unknown members of a header are ignored, and an unknown request gets an error response. Serialised names are the wire format.
 
+mod groups;
 mod handshake;
 mod peer;
 mod server;
@@ -13,6 +14,7 @@ use std::io;
 use bytes::{Bytes, BytesMut};
 use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
+use tidewire_store::replication::shards::{GroupId, Service};
 use tidewire_store::volumes::Item;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc;
@@ -25,6 +27,7 @@ use crate::raft::applied::AppliedState;
 use crate::raft::{LogId, Vote};
 use crate::snapshot::Purpose;
 
+pub use groups::{Databases, GroupRequest, GroupResponse, Newcomer, SampleIds};
 pub use handshake::{Handshaker, OTHER_CLUSTER};
 pub use peer::{PROBE_TIMEOUT, Peer, upgrade};
 pub use server::{Handler, listen};
@@ -59,6 +62,8 @@ pub enum Request {
     /// Only as the first request: hands the connection over to another protocol. There is no response.
     #[serde(rename = "Visit")]
     Upgrade,
+    /// The same for any service.
+    UpgradeTo { service: Service },
     /// Begins a snapshot of about `bytes`. `number` identifies the transfer.
     #[serde(rename = "Begin")]
     BeginSnapshot { vote: Vote, number: u64, bytes: u64 },
@@ -94,6 +99,8 @@ pub enum Request {
     /// The payload has files of rows that the follower has in memory.
     #[serde(rename = "Packed")]
     ShipFiles(Box<Shipment>),
+    /// `group` is the one that the recorder must be in.
+    Group { group: Option<GroupId>, request: Box<GroupRequest> },
 }
 
 /// An RPC response.
@@ -137,6 +144,7 @@ pub enum Response {
     Shipped {
         taken: bool,
     },
+    Group(Box<GroupResponse>),
     Failed {
         what: String,
     },
@@ -160,6 +168,9 @@ pub struct NodeStatus {
     /// Files in which its scrub has found damage.
     #[serde(default)]
     pub damaged: u64,
+    /// Whether it records topics. `None` if its release has no groups.
+    #[serde(default)]
+    pub records: Option<bool>,
 }
 
 impl Response {
@@ -177,7 +188,7 @@ impl Response {
     }
 }
 
-/// A frame's header. `group` is the Raft group, once there are several.
+/// A frame's header. `group` is unused: a recorder is in one Raft group.
 #[derive(Debug, Serialize, Deserialize)]
 struct FrameHeader<T> {
     id: u64,

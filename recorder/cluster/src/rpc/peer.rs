@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidewire_store::replication::shards::Service;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::handshake::Expect;
 use super::stream::Stream;
 use super::{
     FrameHeader, Handshaker, MAX_FRAME_BYTES, NodeStatus, Request, Response, frame, read,
@@ -30,8 +32,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Another recorder, with one connection that is opened on demand. Requests are multiplexed on it.
 pub struct Peer {
     pub address: String,
-    /// The node id that it must have, if that matters.
-    node: Option<u64>,
+    expect: Expect,
     handshaker: Arc<Handshaker>,
     connection: AsyncMutex<Option<Arc<Connection>>>,
 }
@@ -56,8 +57,14 @@ impl Drop for Connection {
 }
 
 impl Peer {
+    /// A member of this recorder's group. `node` is the id that it must have, if that matters.
     pub fn new(address: String, node: Option<u64>, handshaker: Arc<Handshaker>) -> Self {
-        Self { address, node, handshaker, connection: AsyncMutex::default() }
+        let expect = node.map_or(Expect::OwnGroup, Expect::Node);
+        Self { address, expect, handshaker, connection: AsyncMutex::default() }
+    }
+
+    pub fn of_any_group(address: String, handshaker: Arc<Handshaker>) -> Self {
+        Self { expect: Expect::AnyGroup, ..Self::new(address, None, handshaker) }
     }
 
     /// Sends a request with a payload, and waits for the response.
@@ -125,24 +132,32 @@ impl Peer {
         {
             return Ok(connection.clone());
         }
-        let new = Connection::new(&self.address, self.node, &self.handshaker);
+        let new = Connection::new(&self.address, self.expect, &self.handshaker);
         Ok(connection.insert(Arc::new(timeout(CONNECT_TIMEOUT, new).await??)).clone())
     }
 }
 
 /// Opens a connection to a peer for another protocol.
-pub async fn upgrade(address: &str, handshaker: &Handshaker) -> io::Result<std::net::TcpStream> {
+pub async fn upgrade(
+    address: &str,
+    service: Service,
+    handshaker: &Handshaker,
+) -> io::Result<std::net::TcpStream> {
     let connect = async {
-        let mut stream = Stream::connect(address, None, handshaker).await?;
-        frame(0, Request::Upgrade, Bytes::new()).send(&mut stream.writer()).await?;
+        let mut stream = Stream::connect(address, Expect::AnyGroup, handshaker).await?;
+        let request = match service {
+            Service::Tasks => Request::Upgrade,
+            service => Request::UpgradeTo { service },
+        };
+        frame(0, request, Bytes::new()).send(&mut stream.writer()).await?;
         stream.into_std().await
     };
     timeout(CONNECT_TIMEOUT, connect).await?
 }
 
 impl Connection {
-    async fn new(address: &str, node: Option<u64>, handshaker: &Handshaker) -> io::Result<Self> {
-        let (mut from, to) = Stream::connect(address, node, handshaker).await?.split();
+    async fn new(address: &str, expect: Expect, handshaker: &Handshaker) -> io::Result<Self> {
+        let (mut from, to) = Stream::connect(address, expect, handshaker).await?.split();
         let (frames, writing) = write_frames(to, 4);
         let pending = Arc::new(Mutex::new(Some(Pending::new())));
         let in_flight = pending.clone();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidewire_store::replication::shards::Service;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
@@ -20,7 +21,7 @@ pub trait Handler: Send + Sync + 'static {
     fn handle(&self, call: Request, body: Bytes) -> impl Future<Output = (Response, Bytes)> + Send;
 
     /// Takes over a connection that was upgraded to another protocol.
-    fn upgrade(&self, stream: std::net::TcpStream);
+    fn upgrade(&self, service: Service, stream: std::net::TcpStream);
 }
 
 /// Accepts connections for ever.
@@ -50,8 +51,13 @@ async fn serve_connection(
 ) -> io::Result<()> {
     let mut stream = timeout(HANDSHAKE_TIMEOUT, Stream::accept(stream, handshaker)).await??;
     let mut next = read(&mut stream.reader(), MAX_FRAME_BYTES).await?;
-    if let Ok(FrameHeader { say: Request::Upgrade, .. }) = serde_json::from_slice(&next.0) {
-        handler.upgrade(stream.into_std().await?);
+    let service = match serde_json::from_slice(&next.0) {
+        Ok(FrameHeader { say: Request::Upgrade, .. }) => Some(Service::Tasks),
+        Ok(FrameHeader { say: Request::UpgradeTo { service }, .. }) => Some(service),
+        _ => None,
+    };
+    if let Some(service) = service {
+        handler.upgrade(service, stream.into_std().await?);
         return Ok(());
     }
     let (mut from, to) = stream.split();

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use super::handshake::{Handshaker, TLS_ONLY, WRONG_SECRET};
+use super::handshake::{Expect, Handshaker, TLS_ONLY, WRONG_SECRET};
 
 /// TLS 1.3 between holders of the cluster's secret.
 pub struct Tls {
@@ -48,10 +48,9 @@ pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
 pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
 impl Stream {
-    /// Connects to a recorder, which must have the id `node` if that is given.
     pub async fn connect(
         address: &str,
-        node: Option<u64>,
+        expect: Expect,
         handshaker: &Handshaker,
     ) -> io::Result<Self> {
         let tcp = async || {
@@ -60,7 +59,7 @@ impl Stream {
         };
         if !handshaker.tls.as_ref().is_some_and(|tls| tls.is_required) {
             let mut stream = tcp().await?;
-            match handshaker.connect(&mut stream, node).await {
+            match handshaker.connect(&mut stream, expect).await {
                 Err(error) if error.to_string() == TLS_ONLY => {}
                 greeted => return greeted.map(|()| Self::Plain(stream)),
             }
@@ -75,7 +74,7 @@ impl Stream {
                 ),
             })
         })?;
-        handshaker.connect(&mut stream, node).await?;
+        handshaker.connect(&mut stream, expect).await?;
         Ok(Self::Tls(Box::new(stream.into())))
     }
 

@@ -10,10 +10,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles};
 
+use super::serve::is_from_tier;
 use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The peer may have to download an object first.
+const TIER_FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a peer that failed is tried last.
 const SUSPECT_PERIOD: Duration = Duration::from_secs(10);
@@ -36,13 +40,21 @@ pub struct RemoteCache {
     /// By file and page number, the most recently used last.
     pages: Mutex<VecDeque<((u64, u64), Bytes)>>,
     /// Why no peer serves a volume.
-    refused: Mutex<HashMap<u64, (Instant, String)>>,
+    refused: Mutex<HashMap<u64, (Instant, Unavailable)>>,
     /// When a peer last failed.
     suspects: Mutex<HashMap<String, Instant>>,
     /// The highest applied index that any serving peer has reported.
     seen: AtomicU64,
     /// Files that could not be read any more.
     pub lost: AtomicU64,
+}
+
+/// Why no peer serves a volume.
+#[derive(Clone, Debug)]
+pub struct Unavailable {
+    pub why: String,
+    /// All peers have responded that they do not have it.
+    pub is_certain: bool,
 }
 
 /// Concurrent requests for a volume wait on this lock for the first one.
@@ -58,8 +70,16 @@ struct Listing {
 }
 
 impl Proposer {
-    /// The files of a volume. The list is cached until its rows change.
+    /// The files of a volume, from this recorder's tier or from a peer.
     pub fn remote_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, String> {
+        match self.tier().filter(|tier| tier.holds(volume)) {
+            Some(tier) => tier.borrow(volume),
+            None => self.peer_files(volume).map_err(|unavailable| unavailable.why),
+        }
+    }
+
+    /// The files of a volume on a peer. The list is cached until its rows change.
+    pub fn peer_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, Unavailable> {
         let remote = &self.remote;
         let known = remote.known.lock().entry(volume).or_default().clone();
         let mut known = known.lock();
@@ -110,8 +130,9 @@ impl Proposer {
             ),
             false => format!("{}; start it, or retry", silent.join(", ")),
         };
-        remote.refused.lock().insert(volume, (Instant::now(), why.clone()));
-        Err(why)
+        let unavailable = Unavailable { why, is_certain: silent.is_empty() };
+        remote.refused.lock().insert(volume, (Instant::now(), unavailable.clone()));
+        Err(unavailable)
     }
 
     /// The peers that may have a volume: its replicas first, in an order that differs between recorders.
@@ -142,7 +163,11 @@ impl Proposer {
         call: Request,
     ) -> io::Result<(Response, Bytes)> {
         let peer = self.peer(to);
-        let response = self.wait(|_| async move { peer.fetch(call, FETCH_TIMEOUT).await });
+        let max_wait = match call {
+            Request::Read { file, .. } if is_from_tier(file) => TIER_FETCH_TIMEOUT,
+            _ => FETCH_TIMEOUT,
+        };
+        let response = self.wait(|_| async move { peer.fetch(call, max_wait).await });
         response.ok_or(io::ErrorKind::NotConnected)?
     }
 }

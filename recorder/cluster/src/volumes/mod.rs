@@ -3,7 +3,7 @@
 //! Every recorder applies every write. Old data goes into volumes ([`tidewire_store::volumes`]), and once there are more recorders
 //! than copies, each volume has a set of replicas. The `leader` assigns them by a `plan`, through the Raft log. Each recorder
 //! fetches the volumes it is assigned, and offloads the rest once all replicas have them (`reconcile`). A query for an offloaded
-//! volume reads its files (`fetch`) from a replica (`serve`).
+//! volume reads its files (`fetch`) from a replica (`serve`). A replica may keep its copy in a `tier`.
 
 mod admin;
 pub mod fetch;
@@ -11,12 +11,15 @@ pub mod leader;
 pub mod plan;
 pub mod reconcile;
 pub mod serve;
+mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
+use tidewire_store::volumes::RemoteVolumes;
 
 /// The replicas of each volume. It is the same on all recorders with the same applied index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +136,7 @@ pub struct SharedPlacement {
     /// IMPORTANT: held while a volume is offloaded, and while this recorder reports that it has one. Otherwise two recorders could
     /// rely on each other, and both offload it.
     pub offload_lock: Mutex<()>,
+    pub tier: OnceLock<Arc<dyn RemoteVolumes>>,
 }
 
 #[cfg(test)]

@@ -31,7 +31,29 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         false
     }
 
-    /// Gives up that copy.
+    /// As [`Self::borrow`], but the files close when the caller drops them.
+    fn borrow_once(&self, volume: u64) -> Result<RemoteFiles, String> {
+        self.borrow(volume)
+    }
+
+    /// Whether it has a copy that may have missed a deletion. Such a copy is neither held nor read.
+    fn is_outdated(&self, volume: u64) -> bool {
+        let _ = volume;
+        false
+    }
+
+    /// Marks all copies as outdated, durably.
+    fn mark_outdated(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Uses an outdated copy again, because there is no other.
+    fn reinstate(&self, volume: u64) -> Result<(), String> {
+        let _ = volume;
+        Ok(())
+    }
+
+    /// Deletes its copy of a volume.
     fn discard(&self, volume: u64) -> Result<(), String> {
         let _ = volume;
         Ok(())

@@ -32,8 +32,14 @@ use crate::journal::segment;
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
-const METADATA: [&str; 6] =
-    [volumes::FILE, "rollups.json", "shards.json", "tokens.json", "imports.jsonl", "unfinished.txt"];
+const METADATA: [&str; 6] = [
+    volumes::FILE,
+    "rollups.json",
+    "shards.json",
+    "tokens.json",
+    "imports.jsonl",
+    "unfinished.txt",
+];
 
 /// A data file that the index lists.
 #[derive(Clone, Debug)]

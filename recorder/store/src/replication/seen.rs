@@ -42,11 +42,14 @@ impl SeenSamples {
                 oldest.is_some_and(|(time, _)| info.source_time < *time)
                     || self.ends.contains(&end(info))
             }
-            number => {
-                let behind = self.spans.partition_point(|(_, last)| *last < number);
-                self.spans.get(behind).is_some_and(|(first, _)| *first <= number)
-            }
+            number => self.has_span(number, number),
         }
+    }
+
+    /// Whether it has an inclusive range of sequence numbers.
+    pub fn has_span(&self, first: u64, last: u64) -> bool {
+        let behind = self.spans.partition_point(|(_, end)| *end < last);
+        self.spans.get(behind).is_some_and(|(begin, _)| *begin <= first)
     }
 
     /// Adds a sample, and returns whether it is new.

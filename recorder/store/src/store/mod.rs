@@ -313,7 +313,8 @@ impl Store {
     /// # Errors
     /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.screen(topic, sample)?.map_or_else(|| self.shared.append(topic, sample, Origin::Client), Ok)
+        self.screen(topic, sample)?
+            .map_or_else(|| self.shared.append(topic, sample, Origin::Client), Ok)
     }
 
     /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].

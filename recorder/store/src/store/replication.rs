@@ -76,7 +76,9 @@ impl Store {
         let shared = &self.shared;
         // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
         shared.changed.fetch_add(1, Ordering::AcqRel);
-        if let Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. } = change {
+        if let Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. } =
+            change
+        {
             self.staging.forget(|_| true);
         }
         match change {
@@ -97,6 +99,7 @@ impl Store {
                 for file in shared.files().iter().filter(|file| file.touches(first, last)) {
                     file.open(&shared.registry, &shared.cache)?;
                 }
+                shared.tables().held().view(&name, &(first..=last))?;
                 let known = table.series.read().clone();
                 let own = |tags: &Vec<(String, String)>| {
                     known.find(tags.iter().map(|(tag, value)| (tag.as_str(), value.as_str())))

@@ -11,6 +11,7 @@ use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::deletion::predicate::{Deletion, Predicate};
 use crate::engine::Origin;
+use crate::index::Kind;
 use crate::reader::StoreReader;
 use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer};
 
@@ -27,7 +28,11 @@ impl Store {
     /// A batch for [`Self::write`], [`Self::write_once`] or [`Self::pack`] whose series take no lasting memory here if another
     /// group stores them.
     pub fn routed_batch(&self) -> Batch {
-        Batch::new(if self.shards().is_some() { self.staging() } else { self.shared.registry.clone() })
+        Batch::new(if self.shards().is_some() {
+            self.staging()
+        } else {
+            self.shared.registry.clone()
+        })
     }
 
     /// The registry for rows that any group may own.
@@ -36,6 +41,14 @@ impl Store {
             self.staging.forget(|_| true);
         }
         self.staging.clone()
+    }
+
+    /// Rows, and the samples in files. A row that was written twice may count twice.
+    pub fn stored(&self) -> u64 {
+        let files = self.shared.index.lock().listing.parts.clone();
+        let samples = files.iter().filter(|it| it.kind == Kind::Samples).map(|it| it.rows);
+        let tables = &self.shared.state.lock().tables;
+        tables.rows() + samples.chain(tables.volumes.away().map(|(_, it)| it.samples)).sum::<u64>()
     }
 
     /// Rows and samples that were written since it was opened, without those that were moved here.
@@ -85,7 +98,12 @@ impl Store {
     }
 
     /// Applies a change of the map: removes the rows and samples of the old one's move that this group does not own.
-    pub fn apply_map(&self, old: &ShardMap, new: &ShardMap, own: GroupId) -> Result<(), StoreError> {
+    pub fn apply_map(
+        &self,
+        old: &ShardMap,
+        new: &ShardMap,
+        own: GroupId,
+    ) -> Result<(), StoreError> {
         self.shared.purge(old, new, own)
     }
 }

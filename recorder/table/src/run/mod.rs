@@ -100,7 +100,8 @@ impl Run {
                 None => spans.push(Span { series: part.series, start, end: len }),
             }
         }
-        let takes: Vec<_> = parts.iter().map(|it| combine::Take::Rows(0, it.start, it.end)).collect();
+        let takes: Vec<_> =
+            parts.iter().map(|it| combine::Take::Rows(0, it.start, it.end)).collect();
         let input = combine::Input { times: &self.times, columns: &self.columns };
         let (times, columns) = combine::assemble(&[input], &takes, &[], len as usize, &[]);
         Self { spans, times, columns }

@@ -58,7 +58,7 @@ pub struct Move {
 pub struct ShardMap {
     /// A group accepts a write or a query only for the version that it has.
     pub version: u64,
-    /// Ascending by id. The first one coordinates changes.
+    /// Ascending by id. The first one with recorders coordinates changes.
     pub groups: Vec<Group>,
     pub next_id: GroupId,
     /// Who stores rows and samples.
@@ -121,7 +121,8 @@ impl Owners {
         let share = |at: usize| SLOTS / order.len() + usize::from(at < SLOTS % order.len());
         let mut left: BTreeMap<GroupId, usize> =
             order.iter().enumerate().map(|(at, group)| (*group, share(at))).collect();
-        let lacking = left.iter().map(|(group, share)| (*group, share.saturating_sub(count(group))));
+        let lacking =
+            left.iter().map(|(group, share)| (*group, share.saturating_sub(count(group))));
         let lacking: Vec<_> = lacking.collect();
         let mut heirs = lacking.into_iter().flat_map(|(it, slots)| std::iter::repeat_n(it, slots));
         self.map(|_, group| match left.get_mut(&group).filter(|left| **left > 0) {
@@ -212,6 +213,10 @@ impl ShardMap {
         self.groups.binary_search_by_key(&id, |it| it.id).ok().map(|at| &self.groups[at])
     }
 
+    pub fn ids(&self) -> Vec<GroupId> {
+        self.groups.iter().map(|group| group.id).collect()
+    }
+
     pub fn group_mut(&mut self, id: GroupId) -> Option<&mut Group> {
         self.groups.iter_mut().find(|group| group.id == id)
     }
@@ -227,7 +232,7 @@ impl ShardMap {
 
     /// The group whose log orders the changes of the map, of databases and of retention policies.
     pub fn coordinator(&self) -> GroupId {
-        self.groups.first().map_or(0, |group| group.id)
+        self.groups.iter().find(|group| !group.nodes.is_empty()).map_or(0, |group| group.id)
     }
 
     pub fn owns_anything(&self, group: GroupId) -> bool {
@@ -269,7 +274,10 @@ impl ShardMap {
             gains
         });
         let gains: BTreeSet<GroupId> = gains.collect();
-        self.groups.iter_mut().filter(|it| gains.contains(&it.id)).for_each(|it| it.generation += 1);
+        self.groups
+            .iter_mut()
+            .filter(|it| gains.contains(&it.id))
+            .for_each(|it| it.generation += 1);
         if let Some(Move { times, to }) = self.moving.take() {
             self.owners.set(&times, to);
         }

@@ -99,7 +99,7 @@ pub struct GroupStatus {
     pub id: GroupId,
     /// Its recorders, each with the number of its damaged files.
     pub members: Vec<(Member, u64)>,
-    /// Rows of tables. One that was written twice may count twice.
+    /// Rows, and the samples in files.
     pub rows: u64,
     /// Rows and samples per second, over the last few seconds.
     pub writes_per_s: f64,

@@ -94,7 +94,8 @@ fn owners<const N: usize>(
 ) -> Vec<(u32, [GroupId; N])> {
     let name = &view.table().name;
     let is_topic = source_of(&tables.marks, name).is_some_and(|it| tables.marks[&it.0].is_topic);
-    let mut keys = assignments.map(|it| (it, it.sharding.key(name, is_topic).of(view.all_series())));
+    let mut keys =
+        assignments.map(|it| (it, it.sharding.key(name, is_topic).of(view.all_series())));
     let owners = |series| keys.each_mut().map(|(it, key)| it.owners.of(key.slot(series)));
     let series = view.series_in(times);
     series.iter().copied().zip(series.iter().copied().map(owners)).collect()
@@ -111,7 +112,8 @@ impl Export<'_, '_> {
                 (*every, Marks { expired, lost, uncounted, ..Marks::default() })
             };
             let rollups: Vec<(i64, Marks)> = rolled.rollups.iter().map(within).collect();
-            if source.database == INTERNAL_DATABASE || rollups.iter().all(|it| it.1.gone().is_empty())
+            if source.database == INTERNAL_DATABASE
+                || rollups.iter().all(|it| it.1.gone().is_empty())
             {
                 continue;
             }
@@ -251,7 +253,8 @@ impl Shared {
         new: &ShardMap,
         own: GroupId,
     ) -> Result<(), StoreError> {
-        let goes = |[from, to, now]: [GroupId; 3]| from != to && now != own && [from, to].contains(&own);
+        let goes =
+            |[from, to, now]: [GroupId; 3]| from != to && now != own && [from, to].contains(&own);
         for (times, from, to) in old.moves() {
             let assignments = [from, to, new.owners.at(*times.start())];
             let [gains, losses] = to.gains_and_losses(from);

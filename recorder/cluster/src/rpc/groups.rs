@@ -1,0 +1,113 @@
+//! RPCs between the groups of a sharded cluster.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::Span;
+use tidewire_store::replication::shards::{Epochs, GroupChange, GroupId, GroupStatus, ShardMap};
+use tidewire_store::tables::Database;
+
+use crate::command::InstanceEnd;
+
+/// Databases with their retention policies, by name.
+pub type Databases = BTreeMap<String, Database>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum GroupRequest {
+    /// Finds the group that a recorder is to join, or has it created.
+    Find(Newcomer),
+    /// The shard map, if it is newer than this version.
+    Map {
+        version: u64,
+    },
+    Status,
+    /// Starts or polls the copy of the rows that this group loses in the move of a version of the map.
+    Copy {
+        version: u64,
+        starts: bool,
+    },
+    /// To a leader: why the map does not change.
+    Problem,
+    /// To a leader: the time ranges and row counts of its files.
+    Extents,
+    /// To a leader: returns once the rollups that a deletion keeps are built.
+    PrepareDeletion(Deletion),
+    /// To a leader: for each of these sets of samples, whether its recorders have captured all.
+    Seen(Vec<SampleIds>),
+    /// To a leader: the payload has samples that its recorders have missed, or the rows made `from` them.
+    Offer {
+        from: Option<Vec<Span>>,
+    },
+    /// To the coordinator: creates a group.
+    Add(Newcomer),
+    /// To the coordinator: a leader reports its group, and gets the databases and retention policies.
+    Report {
+        group: GroupId,
+        nodes: Vec<String>,
+        records: bool,
+    },
+    /// To the coordinator.
+    Change(GroupChange),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum GroupResponse {
+    Done,
+    /// The recorder joins one of `nodes`.
+    Members {
+        group: String,
+        nodes: Vec<String>,
+        map: Option<ShardMap>,
+    },
+    /// The recorder is the first one of its group.
+    Founded {
+        group: GroupId,
+        map: ShardMap,
+        databases: Databases,
+    },
+    /// `applied` is the version in this recorder's log.
+    Map {
+        applied: u64,
+        newer: Option<ShardMap>,
+    },
+    Databases(Databases),
+    Status(GroupStatus),
+    Problem(Option<String>),
+    Extents(Vec<(i64, i64, u64)>),
+    Copying,
+    Seen(Vec<bool>),
+    /// An error that no other recorder of the group would change.
+    Refused(String),
+}
+
+/// A recorder that is joining.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Newcomer {
+    /// `None`: the group of the recorder that is asked.
+    pub group: Option<String>,
+    pub node: u64,
+    pub address: String,
+    pub records: bool,
+    /// It has no shard map in its log, and no peers.
+    pub may_found: bool,
+    /// The owners in the backup from which its folder was restored.
+    pub restored: Option<Epochs>,
+}
+
+/// Identifies samples of the bus.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SampleIds {
+    pub spans: Vec<Span>,
+    pub ends: Vec<InstanceEnd>,
+}
+
+impl GroupResponse {
+    /// The error for a response that the request does not expect.
+    pub fn into_error(self) -> String {
+        match self {
+            Self::Refused(what) => what,
+            other => format!("an unexpected response: {other:?}"),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Copies the rows and samples that this group loses in a move to their new owners.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tidewire_store::StoreError;
+use tidewire_store::replication::Change;
+use tidewire_store::replication::shards::{GroupId, Moved, ShardMap};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::command::{CommandHeader, Fence};
+use crate::error::text;
+use crate::proposer::Proposer;
+use crate::rpc::GroupResponse;
+
+/// How long a recorder may take to apply the map that begins the move.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The version of the map of the last copy, and its result once it has ended.
+pub type CopyTask = Mutex<(u64, Option<Result<(), String>>)>;
+
+impl Proposer {
+    pub(super) async fn poll_copy(self: &Arc<Self>, version: u64, starts: bool) -> GroupResponse {
+        if starts {
+            let until = Instant::now() + APPLY_TIMEOUT;
+            let applied = || self.share.get().filter(|(_, map)| map.version >= version);
+            while applied().is_none() && Instant::now() < until {
+                sleep(Duration::from_millis(5)).await;
+            }
+            let Some((own, map)) = applied().filter(|(_, map)| map.version == version) else {
+                return GroupResponse::Refused("it has another version of the shard map".into());
+            };
+            *self.groups.copy.lock() = (version, None);
+            let proposer = self.clone();
+            spawn_blocking(move || {
+                let result = proposer.copy(&map, own).map_err(text);
+                let mut task = proposer.groups.copy.lock();
+                if task.0 == version {
+                    task.1 = Some(result);
+                }
+            });
+        }
+        match &*self.groups.copy.lock() {
+            (other, _) if *other != version => GroupResponse::Refused("it has restarted".into()),
+            (_, None) => GroupResponse::Copying,
+            (_, Some(Ok(()))) => GroupResponse::Done,
+            (_, Some(Err(what))) => GroupResponse::Refused(what.clone()),
+        }
+    }
+
+    fn copy(self: &Arc<Self>, map: &ShardMap, own: GroupId) -> Result<(), StoreError> {
+        self.open_store()?.export_moved(map, own, &mut |group, moved| {
+            let mut head =
+                CommandHeader { fence: Fence::at(group, map), moved: true, ..Default::default() };
+            let mut payload = Vec::new();
+            match moved {
+                Moved::Topic(meta) => head.change = Some(Change::Topic { meta }),
+                Moved::Marks(marks) => head.marks = Some(marks),
+                Moved::Rows(rows) => payload = rows,
+                Moved::Samples(samples) => (head.samples, payload) = (true, samples),
+            }
+            match self.propose(head, payload)?.stale {
+                true => Err(StoreError::Alone { what: "the move was aborted".into() }),
+                false => Ok(()),
+            }
+        })
+    }
+}

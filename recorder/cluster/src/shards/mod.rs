@@ -1,0 +1,59 @@
+//! Sharding: several Raft groups, each of which owns a part of the series (`docs/decisions/0027-shards.md`).
+//!
+//! Every group has the shard map in its own log, and applies a command only if it was routed by that version. `link` reaches the
+//! other groups. `router` splits writes, `capture` divides the samples of the bus, and `fan_out` sends deletions and changes of
+//! databases to all. The leader of the first group is the `coordinator`: it changes the map as `plan` says, and has the groups
+//! `copy` the rows that change their owner.
+
+mod access;
+mod admin;
+mod capture;
+mod coordinator;
+mod copy;
+mod fan_out;
+mod handler;
+mod link;
+mod load;
+mod plan;
+mod report;
+mod router;
+mod standby;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::WantedSharding;
+use crate::proposer::Proposer;
+pub use access::{MemberShards, ShardClient};
+pub use handler::respond;
+pub use link::Link;
+pub use load::Load;
+pub use report::missing_changes;
+
+/// The settings and the state of this recorder's tasks for other groups.
+#[derive(Default)]
+pub struct GroupTasks {
+    /// Whether this recorder records topics.
+    pub records: bool,
+    pub standby: standby::Standby,
+    sharding: Option<WantedSharding>,
+    announced: capture::Announced,
+    copy: copy::CopyTask,
+    write_rate: report::WriteRate,
+    /// Why the coordinator does not change the map as it should.
+    problem: Mutex<Option<String>>,
+}
+
+impl GroupTasks {
+    pub fn new(records: bool, sharding: Option<WantedSharding>) -> Self {
+        Self { records, sharding, ..Self::default() }
+    }
+}
+
+/// They are idle until the cluster has a shard map.
+pub fn spawn_tasks(proposer: &Arc<Proposer>) {
+    tokio::spawn(coordinator::run(proposer.clone()));
+    tokio::spawn(report::run(proposer.clone()));
+    tokio::spawn(standby::run(proposer.clone()));
+}

@@ -1,0 +1,179 @@
+//! What the coordinator does next. These functions depend on their arguments alone.
+
+use tidewire_store::replication::shards::{Assignment, Epochs, GroupId, Move, ShardMap, Sharding};
+
+/// Writes wait while their rows are copied, so a drain copies about this many rows at a time.
+const MAX_STEP_ROWS: u64 = 4_000_000;
+/// The current period moves only if it has at most this many rows. Otherwise it moves after its end.
+const MAX_OPEN_ROWS: u64 = 1_000_000;
+/// Captors change this far in the future, when all recorders have the new map.
+const CAPTOR_DELAY_NS: i64 = 5_000_000_000;
+const MAX_CAPTOR_EPOCHS: usize = 16;
+
+/// The first time, the last time and the row count of a file.
+pub type Extent = (i64, i64, u64);
+
+/// The times at which owners may change: multiples of the period that cut no window of a rollup.
+#[derive(Clone, Copy, Debug)]
+pub struct Boundaries(i64);
+
+impl Boundaries {
+    pub fn new(period: i64, windows: impl IntoIterator<Item = i64>) -> Self {
+        let lcm = |one: i64, other: i64| {
+            let (mut a, mut b) = (one, other.max(1));
+            while b > 0 {
+                (a, b) = (b, a % b);
+            }
+            (one / a).checked_mul(other.max(1)).unwrap_or(one)
+        };
+        Self(windows.into_iter().fold(period.max(1), lcm))
+    }
+
+    fn floor(self, time: i64) -> i64 {
+        time.saturating_sub(time.rem_euclid(self.0))
+    }
+
+    fn after(self, time: i64) -> i64 {
+        self.floor(time).saturating_add(self.0)
+    }
+}
+
+/// The groups that take new rows.
+pub fn active(map: &ShardMap) -> Vec<GroupId> {
+    map.groups.iter().filter(|group| !group.draining).map(|group| group.id).collect()
+}
+
+/// The assignment that new rows should have, if they have another one.
+pub fn wanted(map: &ShardMap, sharding: Option<Sharding>) -> Option<Assignment> {
+    let last = map.owners.at(i64::MAX);
+    let sharding = sharding.unwrap_or_else(|| last.sharding.clone());
+    Some(Assignment { sharding, owners: last.owners.balanced(&active(map)) })
+        .filter(|it| it != last)
+}
+
+/// Changes the owners of new rows. Only rows with times in the future move.
+pub fn move_future(to: Assignment, extents: &[Extent], now: i64, boundaries: Boundaries) -> Move {
+    let newest = extents.iter().map(|(_, last, _)| *last).max();
+    Move { times: newest.map_or(i64::MIN, |it| boundaries.after(it.min(now)))..=i64::MAX, to }
+}
+
+/// The draining groups that still own something.
+pub fn draining(map: &ShardMap) -> Vec<GroupId> {
+    let draining = map.groups.iter().filter(|it| it.draining && map.owns_anything(it.id));
+    draining.map(|group| group.id).collect()
+}
+
+/// The next step of a drain, by the files of the draining groups. The error is the time for which it waits.
+pub fn drain_step(
+    map: &ShardMap,
+    extents: &[Extent],
+    now: i64,
+    boundaries: Boundaries,
+) -> Result<Move, i64> {
+    let (draining, heirs) = (draining(map), &map.owners.at(i64::MAX).owners);
+    let mut epochs = map.owners.all();
+    let (times, from) =
+        epochs.find(|(_, it)| draining.iter().any(|group| it.owners.has(*group))).ok_or(now)?;
+    let (start, mut end) = times.into_inner();
+    let mut files: Vec<_> = extents.iter().filter(|it| it.0 <= end && it.1 >= start).collect();
+    files.sort_unstable_by_key(|(_, last, _)| *last);
+    let mut rows = 0;
+    let full = files.iter().find(|file| {
+        rows += file.2;
+        rows >= MAX_STEP_ROWS
+    });
+    end = full.map_or(end, |(_, last, _)| end.min(boundaries.after(*last) - 1));
+    let open = boundaries.floor(now);
+    let open_rows: u64 = files.iter().filter(|it| it.1 >= open).map(|(.., rows)| rows).sum();
+    if (start..=end).contains(&now) && open_rows > MAX_OPEN_ROWS {
+        end = Some(open - 1).filter(|end| *end >= start).ok_or(boundaries.after(now))?;
+    }
+    let owners =
+        from.owners.map(|slot, old| if draining.contains(&old) { heirs.of(slot) } else { old });
+    Ok(Move { times: start..=end, to: Assignment { sharding: from.sharding.clone(), owners } })
+}
+
+/// The captors that the map should have, if it has others: in future the owners, or a stand-in for one that does not record.
+pub fn captors(map: &ShardMap, now: i64) -> Option<Epochs> {
+    let recording: Vec<GroupId> =
+        map.groups.iter().filter(|it| it.records).map(|it| it.id).collect();
+    let captor = |owner: GroupId| match recording.binary_search(&owner) {
+        Err(_) if !recording.is_empty() => recording[usize::from(owner) % recording.len()],
+        _ => owner,
+    };
+    let mut captors = map.captors.clone();
+    for (times, it) in map.owners.within(&(now.saturating_add(CAPTOR_DELAY_NS)..=i64::MAX)) {
+        let owners = it.owners.map(|_, owner| captor(owner));
+        captors.set(&times, Assignment { sharding: it.sharding.clone(), owners });
+    }
+    (captors != map.captors).then(|| {
+        captors.truncate(MAX_CAPTOR_EPOCHS);
+        captors
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tidewire_store::replication::shards::Group;
+
+    use super::*;
+
+    const HOUR: i64 = 3_600_000_000_000;
+    const NOW: i64 = 100 * HOUR + 7;
+
+    fn hourly() -> Boundaries {
+        Boundaries::new(HOUR, [])
+    }
+
+    /// Group 1 has owned half of the slots from the start.
+    fn two_groups() -> ShardMap {
+        let mut map = ShardMap::new(Group::default(), Sharding::default());
+        map.groups.push(Group { id: 1, ..Group::default() });
+        map.moving = Some(move_future(wanted(&map, None).unwrap(), &[], NOW, hourly()));
+        map.finish_move();
+        map
+    }
+
+    #[test]
+    fn a_new_group_gets_no_stored_row() {
+        let to = || two_groups().owners.at(0).clone();
+        let start = |extents: &[Extent], at| *move_future(to(), extents, NOW, at).times.start();
+        assert_eq!(start(&[], hourly()), i64::MIN);
+        assert_eq!(start(&[(0, 5 * HOUR, 1)], hourly()), 6 * HOUR);
+        assert_eq!(start(&[(0, i64::MAX, 1)], hourly()), 101 * HOUR);
+        assert_eq!(start(&[(0, 5 * HOUR, 1)], Boundaries::new(HOUR, [60, 24 * HOUR])), 24 * HOUR);
+        assert!(wanted(&two_groups(), None).is_none());
+    }
+
+    #[test]
+    fn a_drain_goes_in_steps_and_waits_for_a_large_current_period() {
+        let mut map = two_groups();
+        map.groups[1].draining = true;
+        let files: Vec<Extent> =
+            (96..=100).map(|at| (at * HOUR, at * HOUR + 5, 2_000_000)).collect();
+        map.moving = Some(move_future(wanted(&map, None).unwrap(), &files, NOW, hourly()));
+        let mut ends = Vec::new();
+        let waits_for = loop {
+            map.finish_move();
+            match drain_step(&map, &files, NOW, hourly()) {
+                Ok(step) => ends.push((map.moving.insert(step).times.end() + 1) / HOUR),
+                Err(time) => break time,
+            }
+        };
+        assert_eq!((ends, waits_for), (vec![98, 100], 101 * HOUR));
+        map.moving = drain_step(&map, &files, waits_for, hourly()).ok();
+        map.finish_move();
+        assert!(draining(&map).is_empty() && map.owners.all().count() == 1);
+    }
+
+    #[test]
+    fn captors_change_in_the_future_and_then_rest() {
+        let mut map = two_groups();
+        map.groups.iter_mut().for_each(|group| group.records = true);
+        map.captors = captors(&map, NOW).unwrap();
+        assert!(!map.captors.at(NOW).owners.has(1) && map.captors.at(NOW + HOUR).owners.has(1));
+        assert!(captors(&map, NOW + 1).is_none());
+        map.groups[1].records = false;
+        assert!(!captors(&map, NOW + HOUR).unwrap().at(i64::MAX).owners.has(1));
+    }
+}
