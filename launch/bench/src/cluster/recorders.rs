@@ -1,0 +1,208 @@
+//! The recorders of one cluster, each a process with a CPU quota.
+
+use std::path::Path;
+use std::thread::{available_parallelism, sleep};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::fail;
+use crate::cpu_quota::CpuQuota;
+use crate::tsdb::{Database, Lines, Listener, Programs, Server, interrupted};
+use crate::{BenchError, disk};
+
+const ROWS_PER_REQUEST: usize = 5000;
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A query that reads one value of every row.
+const SCAN: &str = "SELECT hostname, avg(usage_user) AS busy FROM \"bench.cpu\" GROUP BY hostname ORDER BY busy LIMIT 5";
+
+pub fn cpus() -> f64 {
+    available_parallelism().map_or(1, usize::from) as f64
+}
+
+/// What all measurements of a run share.
+pub struct Bench<'a, 'b> {
+    programs: &'a Programs<'a>,
+    scratch: &'a Path,
+    listener: &'a mut Listener<'b>,
+    /// How CPUs were limited when that was last reported.
+    method: &'static str,
+}
+
+impl<'a, 'b> Bench<'a, 'b> {
+    pub fn new(
+        programs: &'a Programs<'a>,
+        scratch: &'a Path,
+        listener: &'a mut Listener<'b>,
+    ) -> Self {
+        Self { programs, scratch, listener, method: "" }
+    }
+
+    /// Reports the next step, unless the run is interrupted.
+    pub fn step(&mut self, what: &str) -> Result<(), BenchError> {
+        (self.listener.progress)(what);
+        interrupted(self.listener.stop)
+    }
+
+    pub fn pause(&self, duration: Duration) -> Result<(), BenchError> {
+        let start = Instant::now();
+        while start.elapsed() < duration {
+            interrupted(self.listener.stop)?;
+            sleep(Duration::from_millis(50));
+        }
+        Ok(())
+    }
+
+    fn quota(&mut self, process: u32) -> Result<CpuQuota, BenchError> {
+        let quota = CpuQuota::of(process).map_err(fail)?;
+        if std::mem::replace(&mut self.method, quota.method()) != quota.method() {
+            (self.listener.note)(&format!("CPU time is limited with {}", quota.method()));
+        }
+        Ok(quota)
+    }
+}
+
+/// Request bodies, prepared so that sending them costs little.
+pub struct Requests {
+    bodies: Vec<Vec<u8>>,
+    rows: usize,
+}
+
+impl Requests {
+    pub fn take(lines: &mut Lines, rows: usize) -> Self {
+        let rows = rows.min(lines.left());
+        let firsts = (0..rows).step_by(ROWS_PER_REQUEST);
+        let bodies = firsts.map(|first| lines.take(ROWS_PER_REQUEST.min(rows - first))).collect();
+        Self { bodies, rows }
+    }
+}
+
+pub struct Recorders {
+    servers: Vec<Server>,
+    quotas: Vec<CpuQuota>,
+    dir: TempDir,
+}
+
+impl Recorders {
+    /// Recorders that replicate the same rows. A single one is no cluster.
+    pub fn replicas(
+        size: usize,
+        clients: usize,
+        bench: &mut Bench<'_, '_>,
+    ) -> Result<Self, BenchError> {
+        Self::start(&vec![None; size], size > 1, clients, bench)
+    }
+
+    /// A cluster of groups with one recorder each, which divide the series for all time.
+    pub fn groups(
+        count: usize,
+        clients: usize,
+        bench: &mut Bench<'_, '_>,
+    ) -> Result<Self, BenchError> {
+        let names: Vec<_> = (0..count).map(|at| Some(format!("g{at}"))).collect();
+        let mut recorders = Self::start(&names, true, clients, bench)?;
+        let deadline = Instant::now() + JOIN_TIMEOUT;
+        for server in recorders.servers.iter_mut().filter(|_| count > 1) {
+            loop {
+                let status = server.query(&("/api/v1/cluster", Vec::new()))?.1;
+                let status: Value = serde_json::from_slice(&status).map_err(fail)?;
+                let groups = status["groups"].as_array().into_iter().flatten();
+                let owners = groups.filter(|group| group["share"].as_f64() > Some(0.0)).count();
+                let map = &status["map"];
+                if owners == count && map["moving"] == false && map["since"].is_null() {
+                    break;
+                }
+                if Instant::now() > deadline {
+                    return Err(fail(format!("{count} groups do not divide the slots: {status}")));
+                }
+                bench.pause(Duration::from_millis(50))?;
+            }
+        }
+        Ok(recorders)
+    }
+
+    fn start(
+        groups: &[Option<String>],
+        is_cluster: bool,
+        clients: usize,
+        bench: &mut Bench<'_, '_>,
+    ) -> Result<Self, BenchError> {
+        let free = |_| crate::port::free_port().map(|port| format!("127.0.0.1:{port}"));
+        let addresses = groups.iter().map(free).collect::<Result<Vec<_>, _>>().map_err(fail)?;
+        let dir = disk::temp_dir(bench.scratch).map_err(fail)?;
+        let mut recorders = Self { servers: Vec::new(), quotas: Vec::new(), dir };
+        for (at, (address, group)) in addresses.iter().zip(groups).enumerate() {
+            let mut options: Vec<&str> = Vec::new();
+            if is_cluster {
+                options.extend(["--cluster", address]);
+            }
+            if at > 0 {
+                options.extend(["--join", &addresses[0]]);
+            }
+            if let Some(group) = group {
+                options.extend(["--group", group]);
+            }
+            let server = Server::start_with(
+                Database::Tidewire,
+                &format!("recorder-{at}"),
+                &options,
+                bench.programs,
+                recorders.dir.path(),
+                clients,
+                bench.listener.stop,
+            )?;
+            recorders.quotas.push(bench.quota(server.process())?);
+            recorders.servers.push(server);
+        }
+        Ok(recorders)
+    }
+
+    pub fn set_quota(&self, cores: f64) -> Result<(), BenchError> {
+        self.quotas.iter().try_for_each(|quota| quota.set_quota(cores)).map_err(fail)
+    }
+
+    /// Spreads the requests over all recorders. Returns rows per second.
+    pub fn write(&mut self, requests: &Requests) -> Result<f64, BenchError> {
+        let each = requests.bodies.len().div_ceil(self.servers.len()).max(1);
+        let start = Instant::now();
+        std::thread::scope(|scope| {
+            let parts = self.servers.iter_mut().zip(requests.bodies.chunks(each));
+            let threads: Vec<_> =
+                parts.map(|(server, part)| scope.spawn(|| server.write(part))).collect();
+            let mut ends = threads.into_iter().map(|thread| thread.join());
+            ends.try_for_each(|end| end.map_err(|_| fail("a client panicked"))?)
+        })?;
+        Ok(requests.rows as f64 / start.elapsed().as_secs_f64())
+    }
+
+    /// The duration of a query over all rows, in ms.
+    pub fn scan(&mut self) -> Result<f64, BenchError> {
+        Ok(self.servers[0].query(&("/api/v1/sql", vec![("q", SCAN.to_owned())]))?.0)
+    }
+
+    /// Fails unless the cluster has exactly this many rows.
+    pub fn expect_rows(&mut self, rows: usize) -> Result<(), BenchError> {
+        let sql = "SELECT count(*) FROM \"bench.cpu\"";
+        let params = vec![("q", sql.to_owned()), ("format", "csv".to_owned())];
+        let body = self.servers[0].query(&("/api/v1/sql", params))?.1;
+        let body = String::from_utf8_lossy(&body);
+        match body.lines().last().unwrap_or_default() {
+            found if found.parse() == Ok(rows) => Ok(()),
+            found => Err(fail(format!("{rows} rows were written, but a query counts {found}"))),
+        }
+    }
+
+    /// The resident memory of each recorder, in MiB.
+    pub fn memory(&self) -> Result<Vec<f64>, BenchError> {
+        self.servers.iter().map(|server| Ok(server.memory()?[0])).collect()
+    }
+}
+
+impl Drop for Recorders {
+    /// Signals must end before their process does, and a cgroup can be removed only afterwards.
+    fn drop(&mut self) {
+        self.quotas.retain(|quota| matches!(quota, CpuQuota::Cgroup(_)));
+    }
+}
