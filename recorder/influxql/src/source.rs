@@ -33,7 +33,7 @@ pub trait Source: Sync {
 }
 
 /// One measurement: series with tags, and rows with a time and fields.
-pub trait Table: Sync {
+pub trait Table: Send + Sync {
     /// The names of the tags, ascending.
     fn tags(&self) -> &[String];
 
@@ -92,7 +92,7 @@ pub trait Table: Sync {
     ) -> Result<(), SourceError> {
         match windows {
             Windows::None => self.scan_summed(scan, &|_| false, take),
-            Windows::One => self.scan_summed(scan, &|_| true, take),
+            Windows::One | Windows::Extremes => self.scan_summed(scan, &|_| true, take),
             Windows::Every { length, offset, zone } => {
                 let buckets = Buckets::new(Length::Nanoseconds(*length), *offset, zone.clone());
                 self.scan_summed(scan, &|it| buckets.around(*it.start()).1 > *it.end(), take)
@@ -118,6 +118,9 @@ pub enum Windows {
     None,
     /// One for all time.
     One,
+    /// As `One`, but the consumer requests the rows of a summary that may have the minimum or the maximum. With any other windows
+    /// it requests none.
+    Extremes,
     /// Those of `GROUP BY time(length, offset)`, in nanoseconds.
     Every { length: i64, offset: i64, zone: Option<TimeZone> },
 }

@@ -1,6 +1,6 @@
 //! The errors of a query, with remedies.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tidewire_idl::nearest;
 use tidewire_store::StoreError;
@@ -9,7 +9,7 @@ use tidewire_store::StoreError;
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// The recording could not be opened or read.
-    #[error("recording {dir}: {source}")]
+    #[error("{}{source}", recording(.dir, .source))]
     Store { dir: PathBuf, source: StoreError },
     /// The text is not SQL.
     #[error("SQL syntax error{}: {message}{}", position(.line, .column), hint_line(.hint))]
@@ -49,6 +49,13 @@ pub enum QueryError {
     Runtime(std::io::Error),
     #[error("cannot write the result: {0}")]
     Write(#[from] std::io::Error),
+}
+
+fn recording(dir: &Path, source: &StoreError) -> String {
+    match source {
+        StoreError::GroupUnavailable { .. } => String::new(),
+        _ => format!("recording {}: ", dir.display()),
+    }
 }
 
 fn position(line: &u64, column: &u64) -> String {
@@ -94,10 +101,18 @@ impl QueryError {
         Self::Plan("the query stopped without a result; see the log".into())
     }
 
+    /// Other recorders cannot serve their data now.
+    pub(crate) fn of_cluster(source: StoreError) -> Self {
+        Self::Store { dir: "of the cluster".into(), source }
+    }
+
     pub(crate) fn damaged(what: &[String]) -> Self {
         let all = what.join("\n  ");
         // Data on other recorders is not damaged, and its message says where it is.
-        Self::Plan(match what.iter().all(|what| what.contains("on other recorders")) {
+        let is_remote = |what: &String| {
+            what.contains("on other recorders") || what.contains("of the cluster is unavailable")
+        };
+        Self::Plan(match what.iter().all(is_remote) {
             true => format!("missing in the result: {all}"),
             false => format!(
                 "damaged, and missing in the result: {all}\n  hint: `tidewire verify` says what to do"

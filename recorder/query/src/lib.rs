@@ -59,8 +59,8 @@ mod sql;
 pub use continuous::{ContinuousQuery, TimedRow};
 #[allow(deprecated)]
 pub use deprecated::*;
-pub use distributed::{DataLocation, PeerListener, Peers};
-pub use engine::{Engine, Running, TableHandle, check_influxql, check_sql};
+pub use distributed::{ClusterFeed, DataLocation, PeerListener, Peers};
+pub use engine::{Engine, Listing, Running, ShardWorker, TableHandle, check_influxql, check_sql};
 pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
 pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};

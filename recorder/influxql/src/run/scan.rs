@@ -173,6 +173,7 @@ impl Pass<'_> {
             let wants_rows = scan.sketches || wants(Aggregate::is_end);
             let windows = match grid {
                 _ if wants_rows => source::Windows::None,
+                None if self.wants_row_of_extreme() => source::Windows::Extremes,
                 None => source::Windows::One,
                 Some(grid) => grid.windows(),
             };
@@ -250,6 +251,13 @@ impl Pass<'_> {
         self.beside.is_empty() && self.leaves.iter().all(summed)
     }
 
+    /// One selector alone keeps the time of its row.
+    fn wants_row_of_extreme(&self) -> bool {
+        let is_extreme = |fold: &Aggregate| fold.is_selector() && !fold.is_end();
+        self.query.calls.len() == 1
+            && matches!(self.leaves, [leaf] if leaf.fold.as_ref().is_some_and(is_extreme))
+    }
+
     /// Consumes summaries of rows that lie in one window, or requests the rows.
     fn summaries(
         &self,
@@ -264,10 +272,9 @@ impl Pass<'_> {
         };
         let Some(any) = summaries.first() else { return ControlFlow::Break(()) };
         let window = windows.grid.map_or(0, |grid| windows.place(grid.around(any.min.0).0));
-        // One selector alone keeps the time of its row.
-        if let ([leaf], None, 1) = (self.leaves, windows.grid, self.query.calls.len())
-            && leaf.fold.as_ref().is_some_and(|fold| fold.is_selector() && !fold.is_end())
-            && of(leaf).is_none_or(|summary| accumulators[0].improves(0, summary))
+        if windows.grid.is_none()
+            && self.wants_row_of_extreme()
+            && of(self.leaves[0]).is_none_or(|summary| accumulators[0].improves(0, summary))
         {
             return ControlFlow::Break(());
         }

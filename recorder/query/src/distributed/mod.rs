@@ -3,9 +3,13 @@
 //! For an aggregate over many rows, each recorder scans a part of the time range and returns partial aggregates. `rule` finds such
 //! aggregates, `codec` encodes the scans and `worker` runs them; datafusion-distributed does the rest. If a peer fails, the coordinator
 //! runs the query alone.
+//!
+//! In a sharded cluster, `groups` gives each replica group a task for its own rows instead, and `feed` follows their writes.
 
 mod assign;
 mod codec;
+mod feed;
+mod groups;
 mod nodes;
 mod rule;
 mod worker;
@@ -23,6 +27,7 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::context::{QueryPlanner, SessionContext};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, execute_stream};
 use datafusion_distributed::grpc::{BoxCloneSyncChannel, create_worker_client};
@@ -37,6 +42,8 @@ use tonic::transport::{Channel, Endpoint};
 use url::Url;
 
 pub use assign::DataLocation;
+pub use feed::ClusterFeed;
+pub(crate) use groups::{listen_for_tasks, run_in_groups};
 pub use worker::PeerListener;
 pub(crate) use worker::listen;
 
@@ -101,8 +108,11 @@ impl fmt::Debug for Coordinator {
 impl Coordinator {
     /// The connections run on `runtime`.
     pub fn new(peers: Arc<dyn Peers>, runtime: Handle) -> Self {
-        let connections = Connections { peers: peers.clone(), runtime, channels: Mutex::default() };
-        Self { peers, connections: Arc::new(connections) }
+        let visited = peers.clone();
+        Self {
+            peers,
+            connections: Connections::new(Arc::new(move |place| visited.visit(place)), runtime),
+        }
     }
 
     /// Runs a plan, with peers if it reads enough rows.
@@ -113,13 +123,7 @@ impl Coordinator {
     ) -> Result<SendableRecordBatchStream> {
         let local = context.state();
         let rule = Arc::new(DistributeAggregates::new(self.peers.clone()));
-        let mut rules = local.physical_optimizers().to_vec();
-        // That rule merges partial and final aggregates, so ours must run first.
-        let at = rules.iter().position(|rule| rule.name() == "CombinePartialFinalAggregate");
-        rules.insert(at.unwrap_or(rules.len()), rule.clone());
-        let state = SessionStateBuilder::new_from_existing(local.clone())
-            .with_physical_optimizer_rules(rules)
-            .build();
+        let state = with_rule(&local, rule.clone());
         let plan = state.create_physical_plan(logical).await?;
         if !plan.exists(|node| Ok(node.is::<RecordersExec>()))? {
             return execute_stream(plan, state.task_ctx());
@@ -141,14 +145,9 @@ impl Coordinator {
         plan: Arc<dyn ExecutionPlan>,
         places: Vec<String>,
     ) -> Result<SendableRecordBatchStream> {
-        let plan: Arc<dyn ExecutionPlan> = match plan.output_partitioning().partition_count() {
-            1 => plan,
-            _ => Arc::new(CoalescePartitionsExec::new(plan)),
-        };
         let reached = self.peers.reached().into();
         let headers = [(POSITION_HEADER.parse().map_err(external)?, reached)].into_iter().collect();
-        let urls = places.iter().map(|place| Url::parse(&format!("http://{place}")));
-        let urls = urls.collect::<Result<Vec<_>, _>>().map_err(external)?;
+        let urls = urls(&places)?;
         let peers = self.peers.clone();
         let homes = spawn_blocking(move || peers.homes()).await.map_err(external)?;
         // Each task must run on the recorder that its span was assigned to.
@@ -157,13 +156,7 @@ impl Coordinator {
             let urls = (workers.len() == event.task_count).then(|| workers.clone())?;
             Some(Ok(RouteTasksEventResponse::new(urls)))
         };
-        let state = SessionStateBuilder::new_from_existing(local)
-            .with_query_planner(Arc::new(FixedPlanner(plan)))
-            .with_distributed_planner()
-            .with_distributed_worker_resolver(Workers(urls))
-            .with_distributed_channel_resolver(
-                self.connections.clone() as Arc<dyn ChannelResolver + Send + Sync>
-            )
+        let state = distributing(local, plan, urls, self.connections.clone())
             .with_distributed_user_codec(Codec::default())
             .with_distributed_scale_up_leaf_node_handler(move |event: ScaleUpLeafNodeEvent<'_>| {
                 rule::split_scan(event, &places, &homes)
@@ -178,6 +171,42 @@ impl Coordinator {
         let _ = spawn_blocking(move || peers.catch_up()).await;
         Ok(result)
     }
+}
+
+/// Adds a rule that distributes partial aggregates.
+fn with_rule(
+    local: &SessionState,
+    rule: Arc<dyn PhysicalOptimizerRule + Send + Sync>,
+) -> SessionState {
+    let mut rules = local.physical_optimizers().to_vec();
+    // That rule merges partial and final aggregates, so ours must run first.
+    let at = rules.iter().position(|rule| rule.name() == "CombinePartialFinalAggregate");
+    rules.insert(at.unwrap_or(rules.len()), rule);
+    SessionStateBuilder::new_from_existing(local.clone())
+        .with_physical_optimizer_rules(rules)
+        .build()
+}
+
+/// A session whose query planner returns `plan`, with its stages on workers.
+fn distributing(
+    local: SessionState,
+    plan: Arc<dyn ExecutionPlan>,
+    workers: Vec<Url>,
+    connections: Arc<Connections>,
+) -> SessionStateBuilder {
+    let plan: Arc<dyn ExecutionPlan> = match plan.output_partitioning().partition_count() {
+        1 => plan,
+        _ => Arc::new(CoalescePartitionsExec::new(plan)),
+    };
+    SessionStateBuilder::new_from_existing(local)
+        .with_query_planner(Arc::new(FixedPlanner(plan)))
+        .with_distributed_planner()
+        .with_distributed_worker_resolver(Workers(workers))
+        .with_distributed_channel_resolver(connections as Arc<dyn ChannelResolver + Send + Sync>)
+}
+
+fn urls(places: &[String]) -> Result<Vec<Url>> {
+    places.iter().map(|place| Url::parse(&format!("http://{place}")).map_err(external)).collect()
 }
 
 /// The root cause of an error.
@@ -213,24 +242,31 @@ impl WorkerResolver for Workers {
     }
 }
 
+/// Connects to an address.
+type Connect = Arc<dyn Fn(&str) -> io::Result<TcpStream> + Send + Sync>;
+
 /// One persistent channel to each peer.
 struct Connections {
-    peers: Arc<dyn Peers>,
+    connect: Connect,
     runtime: Handle,
     channels: Mutex<HashMap<Url, Channel>>,
 }
 
 impl Connections {
+    fn new(connect: Connect, runtime: Handle) -> Arc<Self> {
+        Arc::new(Self { connect, runtime, channels: Mutex::default() })
+    }
+
     fn channel(&self, url: &Url) -> Result<Channel> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(url) {
             return Ok(channel.clone());
         }
-        let (peers, place) = (self.peers.clone(), url.authority().to_owned());
+        let (visit, place) = (self.connect.clone(), url.authority().to_owned());
         let connect = move |_| {
-            let (peers, place) = (peers.clone(), place.clone());
+            let (visit, place) = (visit.clone(), place.clone());
             async move {
-                let stream = spawn_blocking(move || peers.visit(&place)).await??;
+                let stream = spawn_blocking(move || visit(&place)).await??;
                 stream.set_nonblocking(true)?;
                 tokio::net::TcpStream::from_std(stream).map(TokioIo::new)
             }

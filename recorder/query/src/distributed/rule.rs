@@ -61,12 +61,7 @@ impl PhysicalOptimizerRule for DistributeAggregates {
             if node.is::<RecordersExec>() {
                 return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
             }
-            let rows = node
-                .downcast_ref::<AggregateExec>()
-                .filter(|aggregate| *aggregate.mode() == AggregateMode::Partial)
-                .filter(|aggregate| is_self_contained(aggregate))
-                .and_then(|aggregate| scan(aggregate.input()))
-                .map(|node| node.scan.estimate().iter().map(|(_, _, rows)| rows).sum::<u64>());
+            let rows = aggregated_scan(&node).map(estimated_rows);
             let places = match rows {
                 Some(rows) if rows >= self.peers.worth() => self.places(),
                 _ => return Ok(Transformed::no(node)),
@@ -74,15 +69,11 @@ impl PhysicalOptimizerRule for DistributeAggregates {
             if places.len() < 2 {
                 return Ok(Transformed::no(node));
             }
-            let is_one = node.output_partitioning().partition_count() == 1;
-            let input = Arc::new(NetworkCoalesceExec::try_new(node, places.len(), 1)?);
-            let input: Arc<dyn ExecutionPlan> = match is_one {
-                // The parent expects one partition.
-                true => Arc::new(CoalescePartitionsExec::new(input)),
-                false => input,
-            };
-            let node = Arc::new(RecordersExec { places, input });
-            Ok(Transformed::new(node, true, TreeNodeRecursion::Jump))
+            Ok(Transformed::new(
+                on_recorders(&node, node.clone(), places)?,
+                true,
+                TreeNodeRecursion::Jump,
+            ))
         };
         // Each iteration of a recursive query would repeat the remote work.
         if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
@@ -90,6 +81,33 @@ impl PhysicalOptimizerRule for DistributeAggregates {
         }
         plan.transform_down(distribute).map(|plan| plan.data)
     }
+}
+
+/// The scan of a partial aggregate that another recorder can compute.
+pub(super) fn aggregated_scan(node: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
+    node.downcast_ref::<AggregateExec>()
+        .filter(|aggregate| *aggregate.mode() == AggregateMode::Partial)
+        .filter(|aggregate| is_self_contained(aggregate))
+        .and_then(|aggregate| scan(aggregate.input()))
+}
+
+pub(super) fn estimated_rows(scan: &ScanExec) -> u64 {
+    scan.scan.estimate().iter().map(|(_, _, rows)| rows).sum()
+}
+
+/// A replacement for `old` that runs one task of `stage` on each of these recorders.
+pub(super) fn on_recorders(
+    old: &Arc<dyn ExecutionPlan>,
+    stage: Arc<dyn ExecutionPlan>,
+    places: Vec<String>,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    let input = Arc::new(NetworkCoalesceExec::try_new(stage, places.len(), 1)?);
+    let input: Arc<dyn ExecutionPlan> = match old.output_partitioning().partition_count() {
+        // The parent expects one partition.
+        1 => Arc::new(CoalescePartitionsExec::new(input)),
+        _ => input,
+    };
+    Ok(Arc::new(RecordersExec { places, input }))
 }
 
 /// The scan below a chain of filters, projections and repartitions.

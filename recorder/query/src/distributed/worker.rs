@@ -7,7 +7,7 @@ use datafusion::common::{exec_err, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::logical_expr::{col, lit};
+
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::union::UnionExec;
@@ -23,7 +23,7 @@ use super::codec::Codec;
 use super::nodes::RemoteScan;
 use super::{PEER_TIMEOUT, POSITION_HEADER, Peers, external};
 use crate::rollup;
-use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest, time_literal};
+use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest};
 use crate::sql::{ScanExec, Sessions, register_functions};
 
 /// Accepts connections from peers for as long as the engine exists.
@@ -45,7 +45,6 @@ pub fn listen(
     memory: Arc<RuntimeEnv>,
     peers: Arc<dyn Peers>,
 ) -> PeerListener {
-    let (listener, connections) = unbounded_channel::<TcpStream>();
     let shared = (pool, memory.clone(), peers);
     let worker = Worker::from_session_builder(move |context: WorkerQueryContext| {
         let (pool, memory, peers) = shared.clone();
@@ -63,6 +62,12 @@ pub fn listen(
             Ok(state)
         }
     });
+    serve(runtime, worker.with_runtime_env(memory))
+}
+
+/// Serves the tasks that arrive on the listener's connections.
+pub(super) fn serve(runtime: &Runtime, worker: Worker) -> PeerListener {
+    let (listener, connections) = unbounded_channel::<TcpStream>();
     let connections = stream::unfold(connections, async |mut connections| {
         Some((connections.recv().await?, connections))
     });
@@ -74,7 +79,7 @@ pub fn listen(
         let server = Server::builder()
             .http2_keepalive_interval(Some(PEER_TIMEOUT))
             .http2_keepalive_timeout(Some(PEER_TIMEOUT))
-            .add_service(worker.with_runtime_env(memory).into_worker_server());
+            .add_service(worker.into_worker_server());
         if let Err(error) = server.serve_with_incoming(connections).await {
             tracing::warn!(%error, "this recorder no longer serves distributed queries");
         }
@@ -127,18 +132,17 @@ impl WorkerSession {
     fn part(
         &self,
         remote: &RemoteScan,
-        (first, last): Span,
+        times: Span,
         partitions: usize,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let Some(table) = self.catalog.open(&remote.table) else {
             return plan_err!("this recorder does not have {:?}", remote.table);
         };
-        let (schema, mut filters) = (table.scan_schema(), remote.filters.clone());
+        let (schema, filters) = (table.scan_schema(), remote.filters.clone());
         let projection =
             remote.columns.iter().map(|name| schema.index_of(name)).collect::<Result<_, _>>()?;
-        filters.push(col("time").gt_eq(lit(time_literal(first))));
-        filters.push(col("time").lt_eq(lit(time_literal(last))));
+
         let request = ScanRequest { projection, filters, limit: None, max_partitions: partitions };
-        Ok(Arc::new(ScanExec::new(table, &self.state, request)?.padded()))
+        Ok(Arc::new(ScanExec::new(table, &self.state, request.within(times))?.padded(partitions)))
     }
 }

@@ -8,12 +8,13 @@ use futures::TryStreamExt;
 
 use super::plan::{Plan, Planned};
 use super::shared::Shared;
-use crate::continuous;
 use crate::error::QueryError;
 use crate::output::Table;
+use crate::source::shards::Attempt;
 use crate::source::{Diagnostics, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{asof, batch_bytes, buffer_start, column_names, limits, lists, series};
+use crate::{continuous, distributed};
 
 /// How often a query starts again after a file has moved or its recorder has failed.
 const MAX_RETRIES: usize = 3;
@@ -82,19 +83,25 @@ impl Shared {
 
     /// Runs a statement. It retries if a remote file became unavailable, since other recorders have replicas.
     pub(super) async fn run(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
-        for _ in 0..MAX_RETRIES {
+        let (mut attempt, mut retries) = (Attempt::first(), 0);
+        loop {
             let lost = self.pool.lost_files();
-            match self.attempt(sql, scope).await {
-                Err(_) if self.pool.lost_files() != lost => {}
-                answer => return answer,
+            match self.attempt(sql, scope, &attempt).await {
+                Err(_) if let Some(next) = attempt.next() => attempt = next,
+                Err(_) if self.pool.lost_files() != lost && retries < MAX_RETRIES => retries += 1,
+                result => return result,
             }
         }
-        self.attempt(sql, scope).await
     }
 
-    async fn attempt(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
+    async fn attempt(
+        &self,
+        sql: &str,
+        scope: &ReadScope,
+        attempt: &Arc<Attempt>,
+    ) -> Result<Outcome, QueryError> {
         let Plan { context, logical, catalog, tables, used, known, mut notes, has_lists } =
-            match self.plan(sql, scope).await? {
+            match self.plan(sql, scope, attempt).await? {
                 Planned::Table(table) => return Ok(Outcome::Table(table)),
                 Planned::Plan(plan) => *plan,
             };
@@ -117,12 +124,14 @@ impl Shared {
         let plan = plan.and_then(asof::join).map_err(failed)?;
         let names = column_names(plan.schema(), &used);
         let restart = Restart::allow(&context);
-        let stream = match self.coordinator.get() {
-            Some(coordinator) => coordinator.run(&context, &plan).await,
-            None => limits::execute(&context, &plan).await,
+        let stream = match (catalog.session(), self.coordinator.get()) {
+            (Some(session), _) => distributed::run_in_groups(&context, &plan, session).await,
+            (None, Some(coordinator)) => coordinator.run(&context, &plan).await,
+            (None, None) => limits::execute(&context, &plan).await,
         };
+        let may_lose_files = catalog.store().borrows() || catalog.session().is_some();
         let stream = match stream.map(|stream| restart.follow(stream, context, plan)) {
-            Ok(stream) if catalog.store().borrows() => buffer_start(stream).await,
+            Ok(stream) if may_lose_files => buffer_start(stream).await,
             other => other,
         };
         let stream = stream.map_err(failed)?;

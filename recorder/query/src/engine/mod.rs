@@ -7,6 +7,7 @@ mod plan;
 mod running;
 mod runtime;
 mod shared;
+mod worker;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -27,12 +28,14 @@ use plan::Planned;
 pub use running::Running;
 use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
 use shared::Shared;
+pub use worker::ShardWorker;
 
 use crate::continuous::{ContinuousQuery, TimedRow};
 use crate::distributed::{Coordinator, PeerListener, Peers};
 use crate::error::QueryError;
 use crate::influxql::Stop;
 use crate::output::{Encoder, Encoding, Format, Table};
+use crate::source::shards::Attempt;
 use crate::source::{ReadScope, ReaderPool, TimeRange};
 use crate::sql::limits::Cancellation;
 use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory, numbered, parameter_names};
@@ -64,6 +67,17 @@ pub struct Engine {
     worker_runtime: Option<Runtime>,
 }
 
+/// The names in a recording, or in all groups of its cluster.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The databases and row tables.
+    pub catalog: tidewire_store::tables::Catalog,
+    pub topics: Vec<TopicSummary>,
+    /// What it lacks, such as a group that is unavailable.
+    pub missing: Vec<String>,
+}
+
 impl Engine {
     /// Opens the recording in `dir` for reading; takes no lock and writes nothing there.
     ///
@@ -85,7 +99,7 @@ impl Engine {
             disabled: OnceLock::new(),
             sessions: OnceLock::new(),
         };
-        shared.catalog(&ReadScope::all())?;
+        shared.own_catalog(&ReadScope::all())?;
         Ok(Self {
             shared: Arc::new(shared),
             runtime: OnceLock::new(),
@@ -139,14 +153,25 @@ impl Engine {
 
     /// The recorded topics as of now.
     pub fn topics(&self) -> Result<Vec<TopicSummary>, QueryError> {
-        let snapshot =
-            self.shared.pool.snapshot(&ReadScope::all()).map_err(|e| self.shared.failed(e))?;
-        Ok(tidewire_store::StoreReader::topics(&snapshot))
+        Ok(self.listing(&ReadScope::all())?.topics)
+    }
+
+    /// The databases, tables and topics within a read scope, as of now.
+    pub fn listing(&self, scope: &ReadScope) -> Result<Listing, QueryError> {
+        self.shared.retrying(scope, |catalog| {
+            let topics = catalog.topic_summaries().map_err(|error| self.shared.failed(error))?;
+            Ok(Listing {
+                catalog: catalog.databases().clone(),
+                topics,
+                missing: catalog.diagnostics.damaged(),
+            })
+        })
     }
 
     /// All topics, then all row tables, as of now.
     pub fn tables(&self) -> Result<Vec<TableHandle>, QueryError> {
-        let catalog = Arc::new(self.shared.catalog(&ReadScope::all())?);
+        let catalog = Arc::new(self.shared.catalog(&ReadScope::all(), &Attempt::only())?);
+        catalog.require_all().map_err(|error| self.shared.failed(error))?;
         let handle = |table| TableHandle { table, catalog: catalog.clone() };
         Ok(catalog.tables().into_iter().map(handle).collect())
     }
@@ -167,7 +192,12 @@ impl Engine {
     /// The current row count of a topic or row table. For a topic it reads no block. Disposes are recorded and replayed, but are no
     /// rows.
     pub fn count(&self, topic: &str) -> Result<u64, QueryError> {
-        let summary = self.table(topic)?.table.summary().map_err(|e| self.shared.failed(e))?;
+        let TableHandle { table, catalog } = self.table(topic)?;
+        // The folder is a share of a cluster that does not run.
+        if let missing @ [_, ..] = &catalog.diagnostics.damaged()[..] {
+            return Err(QueryError::damaged(missing));
+        }
+        let summary = table.summary().map_err(|e| self.shared.failed(e))?;
         summary.rows.map_err(|error| match error.downcast::<StoreError>() {
             Ok(error) => self.shared.failed(*error),
             Err(error) => QueryError::Plan(error.to_string()),
@@ -249,8 +279,10 @@ impl Engine {
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<Table, QueryError> {
-        let catalog = self.shared.catalog(scope)?;
-        influxql::query(text, catalog, scope.database(), self.shared.memory.bytes, stop)
+        let memory = self.shared.memory.bytes;
+        self.shared.retrying(scope, |catalog| {
+            influxql::query(text, catalog, scope.database(), memory, stop)
+        })
     }
 
     /// Runs one statement and writes its rows, and returns their number. CSV and JSON stream in bounded memory; aligned text needs all
@@ -298,7 +330,7 @@ impl Engine {
         let (shared, numbered, scope) = (self.shared.clone(), numbered(sql)?, scope.clone());
         let threads = self.idle.take()?;
         let types = threads.spawn(async move {
-            match shared.plan(&numbered, &scope).await {
+            match shared.plan(&numbered, &scope, &Attempt::only()).await {
                 Ok(Planned::Plan(plan)) => {
                     Ok(plan.logical.get_parameter_types().unwrap_or_default())
                 }
@@ -324,7 +356,7 @@ impl Engine {
     pub fn continuous(&self, sql: &str) -> Result<ContinuousQuery, QueryError> {
         let (shared, text) = (self.shared.clone(), sql.to_owned());
         self.block_on(async move {
-            match shared.plan(&text, &ReadScope::all()).await? {
+            match shared.plan(&text, &ReadScope::all(), &Attempt::only()).await? {
                 Planned::Plan(plan) => ContinuousQuery::of(
                     &text,
                     &plan.logical,

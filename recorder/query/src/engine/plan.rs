@@ -14,6 +14,7 @@ use crate::error::{QueryError, verb};
 use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::lists::list_type;
+use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::{Provider, limits, lists, names, rewrite, show_tables, zone};
@@ -40,8 +41,28 @@ pub(super) struct Plan {
 }
 
 impl Shared {
-    pub(super) async fn plan(&self, sql: &str, scope: &ReadScope) -> Result<Planned, QueryError> {
-        let catalog = Arc::new(self.catalog(scope)?);
+    pub(super) async fn plan(
+        &self,
+        sql: &str,
+        scope: &ReadScope,
+        attempt: &Arc<Attempt>,
+    ) -> Result<Planned, QueryError> {
+        let catalog = Arc::new(self.catalog(scope, attempt)?);
+        let planned = self.plan_in(catalog.clone(), sql, scope).await;
+        if let Err(QueryError::UnknownTable { .. } | QueryError::UnknownColumn { .. }) = planned {
+            // A group that was not asked may have it.
+            catalog.require_all().map_err(|error| self.failed(error))?;
+        }
+        planned
+    }
+
+    async fn plan_in(
+        &self,
+        catalog: Arc<Catalog>,
+        sql: &str,
+        scope: &ReadScope,
+    ) -> Result<Planned, QueryError> {
+        let require_all = || catalog.require_all().map_err(|error| self.failed(error));
         let mut tables = catalog.tables();
         let known: Vec<String> = tables.iter().map(|table| table.name().to_owned()).collect();
         let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
@@ -52,12 +73,15 @@ impl Shared {
         match &statement {
             Statement::Statement(ast) => match **ast {
                 SqlStatement::ShowTables { .. } => {
-                    return show_tables(&tables).map(Planned::Table).map_err(|e| self.failed(e));
+                    require_all()?;
+                    let table = show_tables(&tables).map_err(|error| self.failed(error))?;
+                    return Ok(Planned::Table(table.with_damaged(catalog.diagnostics.damaged())));
+                }
+                SqlStatement::ExplainTable { .. } | SqlStatement::ShowColumns { .. } => {
+                    require_all()?
                 }
                 SqlStatement::Query(_)
                 | SqlStatement::Explain { .. }
-                | SqlStatement::ExplainTable { .. }
-                | SqlStatement::ShowColumns { .. }
                 | SqlStatement::ShowFunctions { .. } => {}
                 _ => return Err(read_only(sql)),
             },
@@ -94,8 +118,11 @@ impl Shared {
         }
         for reference in state.resolve_table_references(&statement).map_err(failed)? {
             let written = written(&reference);
-            let is_table = !written.starts_with("information_schema.")
-                && !state.table_functions().contains_key(reference.table());
+            if written.starts_with("information_schema.") {
+                require_all()?;
+                continue;
+            }
+            let is_table = !state.table_functions().contains_key(reference.table());
             if is_table && !known.contains(&written) {
                 return Err(QueryError::unknown_table(&written, known));
             }
@@ -112,7 +139,7 @@ impl Shared {
             logical = lists::with_lists(logical).map_err(failed)?;
         }
         let context = SessionContext::new_with_state(state);
-        if !catalog.store().rollups().is_empty() || !catalog.store().marks().is_empty() {
+        if catalog.has_rollups() {
             context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
         }
         Ok(Planned::Plan(Box::new(Plan {

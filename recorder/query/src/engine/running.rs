@@ -86,7 +86,11 @@ impl Running {
                     for batch in table.batches() {
                         let _ = sender.send(rows(batch, &schema)).await;
                     }
-                    let end = Message::End { notes: vec![], damaged: vec![], is_idle: true };
+                    let end = Message::End {
+                        notes: vec![],
+                        damaged: table.damaged().to_vec(),
+                        is_idle: true,
+                    };
                     let _ = sender.send(Ok(end)).await;
                 }
                 Outcome::Running(mut execution) => {

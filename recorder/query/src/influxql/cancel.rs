@@ -4,7 +4,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_influxql::{
-    Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take, TakePiece,
+    Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take, TakePiece, Windows,
 };
 
 /// Returns `true` once a query is cancelled, by a timeout or because its client is gone.
@@ -114,6 +114,20 @@ impl Table for CancellableTable<'_> {
     ) -> Result<(), SourceError> {
         self.read(|stop| {
             self.table.scan_summed(scan, together, &mut |series, piece: Piece<'_>| match stop() {
+                true => ControlFlow::Break(()),
+                false => take(series, piece),
+            })
+        })
+    }
+
+    fn scan_windows(
+        &self,
+        scan: &Scan<'_>,
+        windows: &Windows,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        self.read(|stop| {
+            self.table.scan_windows(scan, windows, &mut |series, piece: Piece<'_>| match stop() {
                 true => ControlFlow::Break(()),
                 false => take(series, piece),
             })

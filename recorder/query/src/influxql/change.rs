@@ -11,40 +11,49 @@ use tidewire_store::tables::Policy;
 use tidewire_store::{DATABASE, POLICY, Store, StoreError, TableName, Tables};
 
 use super::database::Database;
-use crate::source::{Catalog, OpenStore, ReadScope, ReaderPool, TableId};
+use super::ros_names::resolve_ros_names;
+use crate::source::{Catalog, Names, OpenStore, ReadScope, ReaderPool, TableId};
 
-/// Applies a statement to `database`, unless it names another. A `DELETE` that names no retention policy applies to `policy`, or to
-/// all.
+/// Applies a statement to `database`, unless it names another. A `DELETE` that names no retention policy applies to that of the
+/// scope, or to all.
 pub(super) fn apply(
     open: &OpenStore,
     statement: &Statement,
-    (database, policy): (&str, Option<&str>),
+    (database, scope): (&str, &ReadScope),
     options: &Options,
 ) -> Result<(), QueryError> {
     let store = &*open.store;
     // A change is checked against all that was acknowledged before it.
     store.replicator().inspect(|others| others.catch_up());
+    let names = match statement {
+        Statement::CreateDatabase { policy: None, .. } | Statement::DropDatabase(_) => {
+            open.own_names()
+        }
+        _ => open.names().map_err(write_error)?,
+    };
+    let (names, policy) = (&names, scope.policy());
+    let statement = &*resolve_ros_names(statement, &|name| names.ros_topic(database, name, scope));
     match statement {
-        Statement::AlterPolicy { database, policy } => alter_policy(store, database, policy),
-        Statement::CreateDatabase { name, policy } => create(store, name, policy.as_ref()),
+        Statement::AlterPolicy { database, policy } => alter_policy(store, names, database, policy),
+        Statement::CreateDatabase { name, policy } => create(store, names, name, policy.as_ref()),
         Statement::DropDatabase(name) => {
             store.drop_database(name).map_err(write_error)?;
             // The default database always exists.
             if name == DATABASE { store.create_database(name).map_err(write_error) } else { Ok(()) }
         }
-        Statement::CreatePolicy { database, policy } => add_policy(store, database, policy),
-        Statement::DropPolicy { database, name } => drop_policy(store, database, name),
-        Statement::DropMeasurement(_) if !store.catalog().databases.contains_key(database) => {
+        Statement::CreatePolicy { database, policy } => add_policy(store, names, database, policy),
+        Statement::DropPolicy { database, name } => drop_policy(store, names, database, name),
+        Statement::DropMeasurement(_) if !names.databases().databases.contains_key(database) => {
             Err(QueryError::NoDatabase(database.to_owned()))
         }
         Statement::DropMeasurement(name) => {
-            open.drop_measurement(database, name).map_err(write_error)
+            names.drop_measurement(database, name).map_err(write_error)
         }
         Statement::Delete(delete) | Statement::DropSeries(delete) => {
             let catalog =
-                open.synced_catalog(database).map_err(|error| QueryError::Read(error.into()))?;
+                names.synced_catalog(database).map_err(|error| QueryError::Read(error.into()))?;
             let mut deletion = deletion(catalog, database, statement, options)?;
-            let target = |from| open.deletion_target(database, policy, from);
+            let target = |from| names.deletion_target(database, policy, from);
             deletion.targets = match &delete.from[..] {
                 [] => vec![target(None)],
                 all => all.iter().map(Some).map(target).collect(),
@@ -57,7 +66,7 @@ pub(super) fn apply(
 
 /// The time range and condition of a `DELETE`, without targets.
 fn deletion(
-    catalog: Catalog,
+    catalog: Arc<Catalog>,
     database: &str,
     statement: &Statement,
     options: &Options,
@@ -103,7 +112,7 @@ pub(crate) fn deletion_in(
             (from.which, from.policy) = (Which::Name(name.to_owned()), policy.map(str::to_owned));
         }
     }
-    let found = deletion(catalog.unshadowed(id), database, &statement, &Options::default())?;
+    let found = deletion(catalog.unshadowed(id).into(), database, &statement, &Options::default())?;
     Ok(Deletion { condition: found.condition, ..id.deletion(&(found.first..=found.last)) })
 }
 
@@ -183,10 +192,15 @@ fn write_error(error: StoreError) -> QueryError {
     QueryError::Write(Box::new(error))
 }
 
-fn create(store: &Store, name: &str, policy: Option<&NewPolicy>) -> Result<(), QueryError> {
+fn create(
+    store: &Store,
+    names: &Names<'_>,
+    name: &str,
+    policy: Option<&NewPolicy>,
+) -> Result<(), QueryError> {
     let Some(policy) = policy else { return store.create_database(name).map_err(write_error) };
     let own = if policy.name.is_empty() { POLICY } else { &policy.name };
-    if let Some(known) = store.catalog().databases.get(name) {
+    if let Some(known) = names.databases().databases.get(name) {
         let described = Policy { duration: policy.duration.unwrap_or(0) };
         if known.default == own && known.policies.get(own) == Some(&described) {
             return Ok(());
@@ -204,9 +218,14 @@ fn create(store: &Store, name: &str, policy: Option<&NewPolicy>) -> Result<(), Q
     if own != POLICY { store.drop_policy(name, POLICY).map_err(write_error) } else { Ok(()) }
 }
 
-fn add_policy(store: &Store, database: &str, policy: &NewPolicy) -> Result<(), QueryError> {
-    let tables = store.tables();
-    let Some(known) = tables.catalog().databases.get(database) else {
+fn add_policy(
+    store: &Store,
+    names: &Names<'_>,
+    database: &str,
+    policy: &NewPolicy,
+) -> Result<(), QueryError> {
+    let catalog = names.databases();
+    let Some(known) = catalog.databases.get(database) else {
         return Err(QueryError::NoDatabase(database.to_owned()));
     };
     let duration = policy.duration.unwrap_or(0);
@@ -219,8 +238,13 @@ fn add_policy(store: &Store, database: &str, policy: &NewPolicy) -> Result<(), Q
     set_policy(store, database, &policy.name, policy, policy.default)
 }
 
-fn alter_policy(store: &Store, database: &str, policy: &NewPolicy) -> Result<(), QueryError> {
-    let (catalog, name) = (store.catalog(), &policy.name);
+fn alter_policy(
+    store: &Store,
+    names: &Names<'_>,
+    database: &str,
+    policy: &NewPolicy,
+) -> Result<(), QueryError> {
+    let (catalog, name) = (names.databases(), &policy.name);
     let known = catalog
         .databases
         .get(database)
@@ -253,9 +277,14 @@ fn set_policy(
     store.set_policy(database, name, policy, default).map_err(write_error)
 }
 
-fn drop_policy(store: &Store, database: &str, name: &str) -> Result<(), QueryError> {
-    let tables = store.tables();
-    let Some(known) = tables.catalog().databases.get(database) else {
+fn drop_policy(
+    store: &Store,
+    names: &Names<'_>,
+    database: &str,
+    name: &str,
+) -> Result<(), QueryError> {
+    let catalog = names.databases();
+    let Some(known) = catalog.databases.get(database) else {
         return Err(QueryError::NoDatabase(database.to_owned()));
     };
     if known.default == name {

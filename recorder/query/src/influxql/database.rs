@@ -2,13 +2,16 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tidewire_influxql::statement::{Measurement, Select, Show, Which};
-use tidewire_influxql::{Policy, QueryError as InfluxError, Source, SourceError, Table};
-use tidewire_store::{Rollup, TableName, tables};
+use tidewire_influxql::result::QueryResult;
+use tidewire_influxql::statement::{Measurement, Select, Show, Statement, Which};
+use tidewire_influxql::{Options, Policy, QueryError as InfluxError, Source, SourceError, Table};
+use tidewire_store::{Rollup, StoreError, TableName, tables};
 
+use super::cancel::{Cancellable, Stop};
 use crate::error::QueryError;
 use crate::output::rfc3339;
 use crate::rollup::WithRollups;
+use crate::source::shards::of_statement;
 use crate::source::{Catalog, Extent, TableSource};
 
 /// The part of a query's memory that a table may use for prefetching: a quarter.
@@ -33,9 +36,30 @@ impl Database {
     ) -> Result<Self, InfluxError> {
         let (catalog, name): (Arc<Catalog>, _) = (catalog.into(), name.to_owned());
         let Some(policies) = catalog.databases().databases.get(&name).cloned() else {
+            catalog.require_all().map_err(|error| InfluxError::Read(error.into()))?;
             return Err(InfluxError::NoDatabase(name));
         };
         Ok(Self { catalog, name, policies, memory, is_strict: false, opened: Mutex::default() })
+    }
+
+    /// Runs a statement that only reads.
+    pub fn run(
+        &self,
+        statement: &Statement,
+        options: &Options,
+        stop: &Stop<'_>,
+    ) -> Result<QueryResult, InfluxError> {
+        let session = self.catalog.session();
+        let failed = |error: StoreError| InfluxError::Read(error.into());
+        if let Some(session) = session {
+            session.conditions.get_or_init(|| of_statement(statement));
+            if matches!(statement, Statement::Show(_)) {
+                session.require_all().map_err(failed)?;
+            }
+        }
+        let result =
+            tidewire_influxql::run(statement, &Cancellable { source: self, stop }, options);
+        session.map_or(Ok(()), |session| session.check()).map_err(failed).and(result)
     }
 
     /// Makes unknown measurements errors.
@@ -67,6 +91,7 @@ impl Database {
             if let Which::Name(name) = which
                 && self.find(policy.as_deref(), name).is_none()
             {
+                self.catalog.require_all().map_err(QueryError::of_cluster)?;
                 return Err(QueryError::unknown_table(name, self.names(policy.as_deref())));
             }
         }
@@ -113,6 +138,7 @@ impl Source for Database {
     }
 
     fn measurements(&self, policy: Option<&str>) -> Result<Vec<String>, SourceError> {
+        self.catalog.require_all()?;
         Ok(self.names(policy))
     }
 
@@ -131,6 +157,7 @@ impl Source for Database {
                 .push((name.to_owned(), table));
             return Ok(Some(reader));
         }
+        self.catalog.require_all()?;
         match self.is_strict {
             true => Err(QueryError::unknown_table(name, self.names(policy)).into()),
             false => Ok(None),

@@ -46,9 +46,8 @@ use std::sync::Arc;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, SourceError, Table};
-use tidewire_store::{DATABASE, Store};
+use tidewire_store::{DATABASE, Store, StoreError};
 
-use cancel::Cancellable;
 pub use cancel::{Stop, Stopped};
 pub(crate) use change::deletion_in;
 pub use change::{DeletedRows, deleted_rows, deletion_from};
@@ -57,6 +56,7 @@ pub(crate) use query::query;
 use result::database_list;
 use ros_names::resolve_ros_names;
 
+use crate::source::shards::Attempt;
 use crate::source::{Catalog, FieldTypeChanged, OpenStore, ReadScope};
 
 /// The prefix of a warning about damaged data that was skipped.
@@ -102,25 +102,21 @@ impl Influx {
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
-        let statement =
-            &*resolve_ros_names(statement, &|name| self.open.ros_topic(database, name, scope));
-        match statement {
-            Statement::Show(show) if show.what == Listing::Databases => {
-                Ok(database_list(scope.tables(self.open.store.tables()).catalog()))
+        if statement.is_change() {
+            change::apply(&self.open, statement, (database, scope), options)?;
+            return Ok(QueryResult::default());
+        }
+        let mut attempt = Attempt::first();
+        loop {
+            let lost = self.open.pool.lost_files();
+            let sharded = self.open.sharded_catalog(scope, &attempt).map_err(read_error)?;
+            match self.attempt(sharded, (statement, database), options, scope, stop) {
+                Err(QueryError::Read(error)) if error.is::<FieldTypeChanged>() => {}
+                // The file has moved, or another recorder has a replica.
+                Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost => {}
+                Err(_) if let Some(next) = attempt.next().filter(|_| !stop()) => attempt = next,
+                result => return result,
             }
-            _ if statement.is_change() => {
-                change::apply(&self.open, statement, (database, scope.policy()), options)?;
-                Ok(QueryResult::default())
-            }
-            _ => loop {
-                let lost = self.open.pool.lost_files();
-                match self.attempt(statement, database, options, scope, stop) {
-                    Err(QueryError::Read(error)) if error.is::<FieldTypeChanged>() => {}
-                    // The file has moved, or another recorder has a replica.
-                    Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost => {}
-                    result => return result,
-                }
-            },
         }
     }
 
@@ -136,17 +132,27 @@ impl Influx {
         is_wanted: impl Fn(&str) -> bool,
         mut read: impl FnMut(&str, &dyn Table) -> ControlFlow<B>,
     ) -> Result<ControlFlow<B>, SourceError> {
-        let rows = Catalog::of_row_tables(scope.tables(self.open.store.tables()));
+        let sharded = self.open.sharded_catalog(&scope.clone().partial(false), &Attempt::only())?;
+        sharded.iter().try_for_each(Catalog::require_all)?;
+
+        let rows = match &sharded {
+            Some(all) => all.without_topics(),
+            None => Catalog::of_row_tables(scope.tables(self.open.store.tables())),
+        };
         let Some(policy) = rows.databases().databases.get(database).map(|it| &*it.default) else {
             return Ok(ControlFlow::Continue(()));
         };
         let mut tables = rows.measurements(database, policy);
         tables.retain(|name| is_wanted(name));
-        let topics = self.open.store.topics_from(0).into_iter().map(|topic| topic.name.clone());
-        let topics: BTreeSet<String> =
-            topics.filter(|name| is_wanted(name) && tables.binary_search(name).is_err()).collect();
-        let snapshot = (!topics.is_empty()).then(|| self.open.catalog(database, None, scope));
-        let snapshot = snapshot.transpose()?;
+        let mut topics: BTreeSet<String> = match &sharded {
+            Some(all) => all.topic_names().map(str::to_owned).collect(),
+            None => self.open.store.topics_from(0).iter().map(|topic| topic.name.clone()).collect(),
+        };
+        topics.retain(|name| is_wanted(name) && tables.binary_search(name).is_err());
+        let snapshot = match sharded {
+            None if !topics.is_empty() => Some(self.open.catalog(database, None, scope)?),
+            sharded => sharded,
+        };
         let topics = snapshot.iter().flat_map(|all| topics.iter().map(move |name| (all, name)));
         let memory = Options::default().most_bytes / PREFETCH_SHARE;
         for (catalog, name) in tables.iter().map(|name| (&rows, name)).chain(topics) {
@@ -166,23 +172,39 @@ impl Influx {
 
     fn attempt(
         &self,
-        statement: &Statement,
-        database: &str,
+        sharded: Option<Catalog>,
+        (statement, database): (&Statement, &str),
         options: &Options,
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
-        let catalog = self.open.catalog(database, Some(statement), scope);
-        let catalog = catalog.map_err(|error| QueryError::Read(error.into()))?;
-        let source = Database::new(catalog, database, options.most_bytes)?;
-        let mut result =
-            tidewire_influxql::run(statement, &Cancellable { source: &source, stop }, options)?;
-        let diagnostics = &source.catalog.diagnostics;
+        let statement = &*resolve_ros_names(statement, &|name| match &sharded {
+            Some(all) => all.ros_topic(name).filter(|_| database == DATABASE),
+            None => self.open.own_names().ros_topic(database, name, scope),
+        });
+        let is_list = matches!(statement, Statement::Show(show) if show.what == Listing::Databases);
+        let catalog = Arc::new(match sharded {
+            Some(all) => all,
+            None if is_list => Catalog::of_row_tables(scope.tables(self.open.store.tables())),
+            None => self.open.catalog(database, Some(statement), scope).map_err(read_error)?,
+        });
+        let mut result = if is_list {
+            catalog.require_all().map_err(read_error)?;
+            database_list(catalog.databases())
+        } else {
+            Database::new(catalog.clone(), database, options.most_bytes)?
+                .run(statement, options, stop)?
+        };
+        let diagnostics = &catalog.diagnostics;
         diagnostics.check().map_err(|error| QueryError::Read(error.into()))?;
         result.warnings.extend(diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")));
         result.warnings.extend(diagnostics.warnings());
         Ok(result)
     }
+}
+
+fn read_error(error: StoreError) -> QueryError {
+    QueryError::Read(error.into())
 }
 
 #[doc(hidden)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use tidewire_influxql::statement::{Listing, Show, Statement};
-use tidewire_influxql::{Options, QueryError as InfluxError, parse, run};
-use tidewire_store::DATABASE;
+use tidewire_influxql::{Options, QueryError as InfluxError, parse};
+use tidewire_store::{DATABASE, StoreError};
 
-use super::cancel::{Cancellable, Stop};
+use super::cancel::Stop;
 use super::database::Database;
 use super::result::{database_list, table};
 use super::ros_names::resolve_ros_names;
@@ -46,12 +46,17 @@ pub(crate) fn query(
         )));
     }
     if let Statement::Show(Show { what: Listing::Databases, .. }) = statement {
-        return table(&database_list(catalog.databases()), Vec::new());
+        catalog.require_all().map_err(QueryError::of_cluster)?;
+        return Ok(table(&database_list(catalog.databases()), Vec::new())?
+            .with_damaged(catalog.diagnostics.damaged()));
     }
     let statement = &*resolve_ros_names(statement, &|name| catalog.ros_topic(name));
     let database = statement.database().or(database).unwrap_or(DATABASE);
     let database = Database::new(catalog.clone(), database, memory)
         .map_err(|error| {
+            if matches!(error, InfluxError::Read(_)) {
+                return convert_error(error, memory);
+            }
             let names: Vec<&str> =
                 catalog.databases().databases.keys().map(String::as_str).collect();
             QueryError::Plan(format!("{error}\n  hint: there are {}", names.join(", ")))
@@ -67,8 +72,8 @@ pub(crate) fn query(
     if let Statement::Select(select) = statement {
         options.end = database.end_time(select, options.now);
     }
-    let answer = run(statement, &Cancellable { source: &database, stop }, &options)
-        .map_err(|error| convert_error(error, memory))?;
+    let answer =
+        database.run(statement, &options, stop).map_err(|error| convert_error(error, memory))?;
     let mut notes = database.notes(answer.series.is_empty());
     notes.extend(catalog.diagnostics.warnings());
     Ok(table(&answer, notes)?.with_damaged(catalog.diagnostics.damaged()))
@@ -87,7 +92,13 @@ fn convert_error(error: InfluxError, memory: usize) -> QueryError {
         }
         InfluxError::Read(source) => match source.downcast::<QueryError>() {
             Ok(error) => *error,
-            Err(source) => QueryError::Plan(source.to_string()),
+            Err(source) => match source.downcast::<StoreError>() {
+                Ok(error) if matches!(*error, StoreError::GroupUnavailable { .. }) => {
+                    QueryError::of_cluster(*error)
+                }
+                Ok(error) => QueryError::Plan(error.to_string()),
+                Err(source) => QueryError::Plan(source.to_string()),
+            },
         },
         other => QueryError::Plan(other.to_string()),
     }

@@ -12,11 +12,15 @@ use crate::source::{Catalog, Diagnostics, Extent, TableSource};
 const MAX_CLEAN_RANGES: usize = 4;
 
 /// The rollups of a table, without the time that expired before the first window of any of them.
-pub(super) fn coverage(
+pub(crate) fn coverage(
     table: &dyn TableSource,
     catalog: &Catalog,
 ) -> Result<Vec<Coverage>, StoreError> {
     let (mut all, tables) = (table.rollups()?, catalog.store());
+    if catalog.session().is_some() {
+        // The workers have done the rest.
+        return Ok(all);
+    }
     let mut first = i64::MAX;
     for one in all.iter().filter(|one| !one.kept.is_empty() || !one.partial.is_empty()) {
         // What is damaged is reported where it is read.

@@ -17,7 +17,7 @@ pub(super) struct ExpiredWindow<'t> {
     rollup: &'t Coverage,
 }
 
-impl WithRollups<'_> {
+impl WithRollups {
     /// Reads the remaining rows of some series, and the summaries of expired ones. A window counts at its start.
     pub(super) fn scan_remaining(
         &self,
@@ -153,7 +153,7 @@ impl WithRollups<'_> {
             &self.coverage(),
             &vec![false; self.rollups.len()],
             &scan.times,
-            self.diagnostics,
+            &self.diagnostics,
         );
         let all = chosen.iter().enumerate().flat_map(|(at, it)| it.iter().map(move |it| (at, it)));
         let mut all: Vec<_> = all.collect();

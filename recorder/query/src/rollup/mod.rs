@@ -13,6 +13,7 @@ mod warnings;
 mod window;
 
 pub use builder::{BackgroundBuilder, Builder, Spec};
+pub(crate) use choice::coverage;
 pub(crate) use percentile::register;
 pub(crate) use rewrite::UseRollups;
 pub(crate) use series::WithRollups;

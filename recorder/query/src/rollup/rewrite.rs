@@ -110,14 +110,40 @@ impl UseRollups {
         {
             return Ok(None);
         }
-        let (coverage, mut all, mut tables) = (self.coverage(&*source)?, Vec::new(), Vec::new());
+        let (times, mut shares) = (times.times(), Vec::new());
+        let filters: Vec<Expr> = scan.filters.iter().chain(&tag_filters).cloned().collect();
+        for table in source.shares(&filters)?.unwrap_or_else(|| vec![source.clone()]) {
+            let rollups = self.rollups(&*table, groups, &functions, &tags, &times)?;
+            shares.push(Share { table, rollups });
+        }
+        if shares.iter().all(|share| share.rollups.is_empty()) {
+            return Ok(None);
+        }
+        let rewrite =
+            Rewrite { groups, scan, source: &*source, alias_name, functions, tag_filters, shares };
+        rewrite.plan(times).map(Some)
+    }
+
+    /// The windows to read of the rollups of a table.
+    fn rollups(
+        &self,
+        source: &dyn TableSource,
+        groups: &Aggregate,
+        functions: &[RollupAggregate],
+        tags: &[&str],
+        times: &RangeInclusive<i64>,
+    ) -> Result<Vec<RollupPart>> {
+        let is_source_tag =
+            |column: &str| matches!(source.role(column), Some(Role::Tag | Role::Key));
+        let (coverage, mut all, mut tables) = (self.coverage(source)?, Vec::new(), Vec::new());
         // A stored number that the rollup lacks has no values in its windows.
         let is_number = |name| {
             source.role(name) == Some(Role::Field)
                 && source.schema().field_with_name(name).is_ok_and(|it| it.data_type().is_numeric())
         };
         for one in &coverage {
-            let rollup = self.0.rollup(&one.table);
+            let whole = self.0.rollup(&one.table);
+            let rollup = source.rollup_share(&one.table, whole.name()).unwrap_or(whole);
             let has = |name: &str| rollup.role(name).is_some();
             if functions
                 .iter()
@@ -129,22 +155,14 @@ impl UseRollups {
                 tables.push(rollup);
             }
         }
-        let times = times.times();
         let fit = |one: &&Coverage| {
             groups.group_expr.iter().all(|expr| is_window(expr, one.every, &is_source_tag))
         };
-        let chosen =
-            self.choose(&all, &all.iter().map(fit).collect::<Vec<_>>(), &times, &functions);
+        let chosen = self.choose(&all, &all.iter().map(fit).collect::<Vec<_>>(), times, functions);
         let rollups = all.iter().zip(tables).zip(chosen).filter(|(_, times)| !times.is_empty());
-        let rollups: Vec<_> = rollups
+        Ok(rollups
             .map(|((one, table), times)| RollupPart { every: one.every, table, times })
-            .collect();
-        if rollups.is_empty() {
-            return Ok(None);
-        }
-        Rewrite { groups, scan, source: &*source, alias_name, functions, tag_filters, rollups }
-            .plan(times)
-            .map(Some)
+            .collect())
     }
 
     /// Chooses the windows to read of each rollup, and emits the warnings that follow from it.
@@ -197,8 +215,10 @@ impl UseRollups {
     fn warn_of_expired(&self, groups: &Aggregate) -> Result<()> {
         let Some(scan) = scanned(&groups.input) else { return Ok(()) };
         let Some(source) = source_of(scan) else { return Ok(()) };
-        let (times, coverage) =
-            (Filter::all_exact(&scan.filters).times(), self.coverage(&*source)?);
+        let (times, mut coverage) = (Filter::all_exact(&scan.filters).times(), Vec::new());
+        for share in source.shares(&scan.filters)?.unwrap_or_else(|| vec![source]) {
+            coverage.extend(self.coverage(&*share)?);
+        }
         if let Some(expired) = expired(&coverage.iter().collect::<Vec<_>>(), &times).hull() {
             self.0.diagnostics.warn(missing(expired.end));
         }
@@ -330,6 +350,12 @@ struct Rewrite<'a> {
     alias_name: TableReference,
     functions: Vec<RollupAggregate>,
     tag_filters: Vec<Expr>,
+    shares: Vec<Share>,
+}
+
+/// A table, or the part of it that one group has.
+struct Share {
+    table: Arc<dyn TableSource>,
     rollups: Vec<RollupPart>,
 }
 
@@ -341,10 +367,16 @@ struct RollupPart {
 }
 
 impl Rewrite<'_> {
-    fn plan(&self, times: RangeInclusive<i64>) -> Result<LogicalPlan> {
+    /// The branches of the union that read one share.
+    fn parts(&self, share: &Share, times: RangeInclusive<i64>) -> Result<Vec<LogicalPlanBuilder>> {
+        let original = source_as_provider(&self.scan.source)?;
+        let rows = match original.downcast_ref::<Provider>() {
+            Some(provider) => provider_as_source(Arc::new(provider.of_share(share.table.clone()))),
+            None => self.scan.source.clone(),
+        };
         let scan = |source| LogicalPlanBuilder::scan(self.scan.table_name.clone(), source, None);
         let (mut parts, mut rest) = (Vec::new(), Ranges::from(times));
-        for rollup in &self.rollups {
+        for rollup in &share.rollups {
             let provider: Arc<dyn TableProvider> =
                 Arc::new(Provider::new(rollup.table.clone(), &Default::default()));
             for times in rollup.times.iter() {
@@ -355,23 +387,23 @@ impl Rewrite<'_> {
                     rollup,
                 )?);
                 if self.functions.iter().any(RollupAggregate::is_exact) {
-                    parts.push(self.part(
-                        scan(self.scan.source.clone())?,
-                        &times,
-                        Input::Left,
-                        rollup,
-                    )?);
+                    parts.push(self.part(scan(rows.clone())?, &times, Input::Left, rollup)?);
                 }
             }
             rest = rest.minus(&rollup.times);
         }
-        for times in rest.iter() {
-            parts.push(self.part(
-                scan(self.scan.source.clone())?,
-                &times,
-                Input::Rows,
-                &self.rollups[0],
-            )?);
+        // Raw rows use nothing of the rollup.
+        let any = self.shares.iter().find_map(|share| share.rollups.first());
+        for (times, any) in rest.iter().zip(any.into_iter().cycle()) {
+            parts.push(self.part(scan(rows.clone())?, &times, Input::Rows, any)?);
+        }
+        Ok(parts)
+    }
+
+    fn plan(&self, times: RangeInclusive<i64>) -> Result<LogicalPlan> {
+        let mut parts = Vec::new();
+        for share in &self.shares {
+            parts.extend(self.parts(share, times.clone())?);
         }
         let mut all = parts.remove(0);
         for part in parts {

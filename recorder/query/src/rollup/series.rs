@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, Range, RangeInclusive};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use tidewire_influxql::{
     Cells, Chunk, Column, Field, Piece, Scan, Sketch, SourceError, Summary, Table, Take, TakePiece,
@@ -24,12 +24,12 @@ type Parts = [Option<usize>; PARTS.len()];
 /// How many windows are sampled to decide whether a rollup fits.
 const SAMPLED_WINDOWS: i64 = 16;
 
-pub(crate) struct WithRollups<'t> {
+pub(crate) struct WithRollups {
     pub(super) rows: Box<dyn Table>,
     /// Longest windows first.
     pub(super) rollups: Vec<RollupReader>,
     series: OnceLock<SeriesIndex>,
-    pub(super) diagnostics: &'t Diagnostics,
+    pub(super) diagnostics: Arc<Diagnostics>,
 }
 
 pub(super) struct RollupReader {
@@ -47,13 +47,16 @@ pub(super) struct SeriesIndex {
     pub(super) own: Vec<HashMap<usize, usize>>,
 }
 
-impl<'t> WithRollups<'t> {
+impl WithRollups {
     /// Opens a table for reading by series, as [`TableSource::series`] does, together with its rollups.
     pub(crate) fn open(
         source: &dyn TableSource,
-        catalog: &'t Catalog,
+        catalog: &Catalog,
         memory: usize,
-    ) -> Result<Option<Box<dyn Table + 't>>, SourceError> {
+    ) -> Result<Option<Box<dyn Table>>, SourceError> {
+        if let Some(table) = source.series_with_rollups(memory) {
+            return Ok(Some(table));
+        }
         let Some(rows) = source.series(memory)? else { return Ok(None) };
         let mut rollups = Vec::new();
         for coverage in coverage(source, catalog)? {
@@ -66,7 +69,7 @@ impl<'t> WithRollups<'t> {
         if rollups.is_empty() {
             return Ok(Some(rows));
         }
-        let diagnostics = &*catalog.diagnostics;
+        let diagnostics = catalog.diagnostics.clone();
         Ok(Some(Box::new(Self { rows, rollups, series: OnceLock::new(), diagnostics })))
     }
 
@@ -252,7 +255,7 @@ pub(super) fn tagged<'t>(
     })
 }
 
-impl Table for WithRollups<'_> {
+impl Table for WithRollups {
     fn tags(&self) -> &[String] {
         self.rows.tags()
     }
@@ -332,7 +335,7 @@ impl Table for WithRollups<'_> {
         if !fits.contains(&true) {
             return self.scan_remaining(scan, together, take);
         }
-        let mut chosen = for_expired(&all, &fits, &scan.times, self.diagnostics);
+        let mut chosen = for_expired(&all, &fits, &scan.times, &self.diagnostics);
         add_clean(&all, &fits, &scan.times, &mut chosen);
         let rows =
             Ranges::from(scan.times.clone()).minus(&chosen.iter().flat_map(Ranges::iter).collect());

@@ -1,13 +1,16 @@
 //! Name resolution: from the names in a query to tables.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use tidewire_store::tables::Named;
-use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
+use tidewire_store::{DATABASE, StoreError, TableName, Tables, TopicMeta, TopicSummary};
 
 use super::rows::RowSource;
+use super::shards::protocol::{Call, Defined, TopicCounts};
+use super::shards::{Description, Session, ShardedSource};
 use super::topic::TopicSource;
-use crate::source::{Diagnostics, Snapshot, TableId, TableSource};
+use crate::source::{Copies, Diagnostics, Extent, ReadScope, Snapshot, TableId, TableSource};
 
 /// The tables that one query may read, as of one moment.
 ///
@@ -22,6 +25,18 @@ pub(crate) struct Catalog {
     all: Arc<Tables>,
     named: OnceLock<Vec<Named>>,
     pub diagnostics: Arc<Diagnostics>,
+    /// Set if the rows are in the groups of a sharded cluster.
+    sharded: Option<Sharded>,
+    /// Set on a worker whose group has rows that it does not own yet.
+    pub copies: Option<Arc<Copies>>,
+}
+
+#[derive(Clone)]
+struct Sharded {
+    session: Arc<Session>,
+    scope: ReadScope,
+    /// Only their names are known.
+    topics: Vec<TopicSummary>,
 }
 
 impl Catalog {
@@ -34,13 +49,138 @@ impl Catalog {
     /// A catalog without topics.
     pub fn of_row_tables(visible: Tables) -> Self {
         let all = Arc::new(visible.clone().unfiltered());
-        Self { snapshot: None, visible, all, named: OnceLock::new(), diagnostics: Arc::default() }
+        Self {
+            snapshot: None,
+            visible,
+            all,
+            named: OnceLock::new(),
+            diagnostics: Arc::default(),
+            sharded: None,
+            copies: None,
+        }
+    }
+
+    /// The tables of all groups.
+    pub fn of_groups(session: Arc<Session>, scope: &ReadScope) -> Self {
+        let mut names =
+            tidewire_store::tables::Catalog { databases: BTreeMap::new(), tables: BTreeSet::new() };
+        session.descriptions().for_each(|it| it.add_to(&mut names));
+        names.databases.entry(DATABASE.to_owned()).or_default();
+        let topics = session.descriptions().flat_map(|it| it.tables.keys());
+        let topics =
+            topics.filter_map(|id| if let TableId::Topic(name) = id { Some(name) } else { None });
+        let topics = topics.collect::<BTreeSet<_>>().into_iter().map(|name| TopicSummary {
+            meta: TopicMeta::raw(name, "").into(),
+            samples: 0,
+            alive: 0,
+            bytes: 0,
+            first: None,
+            last: None,
+            points: Vec::new(),
+        });
+        let (topics, diagnostics) = (scope.topics(topics.collect()), session.diagnostics.clone());
+        let rows = Self::of_row_tables(scope.tables(Tables::without_rows(names.into())));
+        Self {
+            sharded: Some(Sharded { session, scope: scope.clone(), topics }),
+            diagnostics,
+            ..rows
+        }
+    }
+
+    pub fn session(&self) -> Option<&Arc<Session>> {
+        self.sharded.as_ref().map(|it| &it.session)
+    }
+
+    /// Fails unless it has the tables of all groups, or may lack some.
+    pub fn require_all(&self) -> Result<(), StoreError> {
+        self.session().map_or(Ok(()), |session| session.require_all().map(drop))
+    }
+
+    /// Whether any table may have rollups.
+    pub fn has_rollups(&self) -> bool {
+        let is_local = !self.all.rollups().is_empty() || !self.all.marks().is_empty();
+        is_local || self.session().is_some_and(|session| session.longest_window() > 0)
+    }
+
+    /// What a coordinator needs to know of it.
+    pub fn describe(&self) -> Description {
+        let types = self
+            .snapshot
+            .iter()
+            .flat_map(|all| all.topics().iter().map(|it| all.types(&it.meta.name)));
+        Description::new(&self.all, types)
+    }
+
+    /// This group's share of a sharded table.
+    pub fn open_share(&self, Defined { id, definition }: &Defined) -> Option<Arc<dyn TableSource>> {
+        Some(self.without_copies(match id {
+            TableId::Topic(name) => {
+                let topic =
+                    TopicSource::new(find(self.topics(), name)?.clone(), self.snapshot.clone()?);
+                Arc::new(topic.with_types(definition.types()))
+            }
+            TableId::Rows(name) => {
+                let name = self.databases().tables.get(name)?.clone();
+                let named = Named { title: self.all.catalog().title(&name), name };
+                let rows = RowSource::new(self.all.clone(), named, self.diagnostics.clone());
+                Arc::new(rows.with_columns(definition.row_columns()))
+            }
+        }))
+    }
+
+    /// The visible topics with the counts of all groups.
+    pub fn topic_summaries(&self) -> Result<Vec<TopicSummary>, StoreError> {
+        let mut topics = self.topics().to_vec();
+        let Some(session) = self.session() else { return Ok(topics) };
+        let counts =
+            session.call_each::<Vec<TopicCounts>>(&session.require_all()?, || Call::Topics)?;
+        for own in counts.into_iter().flatten() {
+            let Ok(at) = topics.binary_search_by(|it| it.meta.name.cmp(&own.name)) else {
+                continue;
+            };
+            let all = &mut topics[at];
+            (all.samples, all.alive, all.bytes) =
+                (all.samples + own.samples, all.alive + own.alive, all.bytes + own.bytes);
+            (all.first, all.last) =
+                all.first.zip(all.last).into_iter().chain(own.times).reduce(Extent::span).unzip();
+            all.points.extend(own.points);
+        }
+        for topic in &mut topics {
+            topic.points.sort_unstable();
+            topic.points.dedup();
+            if let Some(meta) =
+                session.definition(&TableId::Topic(topic.meta.name.clone())).types().pop()
+            {
+                topic.meta = meta;
+            }
+        }
+        Ok(topics)
+    }
+
+    pub fn topic_names(&self) -> impl Iterator<Item = &str> {
+        self.topics().iter().map(|topic| &*topic.meta.name)
+    }
+
+    pub fn has_topic(&self, name: &str) -> bool {
+        find(self.topics(), name).is_some()
     }
 
     /// A catalog in which this table has its own name, even if a topic has the same.
     pub fn unshadowed(&self, id: &TableId) -> Self {
-        let snapshot = self.snapshot.clone().filter(|_| matches!(id, TableId::Topic(_)));
-        Self { snapshot, ..Self::of_row_tables(self.visible.clone()) }
+        match id {
+            TableId::Topic(_) => Self {
+                snapshot: self.snapshot.clone(),
+                sharded: self.sharded.clone(),
+                ..self.without_topics()
+            },
+            TableId::Rows(_) => self.without_topics(),
+        }
+    }
+
+    pub fn without_topics(&self) -> Self {
+        let sharded = self.sharded.as_ref().map(|it| Sharded { topics: Vec::new(), ..it.clone() });
+        let diagnostics = self.session().map(|it| it.diagnostics.clone()).unwrap_or_default();
+        Self { sharded, diagnostics, ..Self::of_row_tables(self.visible.clone()) }
     }
 
     /// The databases and retention policies within the read scope.
@@ -56,8 +196,9 @@ impl Catalog {
     /// All visible tables under their SQL names, topics first.
     pub fn tables(&self) -> Vec<Arc<dyn TableSource>> {
         let (mut topics, mut named) = (self.topics().to_vec(), self.named().to_vec());
-        if let Some(snapshot) = &self.snapshot {
-            snapshot.scope.rename(&mut topics, &mut named);
+        let scope = self.snapshot.as_ref().map(|it| &it.scope);
+        if let Some(scope) = scope.or(self.sharded.as_ref().map(|it| &it.scope)) {
+            scope.rename(&mut topics, &mut named);
         }
         let topics = topics.into_iter().filter_map(|topic| self.topic(topic));
         topics.chain(named.into_iter().map(|named| self.row_table(named))).collect()
@@ -131,11 +272,17 @@ impl Catalog {
 
     /// The time of the last sample of any topic.
     pub fn last_sample_time(&self) -> Option<i64> {
-        self.snapshot.as_ref()?.last_sample_time()
+        match self.session() {
+            Some(session) => session.end_time(None, 0),
+            None => self.snapshot.as_ref()?.last_sample_time(),
+        }
     }
 
     fn topics(&self) -> &[TopicSummary] {
-        self.snapshot.as_ref().map_or(&[], |snapshot| snapshot.topics())
+        match &self.sharded {
+            Some(sharded) => &sharded.topics,
+            None => self.snapshot.as_ref().map_or(&[], |snapshot| snapshot.topics()),
+        }
     }
 
     fn topics_in(&self, database: &str, policy: &str) -> &[TopicSummary] {
@@ -149,11 +296,37 @@ impl Catalog {
     }
 
     fn topic(&self, summary: TopicSummary) -> Option<Arc<dyn TableSource>> {
-        Some(Arc::new(TopicSource::new(summary, self.snapshot.clone()?)))
+        if let Some(session) = self.session() {
+            let name = summary.meta.name.clone();
+            return Some(Arc::new(ShardedSource::new(
+                session.clone(),
+                TableId::Topic(name.clone()),
+                name,
+            )));
+        }
+        Some(self.without_copies(Arc::new(TopicSource::new(summary, self.snapshot.clone()?))))
     }
 
     fn row_table(&self, named: Named) -> Arc<dyn TableSource> {
-        Arc::new(RowSource::new(self.all.clone(), named, self.diagnostics.clone()))
+        if let Some(session) = self.session() {
+            return Arc::new(ShardedSource::new(
+                session.clone(),
+                TableId::Rows(named.name),
+                named.title,
+            ));
+        }
+        self.without_copies(Arc::new(RowSource::new(
+            self.all.clone(),
+            named,
+            self.diagnostics.clone(),
+        )))
+    }
+
+    fn without_copies(&self, table: Arc<dyn TableSource>) -> Arc<dyn TableSource> {
+        match &self.copies {
+            Some(copies) => copies.hide(table, &self.all),
+            None => table,
+        }
     }
 }
 

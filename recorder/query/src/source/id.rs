@@ -8,7 +8,7 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::{DATABASE, Store, StoreError, StoreReader, TableName, Tables};
 
 /// A topic or row table. Its serialised form is part of the protocol between recorders.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum TableId {
     Topic(String),
     Rows(#[serde(with = "TableNameFields")] TableName),

@@ -5,6 +5,7 @@
 
 mod catalog;
 mod column;
+mod copies;
 mod diagnostics;
 mod extent;
 mod filter;
@@ -14,6 +15,7 @@ mod live;
 mod rows;
 mod scan;
 mod scope;
+pub(crate) mod shards;
 mod snapshot;
 mod store;
 mod summary;
@@ -22,6 +24,7 @@ mod topic;
 
 pub(crate) use catalog::Catalog;
 pub(crate) use column::lists_from_json;
+pub(crate) use copies::Copies;
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use extent::Extent;
 pub(crate) use filter::{Bound, Filter, depends_only_on, matching_rows, needs_outer_context};
@@ -32,6 +35,6 @@ pub use rows::ROLLUP;
 pub(crate) use scan::{BatchScan, BatchSink, Partition, Run, ScanRequest};
 pub use scope::{ReadScope, TimeRange};
 pub(crate) use snapshot::{ReaderPool, Snapshot};
-pub(crate) use store::{LazyCatalog, OpenStore};
+pub(crate) use store::{LazyCatalog, Names, OpenStore};
 pub(crate) use summary::{BlockSummary, ColumnSummary, Number};
 pub(crate) use table::{Role, TableSource, TableSummary, time_literal, time_type};

@@ -1,13 +1,14 @@
 //! The interface of the scans that SQL reads.
 
+use std::any::Any;
 use std::fmt;
 use std::ops::RangeInclusive;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::error::Result;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{Expr, col, lit};
 
-use super::{BlockSummary, Extent};
+use super::{BlockSummary, Extent, time_literal};
 
 /// What to read of a table.
 #[derive(Clone, Debug)]
@@ -21,8 +22,17 @@ pub(crate) struct ScanRequest {
     pub max_partitions: usize,
 }
 
+impl ScanRequest {
+    /// The same from a first to a last time.
+    pub fn within(mut self, (first, last): (i64, i64)) -> Self {
+        self.filters.push(col("time").gt_eq(lit(time_literal(first))));
+        self.filters.push(col("time").lt_eq(lit(time_literal(last))));
+        self
+    }
+}
+
 /// A planned read of Arrow batches.
-pub(crate) trait BatchScan: Send + Sync {
+pub(crate) trait BatchScan: Any + Send + Sync {
     /// Its name in `EXPLAIN`.
     fn name(&self) -> &'static str;
 

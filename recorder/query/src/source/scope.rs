@@ -21,6 +21,7 @@ pub struct ReadScope {
     database: Option<Arc<str>>,
     policy: Option<Arc<str>>,
     time_range: Option<Arc<TimeRange>>,
+    is_partial: bool,
 }
 
 /// The time range that one evaluation of a continuous query reads.
@@ -58,6 +59,16 @@ impl ReadScope {
 
     pub(crate) fn policy(&self) -> Option<&str> {
         self.policy.as_deref()
+    }
+
+    /// Allows results without the groups of a sharded cluster that are unavailable. They are reported as damage.
+    pub fn partial(self, allowed: bool) -> Self {
+        Self { is_partial: allowed, ..self }
+    }
+
+    /// See [`Self::partial`].
+    pub fn is_partial(&self) -> bool {
+        self.is_partial
     }
 
     /// Restricts SQL queries to a time range.

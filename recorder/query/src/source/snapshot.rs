@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tidewire_store::replication::Replicator;
 use tidewire_store::{Chunk, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary};
 
+use super::shards::Groups;
 use crate::source::{Diagnostics, ReadScope};
 
 /// Idle readers keep what they have read of the journal.
@@ -20,6 +21,8 @@ pub(crate) struct ReaderPool {
     idle: Mutex<Vec<StoreReader>>,
     /// Reads the volumes that this recorder does not store.
     replicator: OnceLock<Arc<dyn Replicator>>,
+    /// Set once the recording is known to be a share of a cluster, or may become one.
+    pub(crate) groups: OnceLock<Arc<Groups>>,
     /// Counts files that were gone when a query opened them.
     moved: Arc<AtomicU64>,
     /// Always decode whole samples, for tests.
@@ -32,14 +35,22 @@ impl ReaderPool {
             dir,
             idle: Mutex::default(),
             replicator: OnceLock::new(),
+            groups: OnceLock::new(),
             moved: Arc::default(),
             by_samples: AtomicBool::default(),
         }
     }
 
     pub(crate) fn set_replicator(&self, replicator: Arc<dyn Replicator>) {
+        if let Some(shards) = replicator.shards() {
+            self.groups.get_or_init(|| Groups::new(shards));
+        }
         self.replicator.get_or_init(|| replicator);
         self.idle().clear();
+    }
+
+    pub(crate) fn is_replica(&self) -> bool {
+        self.replicator.get().is_some()
     }
 
     /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A query that failed meanwhile is

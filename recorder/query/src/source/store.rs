@@ -10,6 +10,7 @@ use tidewire_store::deletion::{Target, Text};
 use tidewire_store::{DATABASE, POLICY, Rollup, Store, StoreError, TableName, Tables};
 
 use super::catalog::ros_topic;
+use super::shards::{Attempt, Session};
 use crate::source::{Catalog, ReadScope, ReaderPool, TableId};
 
 /// A store that this process has open for writing, with readers for its topics.
@@ -28,7 +29,35 @@ impl OpenStore {
         Self { store, pool }
     }
 
-    /// A catalog with all tables of a database, or at least those that `statement` reads.
+    /// The tables of all groups. `None` if the cluster is not sharded.
+    pub fn sharded_catalog(
+        &self,
+        scope: &ReadScope,
+        attempt: &Arc<Attempt>,
+    ) -> Result<Option<Catalog>, StoreError> {
+        if !self.pool.is_replica()
+            && let Some(replicator) = self.store.replicator()
+        {
+            self.pool.set_replicator(replicator);
+        }
+        let Some(groups) = self.pool.groups.get() else { return Ok(None) };
+        Ok(Session::start(groups, attempt, scope.is_partial())?
+            .map(|it| Catalog::of_groups(it, scope)))
+    }
+
+    /// The names that a change is checked against. In a sharded cluster it needs all groups.
+    pub fn names(&self) -> Result<Names<'_>, StoreError> {
+        let sharded = self.sharded_catalog(&ReadScope::all(), &Attempt::only())?;
+        sharded.iter().try_for_each(Catalog::require_all)?;
+        Ok(Names { open: self, sharded: sharded.map(Arc::new) })
+    }
+
+    /// Those of this store alone.
+    pub fn own_names(&self) -> Names<'_> {
+        Names { open: self, sharded: None }
+    }
+
+    /// A catalog with all of this store's tables in a database, or at least those that `statement` reads.
     pub fn catalog(
         &self,
         database: &str,
@@ -42,14 +71,6 @@ impl OpenStore {
             return Ok(Catalog::of_row_tables(tables));
         }
         self.pool.snapshot(scope).map(Catalog::new)
-    }
-
-    /// A catalog with everything that was written to a database so far.
-    pub fn synced_catalog(&self, database: &str) -> Result<Catalog, StoreError> {
-        if self.has_topics(database) {
-            self.store.sync()?;
-        }
-        self.catalog(database, None, &ReadScope::all())
     }
 
     fn has_topics(&self, database: &str) -> bool {
@@ -73,26 +94,57 @@ impl OpenStore {
             _ => true,
         }
     }
+}
+
+/// The names of the tables and topics of a store, or of all groups of its cluster.
+pub(crate) struct Names<'a> {
+    open: &'a OpenStore,
+    sharded: Option<Arc<Catalog>>,
+}
+
+impl Names<'_> {
+    pub fn databases(&self) -> Arc<tidewire_store::tables::Catalog> {
+        self.sharded
+            .as_ref()
+            .map_or_else(|| self.open.store.catalog(), |it| it.databases().clone().into())
+    }
+
+    fn has_topic(&self, name: &str) -> bool {
+        self.sharded
+            .as_ref()
+            .map_or_else(|| self.open.store.has_topic(name), |it| it.has_topic(name))
+    }
+
+    /// A catalog with everything that was written to a database so far.
+    pub fn synced_catalog(&self, database: &str) -> Result<Arc<Catalog>, StoreError> {
+        if let Some(catalog) = &self.sharded {
+            return Ok(catalog.clone());
+        }
+        if self.open.has_topics(database) {
+            self.open.store.sync()?;
+        }
+        self.open.catalog(database, None, &ReadScope::all()).map(Arc::new)
+    }
 
     /// As [`Catalog::ros_topic`].
     pub fn ros_topic(&self, database: &str, name: &str, scope: &ReadScope) -> Option<String> {
         let is_topic =
-            |name: &str| database == DATABASE && scope.sees(name) && self.store.has_topic(name);
-        ros_topic(name, is_topic, || self.store.catalog().tables.contains(&TableName::new(name)))
+            |name: &str| database == DATABASE && scope.sees(name) && self.has_topic(name);
+        ros_topic(name, is_topic, || self.databases().tables.contains(&TableName::new(name)))
     }
 
     /// Drops the topic with this name, or the row tables with it in all retention policies.
     pub fn drop_measurement(&self, database: &str, name: &str) -> Result<(), StoreError> {
-        let store = &*self.store;
+        let store = &*self.open.store;
         let (name, is_topic) = self.resolve(database, name);
         if is_topic {
             return TableId::Topic(name.to_owned()).drop_from(store);
         }
         // Dropping a table drops its rollups. Other rollups of this name may belong to a topic.
-        let has_topic = database == DATABASE && store.has_topic(name);
+        let has_topic = database == DATABASE && self.has_topic(name);
         let is_named =
             |table: &&TableName| table.name == name && !(has_topic && Rollup::is_one(table));
-        let catalog = store.catalog();
+        let catalog = self.databases();
         catalog.tables_of(database).filter(is_named).try_for_each(|table| store.drop_table(table))
     }
 
@@ -120,8 +172,8 @@ impl OpenStore {
     fn resolve<'n>(&self, database: &str, name: &'n str) -> (&'n str, bool) {
         match name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.')) {
             _ if database != DATABASE => (name, false),
-            Some(short) if self.store.has_topic(short) => (short, false),
-            _ => (name, self.store.has_topic(name)),
+            Some(short) if self.has_topic(short) => (short, false),
+            _ => (name, self.has_topic(name)),
         }
     }
 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 use datafusion::catalog::Session;
@@ -16,7 +17,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use tidewire_influxql::{SourceError, Table as SeriesReader};
 use tidewire_store::rollups::{Coverage, Windows};
-use tidewire_store::{Rollup, StoreError};
+use tidewire_store::{Rollup, StoreError, TableName};
 
 use crate::source::{BatchScan, Extent, ScanRequest, TableId};
 
@@ -53,6 +54,11 @@ pub(crate) trait TableSource: Send + Sync {
     /// Opens it for reading by series, without its rollups. The reader may prefetch `memory` bytes. `None` if the table is gone.
     fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError>;
 
+    /// The same with its rollups, if the table combines them with its rows itself.
+    fn series_with_rollups(&self, _memory: usize) -> Option<Box<dyn SeriesReader>> {
+        None
+    }
+
     /// Its line in `SHOW TABLES`. An exact row count may require reading.
     fn summary(&self) -> Result<TableSummary, StoreError>;
 
@@ -74,6 +80,16 @@ pub(crate) trait TableSource: Send + Sync {
 
     /// Its rollups, longest windows first.
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError>;
+
+    /// Of a sharded table: the share of each group that may have rows for some filters. Each has rollups of its own.
+    fn shares(&self, _filters: &[Expr]) -> Result<Option<Vec<Arc<dyn TableSource>>>> {
+        Ok(None)
+    }
+
+    /// Of a sharded table: the table of a rollup, in the same groups.
+    fn rollup_share(&self, _name: &TableName, _title: &str) -> Option<Arc<dyn TableSource>> {
+        None
+    }
 
     /// The windows with rows that `rollup` has not seen, or that are at `open` or later.
     fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError>;

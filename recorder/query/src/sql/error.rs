@@ -33,8 +33,13 @@ impl QueryError {
                 Ok(error) => *error,
                 Err(error) => match error.downcast::<StoreError>() {
                     // This is temporary.
-                    Ok(source) if matches!(*source, StoreError::Unlent { .. }) => {
-                        Self::Store { dir: "of the cluster".into(), source: *source }
+                    Ok(source)
+                        if matches!(
+                            *source,
+                            StoreError::Unlent { .. } | StoreError::GroupUnavailable { .. }
+                        ) =>
+                    {
+                        Self::of_cluster(*source)
                     }
                     Ok(error) => Self::Plan(error.to_string()),
                     Err(error) => Self::Plan(error.to_string()),
@@ -96,7 +101,15 @@ fn unwrap(error: DataFusionError) -> DataFusionError {
                 DataFusionError::ResourcesExhausted(what) => {
                     DataFusionError::ResourcesExhausted(what.clone())
                 }
-                DataFusionError::External(error) => DataFusionError::Execution(error.to_string()),
+                DataFusionError::External(error) => match error.downcast_ref() {
+                    Some(StoreError::GroupUnavailable { group, what }) => {
+                        let (group, what) = (group.clone(), what.clone());
+                        DataFusionError::External(
+                            StoreError::GroupUnavailable { group, what }.into(),
+                        )
+                    }
+                    _ => DataFusionError::Execution(error.to_string()),
+                },
                 root => DataFusionError::Execution(root.to_string()),
             },
         },

@@ -34,4 +34,5 @@ pub(crate) use provider::Provider;
 pub(crate) use scan::{ScanExec, properties};
 pub(crate) use session::Sessions;
 pub use shortcuts::Shortcut;
+pub(crate) use shortcuts::Shortcuts;
 pub(crate) use show_tables::show_tables;

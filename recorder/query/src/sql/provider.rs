@@ -27,6 +27,11 @@ impl Provider {
         Self { table, hidden: hidden.clone(), columns: OnceLock::new() }
     }
 
+    /// The same columns of a share of its table.
+    pub fn of_share(&self, share: Arc<dyn TableSource>) -> Self {
+        Self::new(share, &self.hidden)
+    }
+
     /// The same with one more hidden column.
     pub fn with(&self, hidden: &str) -> Self {
         let mut wider = Self::new(self.table.clone(), &self.hidden);

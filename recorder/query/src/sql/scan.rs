@@ -1,5 +1,6 @@
 //! The plan node that reads a table.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,9 +17,9 @@ use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
 };
-use tokio::sync::mpsc::Sender;
 
 use super::top_k::{Threshold, TopK};
+use crate::source::shards::ShardScan;
 use crate::source::{
     BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableSource,
     time_literal,
@@ -26,6 +27,8 @@ use crate::source::{
 
 /// Batches that a partition reads ahead of its consumer.
 const PREFETCH_BATCHES: usize = 2;
+/// Each takes a thread and a connection.
+const MAX_SHARD_PARTITIONS: usize = 64;
 
 #[derive(Clone)]
 pub(crate) struct ScanExec {
@@ -33,7 +36,7 @@ pub(crate) struct ScanExec {
     pub request: ScanRequest,
     pub scan: Arc<dyn BatchScan>,
     /// The plan may have more, which are empty.
-    partitions: Vec<Partition>,
+    partitions: Arc<[Partition]>,
     top_k: Option<TopK>,
     properties: Arc<PlanProperties>,
 }
@@ -46,7 +49,13 @@ impl ScanExec {
     ) -> Result<Self> {
         let schema = Arc::new(table.scan_schema().project(&request.projection)?);
         let scan: Arc<dyn BatchScan> = table.scan(session, &request)?.into();
-        let partitions = Partition::shares(&*scan, scan.series(), request.max_partitions);
+        // The groups of a cluster read at once, however few threads this recorder has.
+        let max = if (&*scan as &dyn Any).is::<ShardScan>() {
+            MAX_SHARD_PARTITIONS.max(request.max_partitions)
+        } else {
+            request.max_partitions
+        };
+        let partitions: Arc<[_]> = Partition::shares(&*scan, scan.series(), max).into();
         let properties = properties(&schema, partitions.len());
         Ok(Self { table, request, scan, partitions, top_k: None, properties })
     }
@@ -73,12 +82,36 @@ impl ScanExec {
         let properties = PlanProperties::clone(&self.properties)
             .with_eq_properties(EquivalenceProperties::new_with_orderings(self.schema(), [order]))
             .with_partitioning(partitioning);
-        Self { partitions, properties: Arc::new(properties), ..self.clone() }
+        Self { partitions: partitions.into(), properties: Arc::new(properties), ..self.clone() }
     }
 
-    /// Adds empty partitions up to [`ScanRequest::max_partitions`], for a plan that another recorder has made.
-    pub fn padded(self) -> Self {
-        Self { properties: properties(&self.schema(), self.request.max_partitions), ..self }
+    /// Adds empty partitions up to this number, for a plan that another recorder has made.
+    pub fn padded(self, partitions: usize) -> Self {
+        Self { properties: properties(&self.schema(), partitions), ..self }
+    }
+
+    /// Its scan, if it reads from the groups of a cluster.
+    pub fn sharded(&self) -> Option<&ShardScan> {
+        (&*self.scan as &dyn Any).downcast_ref()
+    }
+
+    /// Reads a partition on this thread, until `send` returns `false` or the consumer `is_closed`.
+    pub fn read(
+        &self,
+        partition: usize,
+        batch_rows: usize,
+        send: &mut dyn FnMut(RecordBatch) -> Result<bool>,
+        is_closed: &dyn Fn() -> bool,
+    ) -> Result<()> {
+        let Some(mut partition) = self.partitions.get(partition).cloned() else { return Ok(()) };
+        let columns = &self.request.projection;
+        let threshold = self.top_k.and_then(|it| it.threshold(&*self.scan, &partition, columns));
+        threshold.iter().for_each(|threshold| threshold.narrow(&mut partition));
+        let sink = &mut ChannelSink { batch_rows, send, is_closed, threshold };
+        match self.sharded() {
+            Some(scan) => scan.read_top(&partition, self.top_k.map(Into::into), sink),
+            None => self.scan.read(&partition, columns, sink),
+        }
     }
 }
 
@@ -138,15 +171,13 @@ impl ExecutionPlan for ScanExec {
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema(), PREFETCH_BATCHES);
-        if let Some(mut partition) = self.partitions.get(partition).cloned() {
-            let (scan, columns, top_k) =
-                (self.scan.clone(), self.request.projection.clone(), self.top_k);
+        if partition < self.partitions.len() {
+            let scan = self.clone();
             let (batch_rows, sender) = (context.session_config().batch_size(), stream.tx());
             // Reading and decoding block, so they must not run on an async worker.
             stream.spawn_blocking(move || {
-                let threshold = top_k.and_then(|it| it.threshold(&*scan, &partition, &columns));
-                threshold.iter().for_each(|threshold| threshold.narrow(&mut partition));
-                scan.read(&partition, &columns, &mut ChannelSink { batch_rows, sender, threshold })
+                let send = &mut |batch| Ok(sender.blocking_send(Ok(batch)).is_ok());
+                scan.read(partition, batch_rows, send, &|| sender.is_closed())
             });
         }
         Ok(stream.build())
@@ -181,23 +212,24 @@ impl ExecutionPlan for ScanExec {
 }
 
 /// Passes batches to the next operator.
-struct ChannelSink {
+struct ChannelSink<'a> {
     batch_rows: usize,
-    sender: Sender<Result<RecordBatch>>,
+    send: &'a mut dyn FnMut(RecordBatch) -> Result<bool>,
+    is_closed: &'a dyn Fn() -> bool,
     threshold: Option<Threshold>,
 }
 
-impl BatchSink for ChannelSink {
+impl BatchSink for ChannelSink<'_> {
     fn batch_rows(&self) -> usize {
         self.batch_rows
     }
 
     fn send(&mut self, batch: RecordBatch, _: &[Run], _: &[ArrayRef]) -> Result<bool> {
-        Ok(self.sender.blocking_send(Ok(batch)).is_ok())
+        (self.send)(batch)
     }
 
     fn is_closed(&self) -> bool {
-        self.sender.is_closed()
+        (self.is_closed)()
     }
 
     fn takes_summaries(&self) -> bool {

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use datafusion::arrow::compute::SortOptions;
 
 use super::limits::Cancellation;
+use crate::source::shards::protocol::Top;
 use crate::source::{BatchScan, BlockSummary, Number, Partition};
 
 /// A sort with a limit, by its first key.
@@ -21,6 +22,24 @@ pub(crate) struct TopK {
 pub(super) struct Threshold {
     sort: TopK,
     value: Number,
+}
+
+impl From<TopK> for Top {
+    fn from(TopK { column, is_time, options, rows }: TopK) -> Self {
+        Self {
+            column,
+            is_time,
+            descending: options.descending,
+            nulls_first: options.nulls_first,
+            rows,
+        }
+    }
+}
+
+impl From<Top> for TopK {
+    fn from(Top { column, is_time, descending, nulls_first, rows }: Top) -> Self {
+        Self { column, is_time, options: SortOptions { descending, nulls_first }, rows }
+    }
 }
 
 impl TopK {

@@ -20,5 +20,6 @@ mod recordings;
 mod rollups;
 mod rows;
 mod series;
+mod shards;
 mod shortcuts;
 mod sql;

@@ -20,7 +20,7 @@ use tidewire_store::{Rollup, StoreError, TableView, Tables};
 
 pub(super) use batch::RowBatchBuilder;
 use scan::{Pushed, RowScan};
-pub(super) use schema::RowSchema;
+pub(super) use schema::{RowColumns, RowSchema};
 pub(crate) use series::FieldTypeChanged;
 use series::RowSeries;
 
@@ -42,13 +42,34 @@ const DAY: i64 = 86_400_000_000_000;
 pub(super) struct RowSource {
     tables: Arc<Tables>,
     named: Named,
+    /// Set if it is a share of a sharded table.
+    columns: Option<Arc<RowColumns>>,
     layout: OnceLock<Arc<RowSchema>>,
     diagnostics: Arc<Diagnostics>,
 }
 
 impl RowSource {
     pub(super) fn new(tables: Arc<Tables>, named: Named, diagnostics: Arc<Diagnostics>) -> Self {
-        Self { tables, named, layout: OnceLock::new(), diagnostics }
+        Self { tables, named, columns: None, layout: OnceLock::new(), diagnostics }
+    }
+
+    pub(super) fn with_columns(self, columns: RowColumns) -> Self {
+        Self { layout: Arc::new(columns.layout()).into(), columns: Some(columns.into()), ..self }
+    }
+
+    /// Whether another group has a field of this name, and of a kind that cannot be widened to the one here.
+    fn has_renamed_field(&self) -> bool {
+        let Some((columns, view)) =
+            self.columns.as_ref().and_then(|it| Some((it, self.view(&NO_TIME)?)))
+        else {
+            return false;
+        };
+        view.fields().iter().any(|own| {
+            columns
+                .schema
+                .kind(&own.name)
+                .is_some_and(|it| it != own.kind && !(it.is_number() && own.kind.is_number()))
+        })
     }
 
     fn layout(&self) -> &Arc<RowSchema> {
@@ -58,6 +79,14 @@ impl RowSource {
     /// `None` also if a file in that time is damaged.
     fn view(&self, times: &RangeInclusive<i64>) -> Option<TableView> {
         self.tables.view(&self.named.name, times).ok().flatten()
+    }
+}
+
+pub(super) fn push_down(layout: &RowSchema, filter: &Expr) -> TableProviderFilterPushDown {
+    match Pushed::of(layout, filter) {
+        Some(Pushed::Times(_) | Pushed::Series) => TableProviderFilterPushDown::Exact,
+        Some(Pushed::Bounds(_)) => TableProviderFilterPushDown::Inexact,
+        None => TableProviderFilterPushDown::Unsupported,
     }
 }
 
@@ -83,11 +112,7 @@ impl TableSource for RowSource {
     }
 
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        match Pushed::of(self.layout(), filter) {
-            Some(Pushed::Times(_) | Pushed::Series) => TableProviderFilterPushDown::Exact,
-            Some(Pushed::Bounds(_)) => TableProviderFilterPushDown::Inexact,
-            None => TableProviderFilterPushDown::Unsupported,
-        }
+        push_down(self.layout(), filter)
     }
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {
@@ -96,6 +121,7 @@ impl TableSource for RowSource {
             let view = self.tables.view_past_damage(&self.named.name, times, damaged);
             let dropped = || QueryError::unknown_table(self.name(), Vec::new());
             view.map_err(|error| DataFusionError::External(error.into()))?
+                .map(|view| RowColumns::apply(self.columns.as_deref(), view))
                 .ok_or_else(|| DataFusionError::External(dropped().into()))
         };
         Ok(Box::new(RowScan::new(
@@ -110,7 +136,13 @@ impl TableSource for RowSource {
     fn series(&self, _memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError> {
         let Some(view) = self.tables.view(&self.named.name, &NO_TIME)? else { return Ok(None) };
         let (tables, name) = (self.tables.clone(), self.named.name.clone());
-        Ok(Some(Box::new(RowSeries::new(tables, name, &view, self.diagnostics.clone()))))
+        Ok(Some(Box::new(RowSeries::new(
+            tables,
+            name,
+            &view,
+            self.columns.clone(),
+            self.diagnostics.clone(),
+        ))))
     }
 
     fn summary(&self) -> Result<TableSummary, StoreError> {
@@ -139,7 +171,12 @@ impl TableSource for RowSource {
     }
 
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError> {
-        self.tables.coverage(&self.named.name)
+        let mut all = self.tables.coverage(&self.named.name)?;
+        if self.has_renamed_field() {
+            // Its rollups have the field under the name that it has here.
+            all.iter_mut().for_each(|rollup| rollup.clean = Default::default());
+        }
+        Ok(all)
     }
 
     fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError> {

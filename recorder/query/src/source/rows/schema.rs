@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use tidewire_influxql::FieldType;
 use tidewire_store::{Kind, TableView};
 
 use crate::source::{Role, time_type};
@@ -23,8 +24,39 @@ pub(crate) struct RowSchema {
     pub(crate) sources: Vec<ColumnSource>,
 }
 
+/// The tags and columns of a row table in all groups of a cluster.
+#[derive(Debug, Default)]
+pub(crate) struct RowColumns {
+    /// Ascending.
+    pub tags: Vec<Arc<str>>,
+    pub schema: tidewire_table::Schema,
+}
+
+impl RowColumns {
+    /// Gives a view these columns, if there are any.
+    pub fn apply(columns: Option<&Self>, view: TableView) -> TableView {
+        match columns {
+            Some(columns) => view.with_schema(&columns.schema),
+            None => view,
+        }
+    }
+
+    pub fn layout(&self) -> RowSchema {
+        RowSchema::of(self.tags.iter().collect(), &self.schema.fields())
+    }
+
+    pub fn series_fields(&self) -> Vec<tidewire_influxql::Field> {
+        self.schema.fields().iter().map(series_field).collect()
+    }
+}
+
 impl RowSchema {
     pub(crate) fn new(view: Option<&TableView>) -> Self {
+        let tags = view.into_iter().flat_map(|view| view.all_series().tags());
+        Self::of(tags.collect(), view.map_or(&[], TableView::fields))
+    }
+
+    fn of(mut tags: Vec<&Arc<str>>, stored: &[tidewire_store::Field]) -> Self {
         let mut fields = vec![Field::new("time", time_type(), false)];
         let mut sources = vec![ColumnSource::Time];
         let mut taken = HashSet::from(["time".to_owned()]);
@@ -32,14 +64,10 @@ impl RowSchema {
             fields.push(Field::new(free(name, &mut taken), ty, true));
             sources.push(source);
         };
-        if let Some(view) = view {
-            let mut tags: Vec<&Arc<str>> = view.all_series().tags().collect();
-            tags.sort_unstable();
-            tags.into_iter()
-                .for_each(|tag| add(tag, DataType::Utf8, ColumnSource::Tag(tag.clone())));
-            for field in view.fields() {
-                add(&field.name, data_type(field.kind), ColumnSource::Field(field.name.clone()));
-            }
+        tags.sort_unstable();
+        tags.into_iter().for_each(|tag| add(tag, DataType::Utf8, ColumnSource::Tag(tag.clone())));
+        for field in stored {
+            add(&field.name, data_type(field.kind), ColumnSource::Field(field.name.clone()));
         }
         Self { schema: Arc::new(Schema::new(fields)), sources }
     }
@@ -75,4 +103,16 @@ pub(crate) fn data_type(kind: Kind) -> DataType {
         Kind::Boolean => DataType::Boolean,
         Kind::Text => DataType::Utf8,
     }
+}
+
+/// A field as InfluxQL sees it.
+pub(super) fn series_field(field: &tidewire_store::Field) -> tidewire_influxql::Field {
+    let kind = match field.kind {
+        Kind::Float => FieldType::Float,
+        Kind::Integer => FieldType::Integer,
+        Kind::Unsigned => FieldType::Unsigned,
+        Kind::Boolean => FieldType::Boolean,
+        Kind::Text => FieldType::String,
+    };
+    tidewire_influxql::Field::new(&*field.name, kind)
 }

@@ -3,10 +3,11 @@
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::{Arc, OnceLock};
 
-use tidewire_influxql::{Field, FieldType, Piece, Scan, SourceError, Table, Take, TakePiece};
-use tidewire_store::{Kind, Piece as Rows, StoreError, TableName, TableView, Tables, Want};
+use tidewire_influxql::{Field, Piece, Scan, SourceError, Table, Take, TakePiece};
+use tidewire_store::{Piece as Rows, StoreError, TableName, TableView, Tables, Want};
 
 use super::chunk::emit;
+use super::schema::{RowColumns, series_field};
 use crate::source::Diagnostics;
 use crate::source::table::Together;
 
@@ -17,6 +18,7 @@ pub(crate) struct RowSeries {
     tables: Arc<Tables>,
     diagnostics: Arc<Diagnostics>,
     name: TableName,
+    columns: Option<Arc<RowColumns>>,
     /// Ascending.
     tags: Vec<String>,
     fields: Vec<Field>,
@@ -54,23 +56,30 @@ impl OpenView {
 }
 
 impl RowSeries {
-    /// Takes tags and fields from `view`, which needs no rows.
+    /// Takes tags and fields from `columns`, or else from `view`, which needs no rows.
     pub(super) fn new(
         tables: Arc<Tables>,
         name: TableName,
         view: &TableView,
+        columns: Option<Arc<RowColumns>>,
         diagnostics: Arc<Diagnostics>,
     ) -> Self {
         let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
         tags.sort_unstable();
-        let field = |field: &tidewire_store::Field| Field::new(&*field.name, kind(field.kind));
-        let fields = view.fields().iter().map(field).collect();
-        Self { tables, diagnostics, name, tags, fields, opened: OnceLock::new() }
+        let mut fields = view.fields().iter().map(series_field).collect();
+        if let Some(columns) = &columns {
+            (tags, fields) =
+                (columns.tags.iter().map(|tag| tag.to_string()).collect(), columns.series_fields());
+        }
+        Self { tables, diagnostics, name, columns, tags, fields, opened: OnceLock::new() }
     }
 
     /// A view of a time range, without what is damaged.
     fn view(&self, times: &RangeInclusive<i64>) -> Result<Option<TableView>, StoreError> {
-        self.tables.view_past_damage(&self.name, times, &mut |error| self.diagnostics.report(error))
+        let view = self
+            .tables
+            .view_past_damage(&self.name, times, &mut |error| self.diagnostics.report(error))?;
+        Ok(view.map(|view| RowColumns::apply(self.columns.as_deref(), view)))
     }
 
     fn read(
@@ -101,16 +110,6 @@ impl RowSeries {
     }
 }
 
-fn kind(kind: Kind) -> FieldType {
-    match kind {
-        Kind::Float => FieldType::Float,
-        Kind::Integer => FieldType::Integer,
-        Kind::Unsigned => FieldType::Unsigned,
-        Kind::Boolean => FieldType::Boolean,
-        Kind::Text => FieldType::String,
-    }
-}
-
 impl Table for RowSeries {
     fn tags(&self) -> &[String] {
         &self.tags
@@ -126,10 +125,10 @@ impl Table for RowSeries {
         {
             let tags = self.tags.iter().map(|tag| view.all_series().tag(tag)).collect();
             let place = |field: &Field| {
-                let same = |found: &tidewire_store::Field| {
-                    *found.name == *field.name && kind(found.kind) == field.kind
-                };
-                let place = view.fields().iter().position(same);
+                let place = view
+                    .fields()
+                    .iter()
+                    .position(|it| *it.name == *field.name && series_field(it) == *field);
                 place.ok_or_else(|| FieldTypeChanged(field.name.clone()))
             };
             let fields = self.fields.iter().map(place).collect::<Result<_, _>>()?;

@@ -18,12 +18,13 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use tidewire_influxql::Table as SeriesReader;
 use tidewire_store::rollups::{Coverage, Windows};
-use tidewire_store::{Rollup, Scan, StoreError, TopicSummary};
+use tidewire_store::{Rollup, Scan, StoreError, TopicMeta, TopicSummary};
 
 pub(super) use batch::BatchBuilder;
 use scan::{TopicScan, is_on_point};
 pub(super) use schema::TopicSchema;
 use series::TopicSeries;
+pub(super) use series::tags_and_fields;
 
 use crate::source::{
     BatchScan, Bound, Extent, Filter, Role, ScanRequest, Snapshot, TableId, TableSource,
@@ -33,6 +34,8 @@ use crate::source::{
 pub(super) struct TopicSource {
     summary: TopicSummary,
     snapshot: Arc<Snapshot>,
+    /// Those of all groups, if it is a share of a sharded topic.
+    types: Option<Vec<Arc<TopicMeta>>>,
     topic: OnceLock<Arc<Topic>>,
 }
 
@@ -48,7 +51,11 @@ struct Topic {
 
 impl TopicSource {
     pub(super) fn new(summary: TopicSummary, snapshot: Arc<Snapshot>) -> Self {
-        Self { summary, snapshot, topic: OnceLock::new() }
+        Self { summary, snapshot, types: None, topic: OnceLock::new() }
+    }
+
+    pub(super) fn with_types(self, types: Vec<Arc<TopicMeta>>) -> Self {
+        Self { types: Some(types), ..self }
     }
 
     fn topic(&self) -> &Arc<Topic> {
@@ -58,14 +65,26 @@ impl TopicSource {
             let is_whole = self.snapshot.require_whole(self.name()).is_ok();
             // The first or last sample may be a dispose, which is no row.
             let times = first.zip(*last).filter(|_| is_whole && alive == samples);
+            let types = self.types.clone().unwrap_or_else(|| self.snapshot.types(self.name()));
             Arc::new(Topic {
-                layout: Arc::new(TopicSchema::new(&self.snapshot.types(self.name()))),
+                layout: Arc::new(TopicSchema::new(&types)),
                 snapshot: self.snapshot.clone(),
                 points: points.clone(),
                 extent: Extent { rows: is_whole.then_some(*alive), times },
                 undecodable: AtomicU64::default(),
             })
         })
+    }
+}
+
+pub(super) fn push_down(filter: &Expr) -> TableProviderFilterPushDown {
+    match Filter::exact(filter) {
+        Some(_) => TableProviderFilterPushDown::Exact,
+        // Earlier releases ignore other filters on `point`, so these cannot be exact.
+        None if is_on_point(filter) || !Bound::of(filter).is_empty() => {
+            TableProviderFilterPushDown::Inexact
+        }
+        None => TableProviderFilterPushDown::Unsupported,
     }
 }
 
@@ -95,14 +114,7 @@ impl TableSource for TopicSource {
     }
 
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        match Filter::exact(filter) {
-            Some(_) => TableProviderFilterPushDown::Exact,
-            // Earlier releases ignore other filters on `point`, so these cannot be exact.
-            None if is_on_point(filter) || !Bound::of(filter).is_empty() => {
-                TableProviderFilterPushDown::Inexact
-            }
-            None => TableProviderFilterPushDown::Unsupported,
-        }
+        push_down(filter)
     }
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {

@@ -17,7 +17,7 @@ use tidewire_influxql::{Field, FieldType, Piece, SourceError, Table, Take, TakeP
 use tidewire_store::{Chunk as Block, Scan};
 
 use super::Topic;
-use super::schema::ColumnSource;
+use super::schema::{ColumnSource, TopicSchema};
 use crate::source::table::Together;
 use chunk::emit;
 use keys::Keys;
@@ -46,35 +46,46 @@ struct Series {
     tags: Vec<String>,
 }
 
+/// Tags or fields, ascending by name, each with its column.
+type Columns<T> = Vec<(T, usize)>;
+
+fn columns(layout: &TopicSchema) -> (Columns<String>, Columns<Field>) {
+    let values = &layout.values;
+    let (mut tags, mut fields) = (Vec::new(), Vec::new());
+    for (at, (column, source)) in layout.schema.fields().iter().zip(&layout.sources).enumerate() {
+        let kind = match source {
+            ColumnSource::Point => None,
+            ColumnSource::Size => Some(FieldType::Integer),
+            ColumnSource::Value(value) if values[*value].key => None,
+            ColumnSource::Value(value) => Some(match values[*value].ty {
+                ColumnType::Bool => FieldType::Boolean,
+                ColumnType::I64 => FieldType::Integer,
+                ColumnType::U64 => FieldType::Unsigned,
+                ColumnType::F32 | ColumnType::F64 => FieldType::Float,
+                ColumnType::Text | ColumnType::Json => FieldType::String,
+                // InfluxQL has no type for them.
+                ColumnType::Bytes => continue,
+            }),
+            _ => continue,
+        };
+        match kind {
+            Some(kind) => fields.push((Field::new(column.name(), kind), at)),
+            None => tags.push((column.name().clone(), at)),
+        }
+    }
+    tags.sort_unstable();
+    fields.sort_unstable_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+    (tags, fields)
+}
+
+pub(crate) fn tags_and_fields(layout: &TopicSchema) -> (Vec<String>, Vec<Field>) {
+    let (tags, fields) = columns(layout);
+    (tags.into_iter().map(|it| it.0).collect(), fields.into_iter().map(|it| it.0).collect())
+}
+
 impl TopicSeries {
     pub(super) fn new(topic: Arc<Topic>, memory: usize) -> Self {
-        let layout = &topic.layout;
-        let values = &layout.values;
-        let (mut tags, mut fields) = (Vec::new(), Vec::new());
-        for (at, (column, source)) in layout.schema.fields().iter().zip(&layout.sources).enumerate()
-        {
-            let kind = match source {
-                ColumnSource::Point => None,
-                ColumnSource::Size => Some(FieldType::Integer),
-                ColumnSource::Value(value) if values[*value].key => None,
-                ColumnSource::Value(value) => Some(match values[*value].ty {
-                    ColumnType::Bool => FieldType::Boolean,
-                    ColumnType::I64 => FieldType::Integer,
-                    ColumnType::U64 => FieldType::Unsigned,
-                    ColumnType::F32 | ColumnType::F64 => FieldType::Float,
-                    ColumnType::Text | ColumnType::Json => FieldType::String,
-                    // InfluxQL has no type for them.
-                    ColumnType::Bytes => continue,
-                }),
-                _ => continue,
-            };
-            match kind {
-                Some(kind) => fields.push((Field::new(column.name(), kind), at)),
-                None => tags.push((column.name().clone(), at)),
-            }
-        }
-        tags.sort_unstable();
-        fields.sort_unstable_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+        let (tags, fields) = columns(&topic.layout);
         let (tags, keys) = tags.into_iter().unzip();
         let (fields, columns) = fields.into_iter().unzip();
         Self {

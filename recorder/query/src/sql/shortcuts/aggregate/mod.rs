@@ -90,6 +90,10 @@ struct Aggregation {
 impl RunAggregateExec {
     fn new(old: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
         let input = Pipeline::of(old.input()).filter(|input| input.hash.is_none())?;
+        if input.scan.sharded().is_some() {
+            // Its batches have no runs. The workers apply this shortcut.
+            return None;
+        }
         let table = &input.scan.table;
         let keys = old.group_expr().expr().iter().map(|(key, _)| input.resolve(key));
         let keys: Vec<Expr> = keys.collect::<Option<_>>()?;

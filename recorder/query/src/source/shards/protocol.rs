@@ -1,0 +1,199 @@
+//! The messages between a query and the workers of the groups.
+//!
+//! Each [`Request`] but `Close` is answered by a [`Reply`]. They are encoded with postcard, so variants may only be appended.
+
+use serde::{Deserialize, Serialize};
+use tidewire_store::replication::shards::{GroupId, TagValues};
+
+use super::description::{Definition, Description};
+use super::page::PageRequest;
+use crate::source::{Extent, TableId};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// Pins a snapshot with the log up to `position`, until `Close` or the end of this connection. The reply is [`Opened`].
+    Open {
+        group: GroupId,
+        version: u64,
+        position: u64,
+        digest: Option<u64>,
+    },
+    Close,
+    /// Uses a snapshot, on any connection. The reply has [`Notes`] after its value.
+    Call {
+        session: u64,
+        call: Call,
+    },
+    /// Streams a partition of a planned scan, as [`Streamed`] replies.
+    Read {
+        session: u64,
+        plan: usize,
+        partition: usize,
+        batch_rows: usize,
+        top: Option<Top>,
+    },
+    /// The rest of the connection is the gRPC of datafusion-distributed.
+    Tasks,
+    /// The rest of the connection has replies with lists of [`Change`], at least one each second.
+    Changes {
+        group: GroupId,
+    },
+}
+
+/// Each names the type of its reply.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Call {
+    /// `()`
+    Notes,
+    /// `Vec<TopicCounts>`
+    Topics,
+    /// [`Summary`]
+    Summary(TableId),
+    /// [`Extent`]
+    Extent(TableId),
+    /// `Option<i64>`. Without a table it is the time of the last sample.
+    EndTime { table: Option<TableId>, now: i64 },
+    /// `Vec<Coverage>`
+    Rollups(Defined),
+    /// [`Planned`]
+    Plan { table: Defined, projection: Vec<usize>, filters: Vec<Vec<u8>>, limit: Option<usize> },
+    /// [`SeriesList`]
+    Series(SeriesRequest),
+    /// `Vec<SeriesPage>`, for the first of the series: at least one.
+    Page { reader: usize, request: PageRequest, series: Vec<usize> },
+    /// `()`. Warns of expired rows.
+    Miss { reader: usize, request: PageRequest, series: Vec<usize> },
+}
+
+pub(crate) type Reply<T> = Result<T, Failure>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Failure {
+    /// The recorder has another version of the map.
+    OtherMap,
+    /// Another replica, or another attempt, may succeed.
+    Unavailable(String),
+    /// The query is at fault.
+    Invalid(String),
+}
+
+/// A table with the columns that it has in all groups together.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Defined {
+    pub id: TableId,
+    pub definition: Definition,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Opened {
+    pub session: u64,
+    /// The last log entry that the snapshot may have.
+    pub position: u64,
+    pub digest: u64,
+    /// `None` if the request had its digest.
+    pub description: Option<Description>,
+}
+
+/// The diagnostics of a session so far.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Notes {
+    pub damaged: Vec<String>,
+    pub warnings: Vec<String>,
+    pub of_tables: Vec<(TableId, String)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TopicCounts {
+    pub name: String,
+    pub samples: u64,
+    pub alive: u64,
+    pub bytes: u64,
+    pub times: Option<(i64, i64)>,
+    pub points: Vec<String>,
+}
+
+/// A group's part of a line of `SHOW TABLES`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub type_name: Option<String>,
+    pub rows: Result<u64, String>,
+    pub bytes: Option<u64>,
+    pub times: Option<(i64, i64)>,
+    pub points: Option<String>,
+    pub was_written: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Planned {
+    pub plan: usize,
+    pub partitions: usize,
+    /// How many partitions the recorder can read at once.
+    pub threads: usize,
+    pub extent: Option<Extent>,
+    /// The first time, the last time and the approximate row count of some parts.
+    pub estimate: Vec<(i64, i64, u64)>,
+}
+
+/// A sort with a limit, by its first key.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Top {
+    pub column: usize,
+    pub is_time: bool,
+    pub descending: bool,
+    pub nulls_first: bool,
+    pub rows: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Streamed {
+    /// The next frame is an Arrow IPC stream with one batch.
+    Batch,
+    End(Notes),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SeriesRequest {
+    pub table: Defined,
+    pub times: (i64, i64),
+    pub conditions: TagValues,
+    pub with_rollups: bool,
+    pub memory: usize,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SeriesList {
+    pub reader: usize,
+    /// The number of each series in that reader, and its values of the definition's tags.
+    pub series: Vec<(usize, Vec<String>)>,
+}
+
+/// An event of a group's feed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Change {
+    /// In the encoding of the journal.
+    Rows(Vec<u8>),
+    /// A description as JSON. Samples refer to it by its position.
+    Topic(String),
+    Sample(ChangedSample),
+    /// Rows and samples that were left out.
+    Lost(u64),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ChangedSample {
+    pub topic: usize,
+    pub source_time: i64,
+    pub reception_time: i64,
+    pub writer: [u8; 16],
+    pub sequence: u64,
+    pub key: [u8; 16],
+    pub state: u8,
+    pub point: String,
+    pub payload: Vec<u8>,
+}
+
+impl Failure {
+    pub fn unavailable(error: impl ToString) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}
