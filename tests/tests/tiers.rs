@@ -211,10 +211,6 @@ fn a_server_tiers_old_rows_and_deletes_expired_objects() {
     let server = Server::serve_with(&plant, &["--http", "127.0.0.1:0", "--keep", "30d"]);
     until("expired objects are deleted", || objects(&archive) == 0);
     until("results leave them out", || !select(&server).contains("100"));
-    drop(server);
-    let cluster =
-        ["serve", "-d", text(&plant), "--cluster", "127.0.0.1:0", "--tier", &tier, "--for", "1s"];
-    run(&cluster, None).fails_with(1, &["leave out --tier"]);
 }
 
 #[test]

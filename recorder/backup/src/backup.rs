@@ -7,7 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
 
 use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files, verify_other_files};
-use tidewire_store::volumes::{Item, ReadAt, RemoteVolumes};
+use tidewire_store::replication::shards::Share;
+use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteVolumes};
 
 use crate::manifest::{CHUNK_BYTES, FORMAT, File, Volume};
 use crate::repository::{CHUNKS, digest};
@@ -25,9 +26,11 @@ pub struct BackupReport {
     pub backup: Backup,
     /// Bytes that the repository did not have before.
     pub new_bytes: u64,
+    /// What the backup lacks, or may lack.
+    pub warnings: Vec<String>,
 }
 
-struct Upload<'a> {
+pub struct Upload<'a> {
     repository: &'a Repository,
     dir: &'a Path,
     /// The chunks that the repository has, with their lengths.
@@ -38,7 +41,7 @@ struct Upload<'a> {
     known: HashMap<(String, String), File>,
     /// Block files that are copied, by name, with their damage.
     copied: HashMap<String, (File, Vec<String>)>,
-    new_bytes: u64,
+    pub new_bytes: u64,
     progress: Progress,
     report: &'a mut dyn FnMut(Progress),
 }
@@ -46,6 +49,7 @@ struct Upload<'a> {
 impl Repository {
     /// Backs up everything that the recording in a folder has acknowledged so far. It takes no lock and writes nothing
     /// there, apart from a tier's cache. `remote_volumes` supplies the volumes that other recorders of a cluster keep.
+    /// Of a sharded cluster it has only that folder's group: see [`Self::back_up_groups`].
     ///
     /// # Errors
     /// The recording or the repository cannot be used. What was copied is used by the next attempt.
@@ -55,18 +59,7 @@ impl Repository {
         remote_volumes: Option<&dyn RemoteVolumes>,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
-        let id = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
-        let source = std::path::absolute(dir).map_err(BackupError::io(dir))?;
-        data_files(dir)?;
-        let place = Path::new(self.address());
-        if place.is_absolute() {
-            if resolved(place).starts_with(resolved(&source)) {
-                return Err(BackupError::Inside(self.address().to_owned()));
-            }
-            // Private, since it will hold every row and the hashes of the tokens.
-            let mut folder = fs::DirBuilder::new();
-            folder.recursive(true).mode(0o700).create(place).map_err(BackupError::io(place))?;
-        }
+        let (id, source) = (new_id(), self.prepare(dir)?);
         let mut upload = Upload::begin(self, dir, progress)?;
         for _ in 0..MAX_ROUNDS {
             if upload.data_files()? <= MAX_OPEN_FILES {
@@ -78,6 +71,7 @@ impl Repository {
             Checkpoint::take(dir, scratch.path(), &|file| upload.copied.contains_key(&file.name))?;
         let open = checkpoint.data.iter().flat_map(|(_, open)| open).chain(&checkpoint.files);
         upload.progress.total += open.map(|file| file.len).sum::<u64>();
+        let away: Vec<u64> = offloaded(&checkpoint).collect();
         let (mut files, mut damage) = (Vec::new(), Vec::new());
         for (file, open) in checkpoint.data {
             if let Some(open) = open {
@@ -92,23 +86,57 @@ impl Repository {
         for open in checkpoint.files {
             files.push(upload.file(open.name, String::new(), &open.file, open.len)?);
         }
-        let tiers = tidewire_tiers::remote_volumes(dir);
-        let away =
-            checkpoint.away.iter().filter(|it| it.away.is_some_and(|it| it.rows + it.samples > 0));
-        let volumes =
-            away.map(|volume| upload.volume(volume.id, remote_volumes.or(tiers.as_deref())));
+        let tier = tidewire_tiers::remote_volumes(dir);
+        let volumes = away.into_iter().map(|id| {
+            let own = tier.as_deref().filter(|tier| tier.holds(id));
+            upload.volume(id, own.or(remote_volumes).or(tier.as_deref()))
+        });
         let volumes = volumes.collect::<Result<_, _>>()?;
-        let backup = Backup {
-            format: FORMAT,
-            id,
-            source: source.display().to_string(),
-            damage,
-            files,
-            volumes,
-        };
+        let empty = Backup::empty(FORMAT, id, source.display().to_string());
+        let backup = Backup { damage, files, volumes, ..empty };
         self.commit(&backup)?;
-        Ok(BackupReport { backup, new_bytes: upload.new_bytes })
+        let warnings = Share::lacks(dir).into_iter().collect();
+        Ok(BackupReport { backup, new_bytes: upload.new_bytes, warnings })
     }
+
+    /// Checks the recording and the repository's location, and returns the absolute path of the former.
+    pub(crate) fn prepare(&self, dir: &Path) -> Result<PathBuf, BackupError> {
+        let source = std::path::absolute(dir).map_err(BackupError::io(dir))?;
+        data_files(dir)?;
+        let place = Path::new(self.address());
+        if place.is_absolute() {
+            if resolved(place).starts_with(resolved(&source)) {
+                return Err(BackupError::Inside(self.address().to_owned()));
+            }
+            // Private, since it will hold every row and the hashes of the tokens.
+            let mut folder = fs::DirBuilder::new();
+            folder.recursive(true).mode(0o700).create(place).map_err(BackupError::io(place))?;
+        }
+        Ok(source)
+    }
+}
+
+pub fn new_id() -> String {
+    jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string()
+}
+
+/// The offloaded volumes that have data.
+pub fn offloaded(checkpoint: &Checkpoint) -> impl Iterator<Item = u64> {
+    let away = checkpoint.away.iter();
+    away.filter(|it| it.away.is_some_and(|it| it.rows + it.samples > 0)).map(|it| it.id)
+}
+
+pub fn data_version(meta: &fs::Metadata) -> String {
+    format!("{}-{}.{}", meta.len(), meta.mtime(), meta.mtime_nsec())
+}
+
+/// The name and the version of a volume's file.
+pub fn volume_file(volume: u64, number: usize, file: &RemoteFile) -> (String, String) {
+    let Item { first, last, rows, bytes, .. } = file.item;
+    (
+        format!("volumes/{volume}-{number}"),
+        format!("{} {first} {last} {rows} {bytes}", file.path.display()),
+    )
 }
 
 /// An absolute path without links and `..`, also if its end does not exist yet.
@@ -123,7 +151,7 @@ fn resolved(path: &Path) -> PathBuf {
 }
 
 impl<'a> Upload<'a> {
-    fn begin(
+    pub fn begin(
         repository: &'a Repository,
         dir: &'a Path,
         report: &'a mut dyn FnMut(Progress),
@@ -156,6 +184,16 @@ impl<'a> Upload<'a> {
         })
     }
 
+    /// Adds bytes to the total of the progress.
+    pub fn expect(&mut self, bytes: u64) {
+        self.progress.total += bytes;
+    }
+
+    /// Whether the repository has this version of a file.
+    pub fn knows(&self, name: &str, version: &str) -> bool {
+        self.known.contains_key(&(name.to_owned(), version.to_owned()))
+    }
+
     fn advance(&mut self, bytes: u64) {
         self.progress.done += bytes;
         self.progress.total = self.progress.total.max(self.progress.done);
@@ -181,9 +219,9 @@ impl<'a> Upload<'a> {
 
     fn data_file(&mut self, file: &DataFile, open: &fs::File) -> Result<(), BackupError> {
         let meta = open.metadata().map_err(BackupError::io(&self.dir.join(&file.name)))?;
-        let mut version = format!("{}-{}.{}", meta.len(), meta.mtime(), meta.mtime_nsec());
+        let mut version = data_version(&meta);
         let mut damage = Vec::new();
-        if !self.known.contains_key(&(file.name.clone(), version.clone())) {
+        if !self.knows(&file.name, &version) {
             damage.extend(file.verify(self.dir).first().map(ToString::to_string));
         }
         if !damage.is_empty() {
@@ -205,17 +243,16 @@ impl<'a> Upload<'a> {
         let loans = loans.map_err(|what| BackupError::Volume { volume: id, what })?;
         let mut files = Vec::new();
         for (number, loan) in loans.iter().enumerate() {
-            let Item { first, last, rows, bytes, .. } = loan.item;
-            let version = format!("{} {first} {last} {rows} {bytes}", loan.path.display());
+            let (name, version) = volume_file(id, number, loan);
             let len = loan.file.size().map_err(BackupError::io(&loan.path))?;
-            let file = self.file(format!("volumes/{id}-{number}"), version, &*loan.file, len)?;
+            let file = self.file(name, version, &*loan.file, len)?;
             files.push((loan.item.clone(), file));
         }
         Ok(Volume { id, files })
     }
 
     /// Copies the first `len` bytes of a file, unless the repository has this version.
-    fn file(
+    pub fn file(
         &mut self,
         name: String,
         version: String,

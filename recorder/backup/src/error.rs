@@ -31,6 +31,19 @@ pub enum BackupError {
     /// Old data that is not in the recording's folder cannot be read.
     #[error("cannot read volume {volume}, which is in a tier or on other recorders: {what}")]
     Volume { volume: u64, what: String },
+    /// No recorder of a group sends its files.
+    #[error(
+        "group {group} is unavailable ({what}); retry when it runs, or back up each of the others with --own-group"
+    )]
+    Group { group: String, what: String },
+    /// The shard map kept changing.
+    #[error(
+        "rows are moving between groups: retry when `tidewire cluster status` shows that the drain is done"
+    )]
+    Moving,
+    /// The backup has no such group.
+    #[error("it has no group `{group}`; its groups: {known}")]
+    NoGroup { group: String, known: String },
     /// There is no such backup.
     #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --from {place} --list` shows them")).unwrap_or_default())]
     NotFound {

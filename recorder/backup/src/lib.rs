@@ -28,6 +28,7 @@
 mod backup;
 mod deprecated;
 mod error;
+mod groups;
 mod manifest;
 mod repository;
 mod restore;
@@ -36,5 +37,6 @@ pub use backup::BackupReport;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::BackupError;
+pub use groups::serve_checkpoints;
 pub use manifest::Backup;
 pub use repository::{Progress, Repository};

@@ -1,10 +1,17 @@
 //! The manifest of a backup.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use tidewire_store::volumes::Item;
 
+use crate::BackupError;
+
 /// The version of manifests and chunks.
 pub const FORMAT: u32 = 1;
+
+/// The version of a manifest with groups, which an earlier release would take for an empty one.
+pub const FORMAT_WITH_GROUPS: u32 = 2;
 
 /// Bytes of each chunk of a file but the last.
 pub const CHUNK_BYTES: u64 = 8 << 20;
@@ -21,6 +28,9 @@ pub struct Backup {
     pub(crate) files: Vec<File>,
     /// Volumes that were in a tier or on other recorders.
     pub(crate) volumes: Vec<Volume>,
+    /// The share of each group of a sharded cluster, in place of files and volumes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) groups: BTreeMap<String, Backup>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,12 +51,38 @@ pub struct File {
 }
 
 impl Backup {
+    pub(crate) fn empty(format: u32, id: String, source: String) -> Self {
+        let (damage, files, volumes, groups) = Default::default();
+        Self { format, id, source, damage, files, volumes, groups }
+    }
+
+    /// The names of its groups. Only the backup of a sharded cluster has any.
+    pub fn groups(&self) -> impl Iterator<Item = &str> {
+        self.groups.keys().map(String::as_str)
+    }
+
+    /// The share of one group, as a backup of its own.
+    ///
+    /// # Errors
+    /// It has no such group.
+    pub fn group(&self, name: &str) -> Result<&Self, BackupError> {
+        self.groups.get(name).ok_or_else(|| {
+            let known = self.groups().collect::<Vec<_>>().join(", ");
+            let known = if known.is_empty() { "none".to_owned() } else { known };
+            BackupError::NoGroup { group: name.to_owned(), known }
+        })
+    }
+
     /// Bytes of all its files.
     pub fn bytes(&self) -> u64 {
         self.all_files().map(|file| file.bytes).sum()
     }
 
     pub(crate) fn all_files(&self) -> impl Iterator<Item = &File> {
+        [self].into_iter().chain(self.groups.values()).flat_map(Self::own_files)
+    }
+
+    fn own_files(&self) -> impl Iterator<Item = &File> {
         let remote = self.volumes.iter().flat_map(|volume| &volume.files);
         self.files.iter().chain(remote.map(|(_, file)| file))
     }

@@ -4,7 +4,7 @@ use sha2::{Digest, Sha256};
 use tidewire_store::json;
 use tidewire_tiers::ObjectStorage;
 
-use crate::manifest::FORMAT;
+use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS};
 use crate::{Backup, BackupError};
 
 const BACKUPS: &str = "backups";
@@ -78,7 +78,7 @@ impl Repository {
         let name = format!("{BACKUPS}/{id}.json");
         let damaged = |what| BackupError::Damaged { object: self.place.of(&name), what };
         match json::decode::<Backup>(&self.place.get(&name)?).map_err(damaged)? {
-            backup if backup.format == FORMAT => Ok(backup),
+            backup if [FORMAT, FORMAT_WITH_GROUPS].contains(&backup.format) => Ok(backup),
             backup => Err(damaged(format!(
                 "its version {} was written by a newer Tidewire",
                 backup.format

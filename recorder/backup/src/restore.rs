@@ -3,11 +3,12 @@
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use tidewire_store::files::{Files, OsFiles, make_root};
 use tidewire_store::manifest::MANIFEST;
+use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteFile;
 use tidewire_store::{Problem, Store, StoreOptions};
 
@@ -34,7 +35,7 @@ impl Repository {
     }
 
     /// Makes a recording of a backup in a new or empty folder, with all its data on the local disk. It belongs to no cluster.
-    /// Returns what [`verify`](tidewire_store::verify) finds in it.
+    /// Returns what [`verify`](tidewire_store::verify) finds in it. The groups of a sharded cluster get a subfolder each.
     ///
     /// # Errors
     /// The folder is not empty, writing to the disk fails, or a chunk is missing or damaged. It can be started again.
@@ -49,6 +50,9 @@ impl Repository {
         if there.any(|file| file.file_name() != STAGING && file.file_name() != "lost+found") {
             return Err(BackupError::NotEmpty(dir.to_owned()));
         }
+        if !backup.groups.is_empty() {
+            return self.restore_groups(backup, dir, report);
+        }
         let staging = dir.join(STAGING);
         remove(&staging)?;
         let staged = self.stage(backup, &staging, report).and_then(|()| publish(&staging, dir));
@@ -57,6 +61,28 @@ impl Repository {
         let verified =
             tidewire_store::verify(dir, |it| report(Progress { done: it.done, total: it.total }))?;
         Ok(verified.problems)
+    }
+
+    fn restore_groups(
+        &self,
+        backup: &Backup,
+        dir: &Path,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<Vec<Problem>, BackupError> {
+        let mut problems = Vec::new();
+        for (name, share) in &backup.groups {
+            problems.extend(self.restore(share, &self.inside(dir, name)?, report)?);
+        }
+        Ok(problems)
+    }
+
+    /// The path of a name from a manifest, which must not lead out of the folder.
+    fn inside(&self, dir: &Path, name: &str) -> Result<PathBuf, BackupError> {
+        if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
+            let what = format!("{name:?} is not a file of a recording");
+            return Err(BackupError::Damaged { object: self.address().to_owned(), what });
+        }
+        Ok(dir.join(name))
     }
 
     fn stage(
@@ -84,6 +110,7 @@ impl Repository {
             remove(&dir.join("volumes"))?;
         }
         store.close()?;
+        forget_recorders(dir)?;
         // All volumes are local now. Their numbers were entries of the old cluster's log.
         remove(&dir.join("volumes.json"))
     }
@@ -95,11 +122,7 @@ impl Repository {
         progress: &mut Progress,
         report: &mut dyn FnMut(Progress),
     ) -> Result<(), BackupError> {
-        if !Path::new(&file.name).components().all(|part| matches!(part, Component::Normal(_))) {
-            let what = format!("{:?} is not a file of a recording", file.name);
-            return Err(BackupError::Damaged { object: self.address().to_owned(), what });
-        }
-        let path = dir.join(&file.name);
+        let path = self.inside(dir, &file.name)?;
         let folder = path.parent().unwrap_or(dir);
         let mode = if file.name == "tokens.json" { 0o600 } else { 0o666 };
         let create = || OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
@@ -125,6 +148,16 @@ impl Repository {
         }
         Ok(())
     }
+}
+
+/// Removes the old cluster's addresses from the shard map. The share of the only group is a whole recording, and needs no map.
+fn forget_recorders(dir: &Path) -> Result<(), BackupError> {
+    let Some(mut share) = Share::read(dir)? else { return Ok(()) };
+    if share.map.groups.iter().all(|group| group.id == share.group) {
+        return remove(&dir.join(Share::FILE));
+    }
+    share.map.groups.iter_mut().for_each(|group| group.nodes.clear());
+    share.write(dir).map_err(BackupError::io(&dir.join(Share::FILE)))
 }
 
 /// Moves everything up. The manifest makes it a recording, and comes last.

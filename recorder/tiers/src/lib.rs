@@ -48,6 +48,7 @@ mod owner;
 mod reader;
 mod recall;
 mod remove;
+mod replica;
 mod schema_object;
 mod storage;
 mod upload;

@@ -9,8 +9,8 @@ use tidewire_store::files::{OsFiles, make_root, replace};
 use tidewire_store::json;
 use tidewire_store::volumes::{Content, Item};
 
-use crate::TierError;
 use crate::heads::Head;
+use crate::{TierError, replica};
 
 /// Folder inside a recording.
 pub const FOLDER: &str = "tiers";
@@ -103,6 +103,7 @@ impl Manifest {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(TierError::io("remove", &path)(error))
             }
+            _ if replica::is_outdated(dir, volume) => replica::unmark(dir, volume),
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tidewire_store::rollups::Expiring;
-use tidewire_store::volumes::Volume;
+use tidewire_store::volumes::{Content, Volume};
 use tidewire_store::{Store, StoreReader, TableName};
 use tidewire_text::duration::{saturating_nanos, system_time_ns};
 
@@ -17,7 +17,7 @@ use crate::manifest::{Manifest, Object};
 use crate::offload::{offload, sweep};
 use crate::reader::Tiers;
 use crate::upload::DAY;
-use crate::{ObjectStorage, TierError, remove};
+use crate::{ObjectStorage, TierError, remove, replica};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 const FIRST_SCAN_DELAY: Duration = Duration::from_millis(100);
@@ -125,8 +125,10 @@ fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
 /// The object store is unreachable, or writing to the disk fails.
 pub fn expire(store: &Store) -> Result<(), TierError> {
     let volumes = store.volumes().into_iter().map(|own| own.volume);
-    let away =
-        volumes.filter(|it| it.away.is_some_and(|content| content.rows + content.samples > 0));
+    // After a snapshot the content is that of another replica, where more may have expired.
+    let has_data = |content: Content| content.rows + content.samples > 0 || store.is_replicated();
+    let away = volumes.filter(|it| it.away.is_some_and(has_data));
+    let away = away.filter(|it| !replica::is_outdated(store.dir(), it.id));
     let topics = store.topics_from(0);
     let latched: HashSet<&str> =
         topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
@@ -146,7 +148,8 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
             let times = object.item.first..object.item.last.saturating_add(1);
             (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
         };
-        let reader = LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());
+        let reader =
+            LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());
         let is_state = |object: &Object| {
             latched.contains(&*object.title()) && has_last_sample(object, reader.as_ref())
         };

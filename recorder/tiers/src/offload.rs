@@ -15,7 +15,7 @@ use crate::manifest::{Manifest, numbers};
 use crate::owner::Owner;
 use crate::reader::Tiers;
 use crate::upload::{DAY, Upload, date, folder};
-use crate::{ObjectStorage, TierError, schema_object};
+use crate::{ObjectStorage, TierError, replica, schema_object};
 
 /// An interrupted move has to repeat at most about this much.
 const TARGET_VOLUME_BYTES: u64 = 256 << 20;
@@ -104,7 +104,9 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
         IntentLog::of(store.dir(), volume).clean_up(&tiers, manifest.as_ref());
         Heads::remove(store.dir(), volume, manifest.as_ref().map(|own| &*own.heads));
     }
-    for volume in numbers(store.dir(), "json")?.into_iter().filter(|own| !away.contains(own)) {
+    // A crash may have left a marker without its manifest.
+    let known = [numbers(store.dir(), "json")?, numbers(store.dir(), "outdated")?].concat();
+    for volume in known.into_iter().filter(|own| !away.contains(own)) {
         if let Err(error) = discard(&tiers, volume) {
             tracing::warn!("{error}; it will be retried");
         }
@@ -112,9 +114,13 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
     Ok(())
 }
 
-/// Deletes the objects of a volume that is local.
+/// Deletes the objects of a volume that is local, or on other recorders.
 pub fn discard(tiers: &Tiers, volume: u64) -> Result<(), TierError> {
     let mut place = None;
+    if Manifest::path(&tiers.dir, volume).exists() && replica::is_member(&tiers.dir) {
+        // No query or peer may read a partly deleted copy.
+        replica::mark_outdated(&tiers.dir, volume)?;
+    }
     if let Some(manifest) = Manifest::read(&tiers.dir, volume)? {
         let (place, owner) = (place.insert(tiers.place(&manifest.place)?), Owner::of(&tiers.dir)?);
         let mut names = manifest.objects.iter().map(|object| &object.name).chain([&manifest.name]);
@@ -160,7 +166,8 @@ impl Offloader<'_> {
                 return Ok(present);
             }
             // A cluster may have placed it on other recorders meanwhile.
-            if self.store.volumes().iter().any(|it| it.volume.id == id && it.volume.away.is_some()) {
+            if self.store.volumes().iter().any(|it| it.volume.id == id && it.volume.away.is_some())
+            {
                 return Err(TierError::Ended);
             }
             if since.elapsed() > SPLIT_TIMEOUT {

@@ -14,8 +14,8 @@ use tidewire_store::volumes::{Content, RemoteFile, RemoteFiles, RemoteVolumes, R
 
 use crate::fetch::{Fetcher, RemoteObject};
 use crate::heads::Heads;
-use crate::manifest::{FOLDER, Manifest, Object};
-use crate::{ObjectStorage, TierError, remove};
+use crate::manifest::{FOLDER, Manifest, Object, numbers};
+use crate::{ObjectStorage, TierError, remove, replica};
 
 /// Gives a recording's readers access to the volumes that it has moved to an object store.
 #[derive(Debug)]
@@ -86,6 +86,12 @@ impl Tiers {
         if let Some((_, loans)) = known.get(&volume).filter(|(own, _)| *own == stamp) {
             return Ok(loans.clone());
         }
+        let loans = self.open(volume)?;
+        known.insert(volume, (stamp, loans.clone()));
+        Ok(loans)
+    }
+
+    fn open(&self, volume: u64) -> Result<RemoteFiles, TierError> {
         let manifest = self.manifest(volume)?;
         let heads = Heads::open(&self.dir, &manifest.heads).map(Arc::new);
         let loan = |object: &Object| {
@@ -93,15 +99,20 @@ impl Tiers {
             let file = RemoteObject::new(self.fetcher.clone(), &manifest, object, heads.clone());
             RemoteFile { item: object.item.clone(), path, file: Arc::new(file) }
         };
-        let loans: RemoteFiles = Arc::new(manifest.objects.iter().map(loan).collect());
-        known.insert(volume, (stamp, loans.clone()));
-        Ok(loans)
+        Ok(Arc::new(manifest.objects.iter().map(loan).collect()))
     }
 }
 
 impl RemoteVolumes for Tiers {
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
+        if replica::is_elsewhere(&self.dir, volume) {
+            return Err("other recorders have it: query a running recorder, at /api/v1/sql".into());
+        }
         self.loans(volume).map_err(|error| error.to_string())
+    }
+
+    fn borrow_once(&self, volume: u64) -> Result<RemoteFiles, String> {
+        self.open(volume).map_err(|error| error.to_string())
     }
 
     fn may_have(&self, volume: u64, table: &TableName) -> bool {
@@ -111,19 +122,33 @@ impl RemoteVolumes for Tiers {
     }
 
     fn holds(&self, volume: u64) -> bool {
-        Manifest::path(&self.dir, volume).exists()
+        replica::holds(&self.dir, volume)
+    }
+
+    fn is_outdated(&self, volume: u64) -> bool {
+        replica::is_outdated(&self.dir, volume)
+    }
+
+    fn mark_outdated(&self) -> Result<(), String> {
+        let mark = |volume| replica::mark_outdated(&self.dir, volume);
+        let marked = numbers(&self.dir, "json").and_then(|all| all.into_iter().try_for_each(mark));
+        marked.map_err(|error| error.to_string())
+    }
+
+    fn reinstate(&self, volume: u64) -> Result<(), String> {
+        replica::unmark(&self.dir, volume).map_err(|error| error.to_string())
     }
 
     fn discard(&self, volume: u64) -> Result<(), String> {
         let _replacing = self.replacing.lock();
-        crate::offload::discard(self, volume).or_else(|error| {
-            tracing::warn!("{error}; some objects of volume {volume} are left behind");
-            Heads::remove(&self.dir, volume, None);
-            Manifest::remove(&self.dir, volume).map_err(|error| error.to_string())
-        })
+        self.known.lock().remove(&volume);
+        crate::offload::discard(self, volume).map_err(|error| error.to_string())
     }
 
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
+        if replica::is_elsewhere(&self.dir, volume) {
+            return Ok(None);
+        }
         remove::from(self, volume, what).map(Some).map_err(|error| error.to_string())
     }
 }

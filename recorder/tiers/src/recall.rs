@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tidewire_store::Store;
 
-use crate::TierError;
 use crate::offload::{Moved, discard, sweep};
 use crate::reader::Tiers;
 use crate::upload::date;
+use crate::{TierError, replica};
 
 /// Brings back all moved data, newest first, and then removes the objects. `progress` is called after each volume.
 ///
@@ -21,6 +21,9 @@ pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, 
             continue;
         };
         let id = own.volume.id;
+        if replica::is_elsewhere(store.dir(), id) {
+            continue;
+        }
         loop {
             let changed = store.changed();
             let loans = tiers.loans(id)?;

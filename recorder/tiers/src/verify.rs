@@ -7,7 +7,7 @@ use tidewire_store::Store;
 use crate::heads::Heads;
 use crate::manifest::{FOLDER, Manifest};
 use crate::reader::Tiers;
-use crate::{Object, TierError, remove};
+use crate::{Object, TierError, remove, replica};
 
 /// An object that failed verification.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub fn verify(
 }
 
 /// Removes missing and damaged objects from the manifests, and returns them. It deletes none of them. `progress` receives
-/// the number of objects read.
+/// the number of objects read. A recorder of a cluster then fetches those volumes from its peers.
 ///
 /// # Errors
 /// Writing to the disk fails; an object cannot be read for another reason; or the object store lacks even a volume's
@@ -79,7 +79,11 @@ pub fn abandon_lost(
             read += 1;
             progress(read);
         }
-        if !lost.is_empty() {
+        if !lost.is_empty() && replica::is_member(store.dir()) {
+            // The content stays as it was, so that queries read the volume from another replica.
+            replica::mark_outdated(store.dir(), id)?;
+            remove::forget(&tiers, id, &lost)?;
+        } else if !lost.is_empty() {
             store.prune_volume(id, || remove::forget(&tiers, id, &lost))?;
         }
         all.extend(lost);

@@ -2,23 +2,28 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context;
 use serde_json::{Value, json};
 use tidewire_backup::{Backup, Repository};
-use tidewire_cluster::BackupClient;
+use tidewire_cluster::{BackupClient, ShardClient};
+use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
 use super::verify;
 use crate::base::output::{self, bytes};
+use crate::base::shards::{SECRET_ENV, secret};
 use crate::base::{AlreadyReported, Progress};
-use crate::kinds::shared::cluster::SECRET_ENV;
+
+/// How long a backup waits for a moment at which no rows move between groups.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire backup -d plant --to /mnt/backups/plant\n  tidewire backup -d plant --to s3://backups/plant\n\n\
                   The server or recorder may keep running. Backups are incremental. In a cluster, back up any one\n\
-                  recorder, with TIDEWIRE_CLUSTER_SECRET set. Exit code 1 also if the recording is damaged."
+                  recorder, with TIDEWIRE_CLUSTER_SECRET set: that covers all groups. Exit code 1 also if the recording is damaged."
 )]
 pub struct BackupArgs {
     /// Folder of the recording
@@ -27,13 +32,17 @@ pub struct BackupArgs {
     /// Where the backups are: a folder, or s3://bucket/prefix
     #[arg(long, value_name = "PLACE")]
     pub to: String,
+    /// Of a cluster with several groups, back up only the share in this folder
+    #[arg(long)]
+    pub own_group: bool,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire restore --from /mnt/backups/plant -d plant\n  tidewire restore --from /mnt/backups/plant --list\n  \
                   tidewire restore --from s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
-                  For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders."
+                  For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders.\n\
+                  With several groups, each gets a subfolder: start one with --cluster, and the others with --join."
 )]
 pub struct RestoreArgs {
     /// Where the backups are: a folder, or s3://bucket/prefix
@@ -45,8 +54,11 @@ pub struct RestoreArgs {
     /// Which backup [default: the latest]
     #[arg(long)]
     pub id: Option<String>,
+    /// Only this group, into DIR itself [default: each group into DIR/NAME]
+    #[arg(long, value_name = "NAME")]
+    pub group: Option<String>,
     /// List the backups
-    #[arg(long, conflicts_with_all = ["dir", "id", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["dir", "id", "dry_run", "group"])]
     pub list: bool,
     /// Read the whole backup and compare its checksums; write nothing
     #[arg(long)]
@@ -58,17 +70,37 @@ fn show(line: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
 }
 
 fn object(backup: &Backup) -> Value {
-    json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage })
+    let mut object = json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage });
+    if backup.groups().next().is_some() {
+        object["groups"] = backup.groups().collect();
+    }
+    object
+}
+
+/// `, in groups a, b`, if it has any.
+fn in_groups(backup: &Backup) -> String {
+    let names = backup.groups().collect::<Vec<_>>().join(", ");
+    if names.is_empty() { names } else { format!(", in groups {names}") }
 }
 
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
-    let client = BackupClient::of(&args.dir, &std::env::var(SECRET_ENV).unwrap_or_default())?;
-    let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
-    let remote = client.as_ref().map(|client| client as &dyn RemoteVolumes);
-    let made = repository.back_up(&args.dir, remote, &mut show(&mut line));
+    let (dir, secret) = (&args.dir, secret().unwrap_or_default());
+    let client = BackupClient::of(dir, &secret)?;
+    let lag = client.as_ref().map(|client| catch_up(client, dir)).transpose()?.flatten();
+    let is_sharded = !args.own_group && Share::read(dir)?.is_some_and(|it| it.map.groups.len() > 1);
+    let shards = ShardClient::of(dir, &secret)?.filter(|_| is_sharded);
+    let made = if let Some(shards) = shards {
+        repository.back_up_groups(dir, &shards, MOVE_TIMEOUT, &mut show(&mut line))
+    } else {
+        let remote = client.as_ref().map(|client| client as &dyn RemoteVolumes);
+        repository.back_up(dir, remote, &mut show(&mut line))
+    };
     line.clear();
-    let made = made.with_context(|| format!("cannot back up {}", args.dir.display()))?;
+    let made = made.with_context(|| format!("cannot back up {}", dir.display()))?;
+    // With several groups, any recorder may have sent the files.
+    let warnings = lag.into_iter().filter(|_| !is_sharded).chain(made.warnings);
+    let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
     let backup = &made.backup;
     if json {
         let mut report = object(backup);
@@ -78,9 +110,10 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     } else {
         let (all, new) = (bytes(backup.bytes()), bytes(made.new_bytes));
         output::say(&format!(
-            "backup {} is in {}: {all}, of which {new} are new",
+            "backup {} is in {}: {all}{}, of which {new} are new",
             backup.id,
-            repository.address()
+            repository.address(),
+            in_groups(backup)
         ));
         warning.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
         backup
@@ -119,23 +152,28 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
     if args.list {
         return list(&repository, json);
     }
-    let backup = repository.find(args.id.as_deref())?;
+    let whole = repository.find(args.id.as_deref())?;
+    let failed = || format!("cannot restore backup {}", whole.id);
+    let backup =
+        args.group.as_ref().map_or(Ok(&whole), |name| whole.group(name)).with_context(failed)?;
     let dir = args.dir.as_ref().filter(|_| !args.dry_run);
     let done = match dir {
-        Some(dir) => repository.restore(&backup, dir, &mut show(&mut line)),
-        None => repository.check(&backup, &mut show(&mut line)).map(|()| Vec::new()),
+        Some(dir) => repository.restore(backup, dir, &mut show(&mut line)),
+        None => repository.check(backup, &mut show(&mut line)).map(|()| Vec::new()),
     };
     line.clear();
-    let problems = done.with_context(|| format!("cannot restore backup {}", backup.id))?;
+    let problems = done.with_context(failed)?;
     if json {
-        let mut report = object(&backup);
+        let mut report = object(backup);
         report["dir"] = json!(dir);
         report["problems"] = problems.iter().map(verify::object).collect();
         output::json(&report)?;
     } else {
         let place =
             dir.map_or_else(|| "intact".to_owned(), |dir| format!("restored in {}", dir.display()));
-        output::say(&format!("backup {} is {place}: {}", backup.id, bytes(backup.bytes())));
+        let (size, groups) = (bytes(backup.bytes()), in_groups(backup));
+        output::say(&format!("backup {} is {place}: {size}{groups}", backup.id));
+        dir.and_then(|dir| Share::lacks(dir)).iter().for_each(|lacks| output::note(lacks));
         problems.iter().for_each(|problem| output::note(&problem.to_string()));
         if problems.is_empty() {
             backup

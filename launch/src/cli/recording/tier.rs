@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Serialize;
 use serde_json::json;
+use tidewire_cluster::Cluster;
 use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_text::duration::{saturating_nanos, system_time_ns};
@@ -79,6 +80,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let (moved, place) = match (to, older) {
         (Some(to), Some(older)) => {
             let place = ObjectStorage::open(to)?;
+            ensure_standalone(dir, "start its recorders with --tier to move old data")?;
             let until = (system_time_ns() - saturating_nanos(older)).max(0);
             let failed = || format!("cannot move all old data from {}", dir.display());
             let store = open(dir).with_context(failed)?;
@@ -144,12 +146,13 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
     }
     if lost.is_empty() {
         output::say("all objects are intact");
+    } else if Cluster::is_member(dir) {
+        output::note("start the recorder: it fetches these rows again if another replica has them");
     }
     Ok(())
 }
 
 fn open(dir: &Path) -> anyhow::Result<Store> {
-    ensure_standalone(dir, "its recorders store old data as replicated volumes")?;
     // Do not create a recording in a folder that has none.
     tidewire_store::Manifest::read(dir)?;
     Ok(Store::open(dir, StoreOptions::default())?)

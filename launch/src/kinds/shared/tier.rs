@@ -1,11 +1,11 @@
 //! Tiering: where a recorder moves old data.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
+use tidewire_cluster::Cluster;
 use tidewire_store::Store;
 use tidewire_tiers::{Manifest, Mover, TieringPolicy};
 
@@ -25,27 +25,18 @@ struct MapForm {
 
 const EXAMPLE: &str = "write s3://plant/line1=30d or /mnt/archive=30d";
 
-/// Refuses tiering in a cluster.
-pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<()> {
-    ensure!(
-        is_alone || tier.is_none(),
-        "the recorders of a cluster store old data as replicated volumes: leave out --tier"
-    );
-    ensure!(
-        is_alone || Manifest::all(dir)?.is_empty(),
-        "{0} has moved old rows or samples: restore them with `tidewire tier -d {0} --back` before it joins a cluster",
-        dir.display()
-    );
-    Ok(())
-}
-
 /// Moves old data until the result is dropped.
 pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Mover>> {
     // Retention still applies to data that was moved earlier.
     if tier.is_none() && Manifest::all(store.dir())?.is_empty() {
         return Ok(None);
     }
-    let moving = Mover::start(store.clone(), tier.map(|Tier(wanted)| wanted));
+    let mut policy = tier.map(|Tier(policy)| policy);
+    // Recorders may share a location. Other tools must not read their copies as one table.
+    if let Some((policy, node)) = policy.as_mut().zip(Cluster::node_id(store.dir())?) {
+        policy.to = format!("{}/recorder={node}", policy.to.trim_end_matches('/'));
+    }
+    let moving = Mover::start(store.clone(), policy);
     moving.map(Some).context("cannot move old rows")
 }
 

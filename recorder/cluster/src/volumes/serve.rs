@@ -24,7 +24,10 @@ const TIER_BIT: u64 = 1 << 62;
 
 /// Open files that peers may read, by their numbers.
 #[derive(Debug, Default)]
-pub struct ServedFiles(Mutex<HashMap<u64, (Arc<dyn ReadAt>, Instant)>>);
+pub struct ServedFiles(Mutex<HashMap<u64, OpenFile>>);
+
+/// A file, and when it was last read.
+type OpenFile = (Arc<dyn ReadAt>, Instant);
 
 pub fn is_from_tier(number: u64) -> bool {
     number & TIER_BIT != 0
