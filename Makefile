@@ -25,7 +25,7 @@ test: setup-build setup-test setup-wheel ## install what tests need and run them
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@deploy/test.sh
 
-release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, compatibility with the last release, long soak tests
+release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, the container, compatibility with the last release, long soak tests
 	@deploy/release-check.sh $(STEPS)
 
 fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)
@@ -47,6 +47,8 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
+	deploy/kubernetes/groups.sh 3 >"$(CARGO_TARGET_DIR)/groups.yaml"
+	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet "$(CARGO_TARGET_DIR)/groups.yaml"
 	actionlint .github/workflows/*.yml
 	cargo fmt --all --check
 	cargo fetch --locked --quiet

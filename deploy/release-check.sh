@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
-#   deploy/release-check.sh [STEP...]    of: program installed packages wheel without_cyclone released released_tests soaks [default: all]
+#   deploy/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
+#                                        soaks [default: all]
+# TIDEWIRE_BINARY names a binary that `container` and `upgrade` take instead of building one. Both need root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 here=$PWD
@@ -23,6 +25,14 @@ build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
+# Sets $ready to TIDEWIRE_BINARY, or to a binary built now.
+ready_binary() {
+  [[ -n ${TIDEWIRE_BINARY:-} ]] || build
+  ready=$(realpath "${TIDEWIRE_BINARY:-$binary}")
+}
+python=${TIDEWIRE_VENV:-$cache/venv}/bin/python
+# Runs a script of deploy/checks without a network. Its processes and mounts end with it.
+check() { timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$python" -B "deploy/checks/$1" "${@:2}"; }
 
 # A program that depends on tidewire-bus by its git URL.
 program() {
@@ -65,6 +75,14 @@ packages() {
   ls -l packages >&2
 }
 
+# The steps of the Containerfile and the commands of the Kubernetes manifests, without a container engine.
+container() {
+  ready_binary
+  deploy/package.sh "$ready" "$work/packages"
+  unshare --mount "$python" -B deploy/checks/image.py deploy/Containerfile "$work/packages" "$cache" "$work/image"
+  check container.py "$work/image" "$work/pods"
+}
+
 wheel() {
   deploy/wheel.sh build packages
   python3 -m zipfile -e packages/tidewire-*.whl "$work/wheel"
@@ -88,14 +106,25 @@ without_cyclone() {
 }
 
 # TIDEWIRE_RELEASED names the last release's binary. Without it that is built first, once.
-released() {
+released_binary() {
   if [[ -z ${TIDEWIRE_RELEASED:-} ]]; then
     export TIDEWIRE_RELEASED=$cache/released-$RELEASED/bin/tidewire
     [[ -e $TIDEWIRE_RELEASED ]] ||
       env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev $RELEASED --root "$cache/released-$RELEASED" tidewire
   fi
+}
+
+released() {
+  released_binary
   CI=true deploy/test.sh releases::
   CI=true TIDEWIRE_CLUSTER_FROM=$TIDEWIRE_RELEASED TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
+}
+
+# A rolling upgrade from the last release under writes, then a second group.
+upgrade() {
+  released_binary
+  ready_binary
+  check upgrade.py "$TIDEWIRE_RELEASED" "$ready" "$work/upgrade"
 }
 
 # The libraries' integration tests and the examples of the last release compile unchanged against today's crates. The tests pass,
@@ -128,7 +157,7 @@ soaks() {
   deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program installed packages wheel without_cyclone released released_tests soaks
+(($#)) || set -- program installed packages container wheel without_cyclone released upgrade released_tests soaks
 for step; do
   stage "$step" "$step"
 done

@@ -183,6 +183,8 @@ test)
   # deploy/release-check.sh makes a .deb and reads its manual pages.
   command -v dpkg-shlibdeps >/dev/null || install_packages dpkg-dev
   command -v man >/dev/null || install_packages man-db
+  # It also makes the root of the container.
+  [[ -x /usr/sbin/debootstrap ]] || install_packages debootstrap
   install_python cyclonedds==11.0.1 eclipse-zenoh==1.10.2 influxdb==5.3.2 influxdb-client==1.50.0 \
     influxdb3-python==0.21.0 adbc-driver-flightsql==1.13.0 pyarrow==26.0.1 websockets==17.4 \
     grpcio-tools==1.86.0 schemathesis==4.32.5 mcap==1.6.0 mcap-ros2-support==0.6.0 rosbags==0.11.9 \

@@ -1,4 +1,5 @@
 # Three recorders that replicate the same rows, each on its own machine and disk. docs/guides/deploy.md explains how to start them.
+# groups.sh adds further replica groups.
 #
 # When the disk of a pod fails, including that of tidewire-0:
 #   kubectl delete pvc data-tidewire-0 --wait=false
