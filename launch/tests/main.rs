@@ -1,5 +1,6 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod bench_cluster;
 mod command_line;
 mod common;
 mod first_sample;

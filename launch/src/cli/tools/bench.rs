@@ -5,6 +5,7 @@ use std::process::Command;
 
 use clap::ValueEnum;
 use tidewire_bench::Figure;
+use tidewire_bench::cluster::Scale;
 
 use super::tsdb;
 use crate::base::{Progress, Remedy, Usage, output};
@@ -35,7 +36,7 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Rows of the plant (sql); the market has three fifths as many, and the robot a fifth
+    /// Rows of the plant (sql); the market has three fifths as many, and the robot a fifth. Groups (cluster) scan half as many
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(10_000..))]
     pub rows: u32,
     /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
@@ -64,7 +65,7 @@ pub enum Name {
     Ingress,
     /// HTTP writes in each format against InfluxDB, and with 200 subscribers
     Server,
-    /// One recorder against clusters of two and three, each with the same CPU share (needs root)
+    /// One recorder against two and three replicas, and one group against two and four (`--only group`), with the same CPU share for each recorder
     Cluster,
     /// Bridges between two sites against raw zenoh, and catching up over a slow link
     Sites,
@@ -141,7 +142,8 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
             tidewire_bench::server::run(runs, only, programs, dir, listener)
         })?,
         Name::Cluster => tsdb::beside(&this, json, |programs, listener| {
-            tidewire_bench::cluster::run(runs, only, programs, dir, listener)
+            let scale = Scale { rows: args.rows as usize, rest: args.tsdb.rest };
+            tidewire_bench::cluster::run_at(scale, runs, only, programs, dir, listener)
         })?,
         Name::Sites => tidewire_bench::sites::run(&this, dir, runs, only, &mut progress)?,
         Name::Path => tidewire_bench::path::run(&this, dir, runs, only, &mut progress, &mut note)?,

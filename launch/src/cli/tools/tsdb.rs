@@ -41,7 +41,7 @@ pub struct Args {
     /// Queries of each shape; 0: only write
     #[arg(long, default_value_t = 20, value_name = "N")]
     pub questions: usize,
-    /// How long a database's files must be unchanged to count as settled
+    /// How long a database's files must be unchanged to count as settled; the pause before groups are scanned (cluster)
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "20s")]
     pub rest: Duration,
 }
