@@ -95,6 +95,12 @@ impl PageRequest {
     }
 }
 
+impl SeriesPage {
+    pub(super) fn bytes(&self) -> usize {
+        self.pieces.iter().map(PagePiece::bytes).sum()
+    }
+}
+
 impl PageWindows {
     pub fn of(windows: &Windows) -> Self {
         match windows {

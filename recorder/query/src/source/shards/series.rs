@@ -2,7 +2,7 @@
 //!
 //! A series may be in several groups, one for each epoch of the map. Their pieces are merged by time.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::{Arc, OnceLock};
 
@@ -20,6 +20,8 @@ const FIRST_ROWS: usize = 16;
 const GROWTH: usize = 16;
 /// The series of one request.
 const MAX_PAGE_SERIES: usize = 8192;
+/// Beyond this, only the series of the current scan are fetched.
+const MAX_BUFFERED_BYTES: usize = 32 << 20;
 
 /// Returns the snapshots that may have rows in a time range.
 pub(super) type Locate =
@@ -44,7 +46,7 @@ struct Index {
 }
 
 /// A series in one group.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Part {
     reader: usize,
     number: usize,
@@ -54,10 +56,42 @@ struct Part {
 #[derive(Default)]
 struct Buffer {
     request: Option<PageRequest>,
-    /// For each reader, by its numbers of the series.
-    pages: Vec<HashMap<usize, SeriesPage>>,
-    /// How many series after those of a scan are fetched with them: `GROUP BY` scans one after the other.
+    pages: HashMap<Part, SeriesPage>,
+    bytes: usize,
+    /// Also those whose pages have been used.
+    fetched: HashSet<Part>,
+    /// All series before this one have been fetched.
+    complete: usize,
+    /// How many other series are fetched with those of a scan: `GROUP BY` scans all of them, a few at a time.
     ahead: usize,
+}
+
+impl Buffer {
+    fn take(&mut self, part: Part) -> Option<SeriesPage> {
+        self.pages.remove(&part).inspect(|page| self.bytes -= page.bytes())
+    }
+
+    /// The parts to fetch with one that is missing, of the `next` series of its scan and of others.
+    fn wanted<'a>(
+        &'a mut self,
+        index: &'a Index,
+        missing: Part,
+        next: &'a [usize],
+    ) -> impl Iterator<Item = &'a Part> {
+        let is_fetched =
+            |(_, parts): &&(_, Vec<Part>)| parts.iter().all(|it| self.fetched.contains(it));
+        self.complete += index.series[self.complete..].iter().take_while(is_fetched).count();
+        let is_full = self.bytes >= MAX_BUFFERED_BYTES;
+        let others =
+            (self.complete..index.series.len()).filter(|it| next.binary_search(it).is_err());
+        let others = others.take(if is_full { 0 } else { self.ahead });
+        self.ahead = (2 * self.ahead + 1).min(MAX_PAGE_SERIES);
+        let series = next.iter().copied().chain(others).take(MAX_PAGE_SERIES);
+        let (fetched, parts) = (&self.fetched, series.flat_map(|it| &index.series[it].1));
+        parts.filter(move |it| {
+            **it == missing || !fetched.contains(it) && (!is_full || it.reader == missing.reader)
+        })
+    }
 }
 
 /// The unread pieces of a part.
@@ -121,27 +155,22 @@ impl ShardSeries {
     ) -> Result<SeriesPage, SourceError> {
         let mut buffer = self.buffer.lock();
         if buffer.request.as_ref() != Some(request) {
-            let pages = index.readers.iter().map(|_| HashMap::new()).collect();
-            *buffer = Buffer { request: Some(request.clone()), pages, ahead: 0 };
-        } else if let Some(page) = buffer.pages[part.reader].remove(&part.number) {
-            return Ok(page);
-        } else {
-            let was_used = buffer.pages[part.reader].is_empty();
-            buffer.ahead = if was_used { (2 * buffer.ahead + 1).min(MAX_PAGE_SERIES) } else { 0 };
-            buffer.pages[part.reader].clear();
+            *buffer = Buffer { request: Some(request.clone()), ..Buffer::default() };
         }
-        let later = next.last().map_or(0, |last| last + 1)..index.series.len();
-        let wanted = next.iter().copied().chain(later.take(buffer.ahead)).take(MAX_PAGE_SERIES);
-        let parts = wanted.flat_map(|series| &index.series[series].1);
-        // The parts before this one have been taken.
-        let parts = parts.skip_while(|it| it.reader != part.reader);
-        let lists = by_reader(parts.filter(|it| buffer.pages[it.reader].is_empty()));
+        if let Some(page) = buffer.take(part) {
+            return Ok(page);
+        }
+        let lists = by_reader(buffer.wanted(index, part, next));
         let fetched =
             in_parallel(&lists, |(reader, series)| self.fetch(index, *reader, request, series));
         for ((reader, series), pages) in lists.into_iter().zip(fetched) {
-            buffer.pages[reader].extend(series.into_iter().zip(pages?));
+            for (number, page) in series.into_iter().zip(pages?) {
+                buffer.bytes += page.bytes();
+                buffer.fetched.insert(Part { reader, number });
+                buffer.pages.insert(Part { reader, number }, page);
+            }
         }
-        Ok(buffer.pages[part.reader].remove(&part.number).ok_or(NO_PAGE)?)
+        Ok(buffer.take(part).ok_or(NO_PAGE)?)
     }
 
     fn fetch(
