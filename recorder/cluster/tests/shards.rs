@@ -255,4 +255,13 @@ fn each_sample_is_stored_once_whichever_groups_capture_it() {
     until("it has got them", || recorded(&[&a, &b, &c]).get(&4) == Some(&POINTS));
     drain(&a, "c");
     assert_eq!(recorded(&[&a, &b]), (1..=4).map(|sequence| (sequence, POINTS)).collect());
+
+    // A captor is lost with samples that it has not confirmed. Others arrive after its removal.
+    stop(b);
+    capture(&a, 5, later);
+    change(&a, GroupChange::Remove { name: "b".into(), is_lost: true }).unwrap();
+    capture(&a, 6, now + HOUR / 2);
+    until("the remaining group has them", || {
+        [5, 6].iter().all(|sequence| recorded(&[&a]).get(sequence) == Some(&POINTS))
+    });
 }

@@ -75,7 +75,8 @@ pub enum GroupResponse {
     Status(GroupStatus),
     Problem(Option<String>),
     Extents(Vec<(i64, i64, u64)>),
-    Copying,
+    /// It is not done yet: ask again.
+    Pending,
     Seen(Vec<bool>),
     /// An error that no other recorder of the group would change.
     Refused(String),

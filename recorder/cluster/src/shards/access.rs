@@ -4,6 +4,7 @@ use std::io;
 use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use tidewire_store::StoreError;
@@ -12,6 +13,7 @@ use tidewire_store::replication::shards::{
 };
 use tidewire_store::replication::{Member, MembershipError};
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, sleep};
 
 use super::link::{Link, Target};
 use crate::ClusterError;
@@ -23,6 +25,9 @@ use crate::snapshot::DIR;
 
 /// The other groups from which a recorder pulls gossip in one round.
 const GOSSIP_PARTNERS: usize = 3;
+/// How long the removal of a group waits for it to stop recording topics.
+const PENDING_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
 pub struct MemberShards(pub Arc<Proposer>);
@@ -67,7 +72,21 @@ impl Link {
         };
         let mut failure = String::new();
         for group in groups {
-            match self.ask(group, Target::Leader, GroupRequest::Change(change.clone())).await {
+            let until = Instant::now() + PENDING_TIMEOUT;
+            let response = loop {
+                match self.ask(group, Target::Leader, GroupRequest::Change(change.clone())).await {
+                    Ok(GroupResponse::Pending) if Instant::now() < until => {
+                        sleep(POLL_INTERVAL).await
+                    }
+                    response => break response,
+                }
+            };
+            match response {
+                Ok(GroupResponse::Pending) => {
+                    return Err(impossible(
+                        "the group still records samples of the bus: see `tidewire cluster status`, and try again",
+                    ));
+                }
                 Ok(GroupResponse::Done) => {
                     let _ = self.sync(group).await;
                     return Ok(());

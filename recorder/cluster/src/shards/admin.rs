@@ -6,6 +6,7 @@ use tidewire_store::replication::shards::{Group, GroupChange, GroupId, ShardMap}
 
 use super::link::{Link, Target};
 use super::plan;
+use super::standby::OFFER_DELAY;
 use crate::error::text;
 use crate::proposer::Proposer;
 use crate::rpc::{GroupRequest, GroupResponse, Newcomer};
@@ -136,6 +137,9 @@ impl Proposer {
     pub(super) async fn change_group(&self, change: GroupChange) -> Result<GroupResponse, String> {
         let response = match &change {
             GroupChange::Remove { name, is_lost: true } => self.remove_lost(name).await?,
+            GroupChange::Remove { name, .. } if self.has_just_captured(name)? => {
+                return Ok(GroupResponse::Pending);
+            }
             GroupChange::Remove { name, .. } => {
                 let remove =
                     |map: &mut ShardMap| remove(map, name, false).err().map(GroupResponse::Refused);
@@ -152,6 +156,17 @@ impl Proposer {
             let _ = self.link.sync_all(&map).await;
         }
         Ok(response)
+    }
+
+    /// Whether a drained group captures samples, or has until a moment ago. Other groups have yet to learn that it has stored them.
+    fn has_just_captured(&self, name: &str) -> Result<bool, String> {
+        let map = self.coordinated_map().ok_or(NOT_LEADER)?;
+        let Some(group) = map.named(name).filter(|it| !map.owns_anything(it.id)) else {
+            return Ok(false);
+        };
+        let since = self.open_store().map_err(text)?.now() - 2 * OFFER_DELAY.as_nanos() as i64;
+        let mut captors = map.captors.within(&(since..=i64::MAX));
+        Ok(map.groups.iter().any(|it| it.records) && captors.any(|(_, it)| it.owners.has(group.id)))
     }
 
     /// The first group that responds does this, since the coordinator may be the lost one.
@@ -249,7 +264,6 @@ fn remove(map: &mut ShardMap, name: &str, is_lost: bool) -> Result<(), String> {
     }
     let heirs = map.owners.at(i64::MAX).owners.balanced(&heirs(map, id)?);
     map.groups.retain(|group| group.id != id);
-    map.captors.replace(id, &heirs);
     if !is_drained {
         map.owners.replace(id, &heirs);
         map.groups.iter_mut().for_each(|group| group.generation += 1);

@@ -77,6 +77,9 @@ impl Proposer {
         offer.topics = load.topics();
         let mut by_captor = load.split(&map.captors, own);
         let mut mine = by_captor.remove(&own);
+        for (captor, load) in by_captor.extract_if(.., |captor, _| map.group(*captor).is_none()) {
+            self.relay_for(captor, load)?;
+        }
         let done = loop {
             let is_frozen = |map: &_| mine.as_ref().is_some_and(|load| load.is_frozen(map));
             let (_, map) = self.await_map(until, is_frozen)?;
@@ -85,7 +88,7 @@ impl Proposer {
             // IMPORTANT: first. Once this group's log has the samples' ids, no recorder keeps them.
             by_owner
                 .into_iter()
-                .for_each(|(owner, load)| self.groups.standby.relay(self, owner, load));
+                .for_each(|(owner, load)| self.groups.standby.relay(self, owner, (own, load)));
             let head = CommandHeader {
                 samples: offer.from.is_none(),
                 from: offer.ids.spans.clone(),
@@ -105,13 +108,36 @@ impl Proposer {
         Ok(known + done.known)
     }
 
+    /// Relays in place of a captor that was removed. All groups do, and the owners drop the duplicates.
+    fn relay_for(self: &Arc<Self>, captor: GroupId, load: Load) -> Result<(), StoreError> {
+        let (own, map) = self.await_map(deadline(), |_| false)?;
+        for (owner, load) in load.split(&map.owners, own) {
+            self.groups.standby.relay(self, owner, (captor, load));
+        }
+        Ok(())
+    }
+
+    /// Relays the part of an offer whose captor was removed before it confirmed it.
+    pub(super) fn relay_offer(
+        self: &Arc<Self>,
+        captor: GroupId,
+        offer: &Offer,
+    ) -> Result<(), StoreError> {
+        let (store, (own, map)) = (self.open_store()?, self.await_map(deadline(), |_| false)?);
+        let load = match offer.from {
+            Some(_) => Load::of_rows(&store, &offer.payload)?,
+            None => Load::Samples(store.unpack(offer.payload.clone())?),
+        };
+        let part = load.split(&map.captors, own).remove(&captor);
+        part.map_or(Ok(()), |part| self.relay_for(captor, part))
+    }
+
     /// Sends captured rows or samples to their owners, and returns the parts that failed.
-    pub(super) fn relay(self: &Arc<Self>, load: Load) -> Vec<(Load, StoreError)> {
-        let captor = self.share.get().map(|(own, _)| own);
+    pub(super) fn relay(self: &Arc<Self>, captor: GroupId, load: Load) -> Vec<(Load, StoreError)> {
         let head = |part: Part<'_>| {
             self.announce(part.group, &part.load.topics())?;
             let samples = matches!(part.load, Load::Samples(_));
-            Ok(CommandHeader { samples, captor, ..Default::default() })
+            Ok(CommandHeader { samples, captor: Some(captor), ..Default::default() })
         };
         self.send_to_owners(load, head).failed
     }

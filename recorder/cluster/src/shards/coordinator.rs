@@ -172,7 +172,7 @@ async fn copy(link: Arc<Link>, group: GroupId, version: u64) -> Result<(), Strin
         {
             Ok(Response::Group(response)) => match *response {
                 GroupResponse::Done => return Ok(()),
-                GroupResponse::Copying => {}
+                GroupResponse::Pending => {}
                 other => {
                     return Err(format!("{address} cannot copy its rows: {}", other.into_error()));
                 }

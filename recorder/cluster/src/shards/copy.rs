@@ -44,7 +44,7 @@ impl Proposer {
         }
         match &*self.groups.copy.lock() {
             (other, _) if *other != version => GroupResponse::Refused("it has restarted".into()),
-            (_, None) => GroupResponse::Copying,
+            (_, None) => GroupResponse::Pending,
             (_, Some(Ok(()))) => GroupResponse::Done,
             (_, Some(Err(what))) => GroupResponse::Refused(what.clone()),
         }

@@ -21,7 +21,7 @@ use crate::proposer::Proposer;
 use crate::rpc::{GroupRequest, GroupResponse, SampleIds};
 
 /// How long a captor has to commit samples before it is asked for them.
-const OFFER_DELAY: Duration = Duration::from_secs(2);
+pub const OFFER_DELAY: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(250);
 /// Beyond this the oldest samples of the group with the longest queue are dropped.
 const MAX_BYTES: usize = 256 << 20;
@@ -47,7 +47,8 @@ pub struct Standby(Mutex<BTreeMap<GroupId, Queues>>);
 struct Queues {
     /// Each with its part of the batch's bytes.
     offers: VecDeque<(Instant, Arc<Offer>, usize)>,
-    relays: VecDeque<Load>,
+    /// Each with its captor.
+    relays: VecDeque<(GroupId, Load)>,
     /// The first relay is being sent. Later ones must not overtake it: the owner forgets old gaps in sequence numbers.
     is_relaying: bool,
     bytes: usize,
@@ -76,15 +77,15 @@ impl Standby {
     }
 
     /// Sends a load to its owner now, or later if that is unavailable.
-    pub fn relay(&self, proposer: &Arc<Proposer>, owner: GroupId, load: Load) {
+    pub fn relay(&self, proposer: &Arc<Proposer>, owner: GroupId, (captor, load): (GroupId, Load)) {
         let waits =
             self.0.lock().get(&owner).is_some_and(|it| it.is_relaying || !it.relays.is_empty());
         let left = match waits {
             true => vec![load],
-            false => proposer.relay(load).into_iter().map(|(load, _)| load).collect(),
+            false => proposer.relay(captor, load).into_iter().map(|(load, _)| load).collect(),
         };
         for load in left {
-            self.add(owner, load.bytes(), |queues| queues.relays.push_back(load));
+            self.add(owner, load.bytes(), |queues| queues.relays.push_back((captor, load)));
         }
     }
 
@@ -97,7 +98,8 @@ impl Standby {
             && let Some(longest) = all.values_mut().max_by_key(|it| it.bytes)
         {
             let offer = longest.offers.pop_front().map(|(_, offer, bytes)| (offer.len(), bytes));
-            let relay = || longest.relays.pop_front().map(|load| (load.len() as u64, load.bytes()));
+            let relay =
+                || longest.relays.pop_front().map(|(_, load)| (load.len() as u64, load.bytes()));
             let Some((samples, bytes)) = offer.or_else(relay) else { break };
             (longest.dropped, longest.bytes) = (longest.dropped + samples, longest.bytes - bytes);
         }
@@ -111,7 +113,7 @@ impl Standby {
     pub fn report_unsent(&self) {
         for queues in self.0.lock().values() {
             let late = queues.offers.iter().filter(|(since, ..)| since.elapsed() > 2 * OFFER_DELAY);
-            let relays = queues.relays.iter().map(|load| load.len() as u64);
+            let relays = queues.relays.iter().map(|(_, load)| load.len() as u64);
             let count: u64 = late.map(|(_, offer, _)| offer.len()).chain(relays).sum();
             if count + queues.dropped > 0 {
                 tracing::warn!(
@@ -152,14 +154,14 @@ fn send_relays(proposer: &Arc<Proposer>, group: GroupId) -> Result<(), StoreErro
     let standby = &proposer.groups.standby;
     let next = |queues: &mut Queues| {
         let load = queues.relays.pop_front();
-        queues.bytes -= load.as_ref().map_or(0, Load::bytes);
+        queues.bytes -= load.as_ref().map_or(0, |(_, load)| load.bytes());
         queues.is_relaying = load.is_some();
         load
     };
-    while let Some(load) = standby.with(group, next) {
+    while let Some((captor, load)) = standby.with(group, next) {
         let mut failure = None;
-        for (load, error) in proposer.relay(load) {
-            standby.add(group, load.bytes(), |queues| queues.relays.push_front(load));
+        for (load, error) in proposer.relay(captor, load) {
+            standby.add(group, load.bytes(), |queues| queues.relays.push_front((captor, load)));
             failure = Some(error);
         }
         if let Some(error) = failure {
@@ -181,15 +183,18 @@ async fn send_offers(proposer: &Arc<Proposer>, group: GroupId) -> Result<(), Sto
             return Ok(());
         }
         let request = GroupRequest::Seen(due.iter().map(|offer| offer.ids.clone()).collect());
-        let seen = match link.map().is_some_and(|map| map.group(group).is_some()) {
-            true => link.ask(group, Target::Leader, request).await?,
-            false => GroupResponse::Seen(vec![true; due.len()]),
+        let is_removed = link.map().is_some_and(|map| map.group(group).is_none());
+        let seen = match is_removed {
+            true => GroupResponse::Seen(vec![false; due.len()]),
+            false => link.ask(group, Target::Leader, request).await?,
         };
         let GroupResponse::Seen(seen) = seen else {
             return Err(link.unavailable(group, seen.into_error()));
         };
         for (offer, is_seen) in due.iter().zip(seen) {
-            if !is_seen {
+            if is_removed {
+                block_in_place(|| proposer.relay_offer(group, offer))?;
+            } else if !is_seen {
                 block_in_place(|| proposer.announce(group, &offer.topics))?;
                 let request = GroupRequest::Offer { from: offer.from.clone() };
                 match link.ask_with(group, Target::Leader, request, &offer.payload).await? {
