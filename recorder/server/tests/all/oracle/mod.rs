@@ -3,39 +3,46 @@
 //! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it continues with further ones.
 
 mod check;
+mod groups;
 mod model;
 mod node;
 mod script;
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use serde_json::{Map, json};
+use serde_json::{Map, Value as Json, json};
 use tidewire_backup::Repository;
 use tidewire_files::rows;
 use tidewire_idl::{Guid, Sample, SampleInfo};
-use tidewire_store::TopicMeta;
-use tidewire_store::replication::{Captured, Samples};
 
 use model::Model;
-use node::{Node, until};
-use script::{DAY, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate};
+use node::{Environment, Node, until};
+use script::{DAY, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_sharded};
 
 struct World {
+    /// Those of a group are adjacent.
     nodes: Vec<Node>,
-    dirs: Vec<PathBuf>,
     root: tempfile::TempDir,
-    clock: Arc<AtomicI64>,
+    environment: Environment,
     model: Model,
     keep: Option<i64>,
     policy: i64,
     fine: Option<u64>,
     sequence: u64,
+    started_groups: usize,
+    draining: Option<String>,
+}
+
+/// How a run begins.
+#[derive(Clone, Copy)]
+enum Shape {
+    Alone,
+    /// The number of recorders in each replica group.
+    Cluster(&'static [usize]),
 }
 
 fn text(error: impl ToString) -> String {
@@ -43,26 +50,27 @@ fn text(error: impl ToString) -> String {
 }
 
 impl World {
-    fn new(size: usize) -> Self {
+    fn new(shape: Shape) -> Self {
         tidewire_tiers::install();
-        let (root, clock) = (tempfile::tempdir().unwrap(), Arc::new(AtomicI64::new(START)));
-        let dirs: Vec<_> = (0..size).map(|at| root.path().join(at.to_string())).collect();
-        let (mut nodes, any): (Vec<Node>, SocketAddr) =
-            (Vec::new(), "127.0.0.1:0".parse().unwrap());
-        for dir in &dirs {
-            let member =
-                nodes.first().and_then(|node| node.cluster.as_ref()).map(|it| it.address());
-            nodes.push(Node::start(dir, &clock, (size > 1).then_some((any, member))));
-        }
-        let voters = |node: &Node| {
-            node.store
-                .replicator()
-                .map_or(1, |it| it.members().iter().filter(|it| it.votes).count())
+        let mut world = Self {
+            nodes: Vec::new(),
+            root: tempfile::tempdir().unwrap(),
+            environment: Environment {
+                clock: Arc::new(AtomicI64::new(START)),
+                sharding: Arc::default(),
+            },
+            model: Model::default(),
+            keep: None,
+            policy: 0,
+            fine: None,
+            sequence: 0,
+            started_groups: 0,
+            draining: None,
         };
-        until("all nodes vote", || nodes.iter().all(|node| voters(node) == size));
-        let (model, keep, policy, fine, sequence) = Default::default();
-        let mut world = Self { nodes, dirs, root, clock, model, keep, policy, fine, sequence };
-        world.configure();
+        match shape {
+            Shape::Alone => world.add_group(1, false),
+            Shape::Cluster(sizes) => sizes.iter().for_each(|size| world.add_group(*size, true)),
+        }
         world
     }
 
@@ -72,14 +80,17 @@ impl World {
 
     /// Returns once all nodes have applied what was acknowledged.
     fn settle(&self) {
-        let all: Vec<_> = self.nodes.iter().filter_map(|node| node.store.replicator()).collect();
-        let last = all.iter().map(|it| it.reached()).max().unwrap_or(0);
-        until("all nodes have caught up", || all.iter().all(|it| it.reached() >= last));
+        for group in self.groups() {
+            let all: Vec<_> = group.iter().filter_map(|node| node.store.replicator()).collect();
+            let last = all.iter().map(|it| it.reached()).max().unwrap_or(0);
+            until("all nodes have caught up", || all.iter().all(|it| it.reached() >= last));
+        }
     }
 
     /// The second turn clears the marks of what the first one had to delete.
     fn roll(&mut self, first: usize) -> Result<(), String> {
-        for at in (0..2 * self.nodes.len()).map(|at| (first + at) % self.dirs.len()) {
+        let count = self.nodes.len();
+        for at in (0..2 * count).map(|at| (first + at) % count) {
             self.settle();
             self.nodes[at].maker.run_once().map_err(text)?;
         }
@@ -89,28 +100,35 @@ impl World {
     fn restart(&mut self, at: usize, is_kill: bool) {
         let node = self.nodes.remove(at);
         let cluster = node.cluster.as_ref().map(|it| (it.address(), None));
+        let (dir, group) = (node.dir.clone(), node.group.clone());
         node.stop(is_kill);
-        self.nodes.insert(at, Node::start(&self.dirs[at], &self.clock, cluster));
+        self.nodes.insert(at, Node::start(dir, &group, &self.environment, cluster));
         self.nodes[at].configure(self.keep, self.fine);
         let has_leader =
             |node: &Node| node.store.replicator().is_none_or(|it| it.trouble().is_none());
         until("all nodes have a leader", || self.nodes.iter().all(has_leader));
     }
 
-    fn write(&mut self, at: usize, key: Key, fields: Fields) -> Result<(), String> {
-        let (node, (table, series, time)) = (&self.nodes[at], key);
-        self.model.write(key, fields);
-        if table != TOPIC {
+    /// Rows of tables go in one request if there are groups to divide it among.
+    fn write(&mut self, at: usize, rows: &[(Key, Fields)]) -> Result<(), String> {
+        if rows.first().is_some_and(|(key, _)| key.0 == TOPIC) {
+            return rows.iter().try_for_each(|(key, fields)| self.capture(at, *key, *fields));
+        }
+        let point = |&((table, series, time), fields): &(Key, Fields)| {
             let number = |it: f64| if it.fract() == 0.0 { json!(it as i64) } else { json!(it) };
             let field =
                 |(name, value): (&str, Option<f64>)| Some((name.to_owned(), number(value?)));
             let fields: Map<_, _> = ["x", "y"].into_iter().zip(fields).filter_map(field).collect();
             let tags = json!({"host": series.to_string()});
-            let point = json!({"measurement": TABLES[table], "tags": tags, "fields": fields, "timestamp": time});
-            return node
-                .post("/ingest?precision=ns", "application/json", &point.to_string())
-                .map(drop);
-        }
+            json!({"measurement": TABLES[table], "tags": tags, "fields": fields, "timestamp": time})
+        };
+        rows.chunks(if self.started_groups > 1 { usize::MAX } else { 1 }).try_for_each(|rows| {
+            let points = Json::from_iter(rows.iter().map(point)).to_string();
+            self.nodes[at].post("/ingest?precision=ns", "application/json", &points).map(drop)
+        })
+    }
+
+    fn capture(&mut self, at: usize, (_, series, time): Key, fields: Fields) -> Result<(), String> {
         self.sequence += 1;
         let (key, state, point) =
             (Default::default(), Default::default(), series.to_string().into());
@@ -125,17 +143,8 @@ impl World {
         };
         let sample =
             Sample { info, payload: vec![0; fields[0].unwrap_or_default() as usize].into() };
-        let topic = node.store.register_topic(&TopicMeta::raw(TABLES[TOPIC], "T")).map_err(text)?;
-        let Some(others) = node.store.replicator() else {
-            return node
-                .store
-                .append(topic, &sample)
-                .and_then(|seq| node.store.wait(seq))
-                .map_err(text);
-        };
-        let mut samples = Samples::default();
-        samples.add(&node.store, topic, &sample).map_err(text)?;
-        others.captured(Captured::Samples(samples.into_bytes())).map(drop).map_err(text)
+        // Each group receives it from the bus.
+        self.groups().try_for_each(|group| group[at % group.len()].capture(&sample)).map_err(text)
     }
 
     fn import(&mut self, rows: &[(Key, Fields)]) -> Result<(), String> {
@@ -158,7 +167,8 @@ impl World {
     }
 
     fn apply(&mut self, step: &Step, at: usize) -> Result<(), String> {
-        let (now, is_alone) = (self.clock.load(Ordering::Relaxed), self.nodes.len() == 1);
+        let clock = self.environment.clock.clone();
+        let (now, is_alone) = (clock.load(Ordering::Relaxed), self.nodes[0].cluster.is_none());
         // Changes of windows with expired rows count once they are rolled up.
         let mut changed = i64::MAX;
         match step.clone() {
@@ -171,12 +181,15 @@ impl World {
                 self.import(&rows)?;
             }
             Step::Write(rows) | Step::Import(rows) => {
+                let mut taken = Vec::new();
                 for (key, fields) in rows {
                     if self.model.takes(&key, &fields) {
-                        self.write(at, key, fields)?;
+                        self.model.write(key, fields);
+                        taken.push((key, fields));
                         changed = changed.min(key.2);
                     }
                 }
+                self.write(at, &taken)?;
             }
             Step::Delete { table, series, mut times } => {
                 if times.start < self.model.horizon {
@@ -216,14 +229,14 @@ impl World {
                 store.seal().and_then(|()| store.maintain()).map_err(text)?;
                 tidewire_tiers::expire(store).map_err(text)?;
             }
-            Step::Pass(by) => self.clock.store(now + by, Ordering::Relaxed),
+            Step::Pass(by) => clock.store(now + by, Ordering::Relaxed),
             Step::Restart { is_kill } => self.restart(at, is_kill),
             Step::ToTier if is_alone => {
                 let (store, folder) = (
                     &self.nodes[0].store,
                     self.root
                         .path()
-                        .join(format!("tier{}", self.dirs[0].file_name().unwrap().display())),
+                        .join(format!("tier{}", self.nodes[0].dir.file_name().unwrap().display())),
                 );
                 let place = tidewire_tiers::ObjectStorage::open(&folder.display().to_string())
                     .map_err(text)?;
@@ -251,31 +264,41 @@ impl World {
                 let repository =
                     Repository::open(&self.root.path().join("backups").display().to_string())
                         .map_err(text)?;
-                let lender = tidewire_tiers::remote_volumes(&self.dirs[0]);
+                let lender = tidewire_tiers::remote_volumes(&self.nodes[0].dir);
                 let made = repository
-                    .back_up(&self.dirs[0], lender.as_deref(), &mut |_| {})
+                    .back_up(&self.nodes[0].dir, lender.as_deref(), &mut |_| {})
                     .map_err(text)?;
-                self.dirs[0].as_mut_os_string().push("r");
-                repository.restore(&made.backup, &self.dirs[0], &mut |_| {}).map_err(text)?;
+                self.nodes[0].dir.as_mut_os_string().push("r");
+                repository.restore(&made.backup, &self.nodes[0].dir, &mut |_| {}).map_err(text)?;
                 self.restart(0, false);
             }
             Step::ToTier | Step::FromTier | Step::Restore => {}
+            Step::AddGroup(size) => self.add_group(size, true),
+            Step::Drain => self.drain(at)?,
+            Step::CancelDrain => self.cancel_drain(at)?,
+            Step::RemoveGroup => self.remove_group()?,
+            Step::Reshard(hash, by_host) => self.reshard(hash, by_host),
         }
         let days = self.keep.into_iter().chain((self.policy > 0).then_some(self.policy)).min();
-        let cutoff = days.map_or(0, |days| self.clock.load(Ordering::Relaxed) - days * DAY);
+        let cutoff = days.map_or(0, |days| clock.load(Ordering::Relaxed) - days * DAY);
         self.model.horizon = self.model.horizon.max(cutoff);
         if changed < self.model.horizon { self.roll(at) } else { Ok(()) }
     }
 }
 
 /// The number of the step after which a result is wrong, and what is wrong. With `keeps` the recordings stay then.
-fn run(size: usize, script: &[(Step, u64)], keeps: bool) -> Result<(), (usize, String)> {
-    let mut world = World::new(size);
+fn run(shape: Shape, script: &[(Step, u64)], keeps: bool) -> Result<(), (usize, String)> {
+    let mut world = World::new(shape);
     for (number, (step, choice)) in script.iter().enumerate() {
-        let (at, mut random) = (*choice as usize % size, StdRng::seed_from_u64(*choice));
+        let (at, mut random) =
+            (*choice as usize % world.nodes.len(), StdRng::seed_from_u64(*choice));
+        if keeps {
+            println!("{number}: node {at} of group {}: {step:?}", world.nodes[at].group);
+        }
         let checked = world.apply(step, at).and_then(|()| {
             world.settle();
-            check::rows(&world.nodes[at], &mut world.model)?;
+            let size = world.nodes.len();
+            check::rows(&world.nodes[at % size], &mut world.model)?;
             (1..3).try_for_each(|next| {
                 check::groups(&world.nodes[(at + next) % size], &world.model, &mut random)
             })
@@ -290,7 +313,7 @@ fn run(size: usize, script: &[(Step, u64)], keeps: bool) -> Result<(), (usize, S
 }
 
 /// Runs the scripts of some seeds. One that fails is shrunk for a while, and printed.
-fn explore(size: usize, seeds: u64) {
+fn explore(shape: Shape, seeds: u64, generate: fn(u64) -> Vec<(Step, u64)>) {
     let variable = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
     let first = variable("TIDEWIRE_ORACLE_SEED").map_or(1, |text| text.parse().unwrap());
     let length = variable("TIDEWIRE_ORACLE_FOR").map(|text| {
@@ -303,20 +326,20 @@ fn explore(size: usize, seeds: u64) {
     for seed in
         (first..).take_while(|seed| length.map_or(*seed < first + seeds, |it| began.elapsed() < it))
     {
-        let mut script = generate(seed, 80);
+        let mut script = generate(seed);
         println!("seed {seed}");
-        let Err((last, mut what)) = run(size, &script, true) else { continue };
+        let Err((last, mut what)) = run(shape, &script, true) else { continue };
         script.truncate(last + 1);
         let began = Instant::now();
         for at in (0..last).rev().take_while(|_| began.elapsed() < Duration::from_secs(20)) {
             let shorter = [&script[..at], &script[at + 1..]].concat();
-            if let Err((_, now)) = run(size, &shorter, false) {
+            if let Err((_, now)) = run(shape, &shorter, false) {
                 (script, what) = (shorter, now);
             }
         }
         let steps: Vec<String> = script
             .iter()
-            .map(|(step, choice)| format!("node {}: {step:?}", *choice as usize % size))
+            .map(|(step, choice)| format!("{step:?} on node {choice} modulo their number"))
             .collect();
         panic!("seed {seed}: {what}\n{}", steps.join("\n"));
     }
@@ -324,18 +347,29 @@ fn explore(size: usize, seeds: u64) {
 
 #[test]
 fn one_recorder_equals_the_model() {
-    explore(1, 4);
+    explore(Shape::Alone, 4, |seed| generate(seed, 80));
 }
 
 /// A deleted sample hid a new one from the rollup; samples expired from a window with late ones.
 #[test]
 fn one_recorder_equals_the_model_on_seeds_that_have_failed() {
     for seed in [1_798_348_537, 1_798_351_644] {
-        assert_eq!(run(1, &generate(seed, 80), false), Ok(()), "seed {seed}");
+        assert_eq!(run(Shape::Alone, &generate(seed, 80), false), Ok(()), "seed {seed}");
     }
 }
 
 #[test]
 fn three_recorders_equal_the_model() {
-    explore(3, 2);
+    explore(Shape::Cluster(&[3]), 2, |seed| generate(seed, 80));
+}
+
+#[test]
+fn groups_equal_the_model_while_they_are_added_and_drained() {
+    explore(Shape::Cluster(&[1, 1]), 2, generate_sharded);
+}
+
+/// Its first rows are older than any shard map.
+#[test]
+fn a_cluster_that_gains_groups_equals_the_model() {
+    explore(Shape::Cluster(&[3]), 1, |seed| generate_sharded(!seed));
 }

@@ -2,22 +2,37 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicI64;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tidewire_cluster::{Cluster, ClusterOptions};
+use tidewire_cluster::{Cluster, ClusterOptions, Extensions};
+use tidewire_idl::Sample;
+use tidewire_query::ShardWorker;
 use tidewire_query::rollup::{Builder, Spec};
 use tidewire_server::{Server, ServerOptions};
+use tidewire_store::replication::shards::Sharding;
+use tidewire_store::replication::{Captured, Samples};
 use tidewire_store::tables::{Retention, Rule};
-use tidewire_store::{Store, StoreOptions};
+use tidewire_store::{Store, StoreError, StoreOptions, TopicMeta};
+
+use super::script::{TABLES, TOPIC};
 
 pub struct Node {
     server: Server,
+    worker: Option<ShardWorker>,
     pub maker: Builder,
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
+    pub dir: PathBuf,
+    pub group: String,
+}
+
+/// What all recorders have in common.
+pub struct Environment {
+    pub clock: Arc<AtomicI64>,
+    pub sharding: Arc<Mutex<Option<Sharding>>>,
 }
 
 pub fn until(what: &str, done: impl FnMut() -> bool) {
@@ -27,22 +42,29 @@ pub fn until(what: &str, done: impl FnMut() -> bool) {
 impl Node {
     /// `cluster` has its own address, and that of a member.
     pub fn start(
-        dir: &Path,
-        clock: &Arc<AtomicI64>,
+        dir: PathBuf,
+        group: &str,
+        Environment { clock, sharding }: &Environment,
         cluster: Option<(SocketAddr, Option<SocketAddr>)>,
     ) -> Self {
-        Cluster::prepare(dir).unwrap();
+        Cluster::prepare(&dir).unwrap();
         let options =
             StoreOptions { commit_interval: Duration::from_millis(1), ..Default::default() };
-        let store = Arc::new(Store::open_simulated(dir, options, clock.clone()).unwrap());
+        let store = Arc::new(Store::open_simulated(&dir, options, clock.clone()).unwrap());
         let cluster = cluster.map(|(own, member)| {
             let mut options = ClusterOptions::new(own);
             options.join = member.iter().map(SocketAddr::to_string).collect();
-            Cluster::start(&store, options).unwrap()
+            let (mut extensions, sharding) = (Extensions::default(), sharding.clone());
+            extensions.records = true;
+            extensions.group = Some(group.to_owned());
+            extensions.sharding = Some(Arc::new(move || sharding.lock().unwrap().clone()));
+            Cluster::start_with(&store, options, extensions).unwrap()
         });
         let options = ServerOptions { http: "127.0.0.1:0".parse().unwrap(), ..Default::default() };
         let server = Server::start(store.clone(), options).unwrap();
-        Self { server, maker: Builder::new(store.clone(), Vec::new()), cluster, store }
+        let maker = Builder::new(store.clone(), Vec::new());
+        let worker = ShardWorker::start(&store);
+        Self { server, worker, maker, cluster, store, dir, group: group.to_owned() }
     }
 
     pub fn configure(&mut self, days: Option<i64>, fine: Option<u64>) {
@@ -68,9 +90,20 @@ impl Node {
         self.maker = Builder::new(self.store.clone(), expected);
     }
 
+    pub fn capture(&self, sample: &Sample) -> Result<(), StoreError> {
+        let store = &self.store;
+        let topic = store.register_topic(&TopicMeta::raw(TABLES[TOPIC], "T"))?;
+        let Some(replicator) = store.replicator() else {
+            return store.wait(store.append(topic, sample)?);
+        };
+        let mut samples = Samples::default();
+        samples.add(store, topic, sample)?;
+        replicator.captured(Captured::Samples(samples.into_bytes())).map(drop)
+    }
+
     pub fn stop(self, is_kill: bool) {
-        let Self { server, maker, cluster, store } = self;
-        drop((server, maker, cluster));
+        let Self { server, worker, maker, cluster, store, .. } = self;
+        drop((server, worker, maker, cluster));
         until("the store is free", || Arc::strong_count(&store) == 1);
         let store = Arc::into_inner(store).unwrap();
         if is_kill { store.abandon() } else { store.close().unwrap() }

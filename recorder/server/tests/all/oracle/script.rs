@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tidewire_store::replication::shards::HashFunction;
 
 pub const MINUTE: i64 = 60_000_000_000;
 pub const HOUR: i64 = 60 * MINUTE;
@@ -47,13 +48,50 @@ pub enum Step {
     ToTier,
     FromTier,
     Restore,
+    /// Starts a replica group of this many recorders, unless there are three groups.
+    AddGroup(usize),
+    /// Begins to drain the group of the step's node. The following steps run while its rows move.
+    Drain,
+    CancelDrain,
+    /// Waits for the end of the drain, and removes the group.
+    RemoveGroup,
+    /// Changes the hash function, and whether tables have the key `host`.
+    Reshard(HashFunction, bool),
 }
 
 /// Each step has a number that chooses its node and the queries after it.
 pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
+    generate_with(seed, steps, 2, |_, _| None)
+}
+
+/// As [`generate`], while the shard map changes. Time passes after a change, so that rows fall on both sides of it.
+pub fn generate_sharded(seed: u64) -> Vec<(Step, u64)> {
+    generate_with(seed, 80, 6, |number, r| {
+        Some(match number {
+            12 | 28 => Step::AddGroup([1, 1, 1, 3][r.random_range(0..4)]),
+            13 | 29 | 55 => Step::Pass(r.random_range(1..4) * HOUR),
+            42 | 66 => Step::Drain,
+            67 if r.random_bool(0.3) => Step::CancelDrain,
+            50 | 73 => Step::RemoveGroup,
+            54 => {
+                let hash = [HashFunction::Crc32, HashFunction::Fnv1a][r.random_range(0..2)];
+                Step::Reshard(hash, r.random())
+            }
+            _ => return None,
+        })
+    })
+}
+
+/// `planned` gives the steps that have a fixed place, by their number.
+fn generate_with(
+    seed: u64,
+    steps: usize,
+    series: u8,
+    planned: impl Fn(usize, &mut StdRng) -> Option<Step>,
+) -> Vec<(Step, u64)> {
     let (mut random, mut now) = (StdRng::seed_from_u64(seed), START);
     let mut days = vec![START - 60 * DAY, START - 20 * DAY, START];
-    let mut step = |r: &mut StdRng| {
+    let step = |r: &mut StdRng, days: &[i64]| {
         let (table, day) = (r.random_range(0..TABLES.len()), days[r.random_range(0..days.len())]);
         let time = |r: &mut StdRng| day + r.random_range(-10..2) * 15 * MINUTE;
         match r.random_range(0..40) {
@@ -67,12 +105,13 @@ pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
                             1 if table != TOPIC => [Some(x), Some(-x)],
                             _ => [Some(x), None],
                         };
-                        ((table, r.random_range(0..2), time(r)), fields)
+                        ((table, r.random_range(0..series), time(r)), fields)
                     })
                     .collect(),
             ),
             12..16 => {
-                let (from, series) = (time(r), r.random_bool(0.5).then(|| r.random_range(0..2)));
+                let (from, series) =
+                    (time(r), r.random_bool(0.5).then(|| r.random_range(0..series)));
                 Step::Delete {
                     table,
                     series,
@@ -85,17 +124,20 @@ pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
             20 => Step::FineRollup([None, Some(0), Some(15)][r.random_range(0..3)]),
             21..24 => Step::Flush,
             24..29 => Step::Maintain,
-            29 | 30 => {
-                let by = [HOUR, 3 * DAY, 12 * DAY, 365 * DAY][r.random_range(0..4)];
-                now += by;
-                days.push(now);
-                Step::Pass(by)
-            }
+            29 | 30 => Step::Pass([HOUR, 3 * DAY, 12 * DAY, 365 * DAY][r.random_range(0..4)]),
             31 => Step::Restart { is_kill: r.random_bool(0.5) },
             32 => [Step::ToTier, Step::ToTier, Step::FromTier, Step::Restore][r.random_range(0..4)]
                 .clone(),
             _ => Step::Roll,
         }
     };
-    (0..steps).map(|_| (step(&mut random), random.random())).collect()
+    let next = |number| {
+        let step = planned(number, &mut random).unwrap_or_else(|| step(&mut random, &days));
+        if let Step::Pass(by) = step {
+            now += by;
+            days.push(now);
+        }
+        (step, random.random())
+    };
+    (0..steps).map(next).collect()
 }
