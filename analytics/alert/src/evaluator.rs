@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::Map;
 use tidewire_query::{Engine, QueryError, Table};
+use tidewire_store::replication::shards::Share;
 use tidewire_text::duration::saturating_nanos;
 
 use crate::alert::{Alert, Labels, NAME, SUMMARY};
@@ -166,6 +167,13 @@ impl Recording {
             let lines: Vec<&str> = text.lines().map(str::trim).collect();
             lines.join("; ")
         })?;
+        // Without the other groups, their alerts would resolve.
+        if !table.damaged().is_empty()
+            && let Some(lacks) = self.dir.as_deref().and_then(Share::lacks)
+            && let Some(why) = table.damaged().iter().find(|part| part.contains(&lacks))
+        {
+            return Err(why.clone());
+        }
         // A partial result is still worth an alert; `tidewire verify` reports the damage.
         table.damaged().iter().for_each(|part| tracing::debug!(query, part, "damaged"));
         Ok(ResultSet::from(&table))

@@ -26,6 +26,9 @@ pub(crate) struct Recording<'a> {
 impl<'a> Recording<'a> {
     pub fn open(dir: &Path, types: &'a TypeRegistry) -> Result<Self, DetectError> {
         let reader = StoreReader::open(dir)?;
+        if let Some(lacks) = tidewire_store::replication::shards::Share::lacks(dir) {
+            tracing::warn!("{lacks}");
+        }
         let sources = Source::all(&reader);
         Ok(Self { reader, damage: Damage::default(), types, sources })
     }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tidewire_bus::{Participant, Writer, now_ns};
 use tidewire_qos::Qos;
 use tidewire_query::{ContinuousQuery, Engine, QueryError};
+use tidewire_store::StoreError;
 use tidewire_text::duration::saturating_nanos;
 use tidewire_text::quote_identifier;
 use tidewire_types::line::{self, Cell, Scalar, write_tags};
@@ -87,7 +88,7 @@ impl Default for Stats {
 ///
 /// # Errors
 /// The statement is invalid, or cannot run continuously. If the recording or a table does not exist
-/// yet, it waits.
+/// yet, or a group of its cluster is unavailable, it waits.
 pub fn run(
     options: &Options,
     participant: Option<&Participant>,
@@ -104,8 +105,19 @@ pub fn run(
     let Some((engine, standing)) = open(options, stop, stats)? else { return Ok(()) };
     stats.ready.store(true, Relaxed);
     let mut runner = Runner::new(options, engine, standing)?;
+    let mut is_waiting = false;
     while !stop.load(Relaxed) {
-        let mut new = runner.poll()?;
+        let was_waiting = std::mem::take(&mut is_waiting);
+        let mut new = match runner.poll() {
+            Err(StandingError::Query(error)) if is_unavailable(&error) => {
+                if !was_waiting {
+                    tracing::warn!("the continuous query waits: {error}");
+                }
+                is_waiting = true;
+                Vec::new()
+            }
+            new => new?,
+        };
         if let Some(until) = runner.done {
             stats.until.store(until, Relaxed);
         }
@@ -129,6 +141,10 @@ pub fn run(
     Ok(())
 }
 
+fn is_unavailable(error: &QueryError) -> bool {
+    matches!(error, QueryError::Store { source: StoreError::GroupUnavailable { .. }, .. })
+}
+
 /// Waits for the recording and the queried tables.
 fn open(
     options: &Options,
@@ -144,7 +160,10 @@ fn open(
         match opened {
             Ok(opened) => match opened.continuous(&options.sql) {
                 Ok(standing) => return Ok(Some((opened, standing))),
-                Err(error @ QueryError::UnknownTable { .. }) => {
+                Err(error)
+                    if matches!(error, QueryError::UnknownTable { .. })
+                        || is_unavailable(&error) =>
+                {
                     *stats.waits.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
                     engine = Some(opened);
                 }

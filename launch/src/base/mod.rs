@@ -10,6 +10,7 @@ pub mod output;
 pub mod process;
 pub mod progress;
 pub mod screen;
+pub mod shards;
 pub mod spec;
 pub mod stop;
 pub mod time;

@@ -38,7 +38,7 @@ pub fn self_command() -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// Sets up logging, the DDS backend, the file limit and tiers, on the first call only. Participants use `dds`, else the backend that the
+/// Sets up logging, the DDS backend, the file limit, tiers and shards, on the first call only. Participants use `dds`, else the backend that the
 /// environment names, else Cyclone DDS if it is built in.
 pub fn prepare(verbose: u8, dds: Option<Backend>) {
     static ONCE: Once = Once::new();
@@ -52,6 +52,7 @@ pub fn prepare(verbose: u8, dds: Option<Backend>) {
         }
         open_more_files();
         tidewire_tiers::install();
+        tidewire_store::replication::shards::set_finder(super::shards::find);
     });
 }
 

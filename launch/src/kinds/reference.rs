@@ -23,7 +23,7 @@ relative *file* is looked up beside the launch file first. *Topics* in italics a
 
 Each kind has a default resource class and a default host: any, the launcher's (local), or its recorder's. Kinds stop in this order:
 source, detector, bridge, recorder, viewer. A `record` node has no `--filter` and no `--max-hz`, since `tidewire up` compares written
-and recorded samples; with snapshots, fewer may be recorded. In a cluster, all members share `keep`, `rollup` and `rules`.
+and recorded samples; with snapshots, fewer may be recorded. In a cluster, all members share `keep`, `rollup`, `rules` and the `shard_` keys.
 ";
 
 /// The description of a key, with the default of its option unless it names its own.

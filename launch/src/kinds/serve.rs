@@ -70,7 +70,7 @@ params::declare! {
 
 impl Params {
     fn check(&self) -> Result<Policy, String> {
-        self.replication.log_size()?;
+        self.replication.check()?;
         self.retention.parse().map_err(|(_, what)| what)
     }
 }

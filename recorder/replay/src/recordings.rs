@@ -4,6 +4,7 @@ use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 
 use tidewire_qos::names::matches;
+use tidewire_store::replication::shards::Share;
 use tidewire_store::{Order, StoreError, StoreReader};
 
 use crate::error::ReplayError;
@@ -21,6 +22,7 @@ impl Recordings {
             Err(source) => Err(ReplayError::Store { dir: dir.clone(), source }),
         };
         let dirs = std::iter::once(&options.dir).chain(&options.with);
+        dirs.clone().filter_map(|dir| Share::lacks(dir)).for_each(|it| tracing::warn!("{it}"));
         let mut all: Vec<(PathBuf, StoreReader)> = dirs.map(open).collect::<Result<_, _>>()?;
         let named = |patterns: &[String], topic: &str| patterns.iter().any(|it| matches(it, topic));
         let may_be_played = |topic: &str| {

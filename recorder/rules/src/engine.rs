@@ -12,7 +12,7 @@ use tidewire_table::{
 
 use crate::Rules;
 use crate::counters::{Count, Counters};
-use crate::rows::{Rows, RuleRef, tags, type_name};
+use crate::rows::{Rows, RuleRef, renumber, type_name};
 use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, cast};
 use crate::samples::TopicChecker;
 
@@ -280,10 +280,7 @@ impl Pipeline {
             if self.series.len() <= index {
                 self.series.resize(index + 1, None);
             }
-            *self.series[index].get_or_insert_with(|| {
-                let tags = tags(&rows.table, *series);
-                table.number(tags.iter().map(|(name, value)| (&**name, &**value)))
-            })
+            *self.series[index].get_or_insert_with(|| renumber(&rows.table, *series, table))
         };
         rows.series.iter().zip(&rows.removed).map(number).collect()
     }

@@ -193,6 +193,11 @@ pub(crate) fn tags(table: &Table, series: u32) -> Tags {
     tags.filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, value.into())).collect()
 }
 
+/// The ID that a series of one table has in another.
+pub(crate) fn renumber(from: &Table, series: u32, to: &Table) -> u32 {
+    to.number(tags(from, series).iter().map(|(name, value)| (&**name, &**value)))
+}
+
 /// The values of `first`, and those of `second` where it is null.
 fn either(first: &Cells, second: &Cells) -> Cells {
     let mut cells = Cells::new(first.kind());

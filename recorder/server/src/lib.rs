@@ -36,6 +36,8 @@ mod connection_limit;
 mod deprecated;
 mod error;
 mod foxglove;
+#[doc(hidden)]
+pub mod groups;
 mod grpc;
 mod idempotency;
 mod live;

@@ -133,6 +133,12 @@ impl ApiError {
         Self { retry_after: Some(1), ..Self::new(503, text) }
     }
 
+    /// Status 503 if the error of a query's source is an unavailable group.
+    pub fn unavailable(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        matches!(error.downcast_ref()?, StoreError::GroupUnavailable { .. })
+            .then(|| Self { retry_after: Some(1), ..Self::new(503, error.to_string()) })
+    }
+
     pub fn too_large(limit: usize) -> Self {
         let text = format!(
             "a request may have at most {limit} bytes, compressed or decompressed: send fewer points at once"
@@ -229,7 +235,10 @@ impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         let text = error.to_string();
         let retry_after = match error {
-            StoreError::Busy { .. } | StoreError::Alone { .. } | StoreError::Closed => Some(1),
+            StoreError::Busy { .. }
+            | StoreError::Alone { .. }
+            | StoreError::GroupUnavailable { .. }
+            | StoreError::Closed => Some(1),
             StoreError::DiskFull { .. } | StoreError::Refusing { .. } => Some(10),
             StoreError::TooLarge { .. } => return Self::new(413, text),
             _ => None,

@@ -134,6 +134,11 @@ async fn with_deadline<T>(
 
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
+        if let QueryError::Store { source, .. } = &error
+            && let Some(problem) = Self::unavailable(source)
+        {
+            return problem;
+        }
         let status = match &error {
             QueryError::Store { source: StoreError::Unlent { .. }, .. } => 503,
             QueryError::Store { .. } | QueryError::Runtime(_) | QueryError::Write(_) => 500,

@@ -10,6 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
 
 use crate::connection_limit::Slots;
+use crate::groups::GroupName;
 use crate::routes::App;
 use crate::shutdown::{Shutdown, ShutdownTrigger};
 use crate::tls::Tls;
@@ -41,6 +42,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Listener {
     listener: TcpListener,
     address: SocketAddr,
+    group: Option<GroupName>,
 }
 
 impl Listener {
@@ -53,7 +55,7 @@ impl Listener {
         let listener = TcpListener::bind(http).map_err(&failed)?;
         listener.set_nonblocking(true).map_err(&failed)?;
         let address = listener.local_addr().map_err(&failed)?;
-        Ok(Self { listener, address })
+        Ok(Self { listener, address, group: None })
     }
 
     /// The bound address, with the actual port if port 0 was requested.
@@ -61,12 +63,18 @@ impl Listener {
         self.address
     }
 
+    /// Names the store's replica group, for the time before its cluster has a shard map.
+    #[doc(hidden)]
+    pub fn in_group(self, name: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { group: Some(GroupName(Box::new(name))), ..self }
+    }
+
     /// Serves a store on this listener. The address in the options is ignored.
     ///
     /// # Errors
     /// A thread cannot be spawned, or the certificate cannot be used.
     pub fn serve(self, store: Arc<Store>, options: ServerOptions) -> Result<Server, ServerError> {
-        let Self { listener, address } = self;
+        let Self { listener, address, group } = self;
         let failed = ServerError::new(address);
         let tls = options.tls.clone().map(Tls::new).transpose()?.map(Arc::new);
         let threads = options.max_writes + options.max_queries + options.max_streams + 1;
@@ -81,7 +89,7 @@ impl Listener {
             .map_err(&failed)?;
         let (stop, shutdown) = ShutdownTrigger::new();
         let limit = options.max_connections;
-        let app = Arc::new(App::new(store, options, shutdown.clone())?);
+        let app = Arc::new(App::new(store, group, options, shutdown.clone())?);
         // A runtime cannot be dropped on a thread of another runtime.
         let run = move || serve(runtime, listener, limit, app, tls, shutdown);
         let thread = std::thread::Builder::new().name("http-main".into()).spawn(run);

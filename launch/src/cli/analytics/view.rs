@@ -78,6 +78,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 /// Writes an .rrd file directly, without a replay.
 fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open(dir)?;
+    crate::base::shards::warn_if_share(dir);
     let sees = |topic: &str| {
         !args.params.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
     };

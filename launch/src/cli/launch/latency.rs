@@ -65,6 +65,7 @@ fn write(file: &Path, text: &str) -> anyhow::Result<()> {
 
 /// A recording knows when each sample was written, and when its recorder took it.
 fn of_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
+    crate::base::shards::warn_if_share(dir);
     let (reader, mut report, mut progress) =
         (StoreReader::open(dir)?, Report::default(), Progress::new(json));
     for topic in reader.topics() {

@@ -10,7 +10,7 @@ use anyhow::Context;
 use clap::ValueEnum;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use tidewire_query::{Engine, QueryError};
+use tidewire_query::{Engine, QueryError, ReadScope};
 
 use self::sql::source::{self, Source, SourceArgs};
 use crate::base::Usage;
@@ -35,6 +35,9 @@ pub struct Args {
     /// One InfluxQL statement instead of SQL; `-` reads it from standard input
     #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["sql", "server"])]
     pub influxql: Option<String>,
+    /// Leave out groups of a cluster that are unavailable, and name them, instead of failing
+    #[arg(long)]
+    pub partial: bool,
     /// Format of the result
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
@@ -85,10 +88,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let source = args.source_args.open(json)?;
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match &source {
-        Source::Server(client) => source::write(client, &text, format, &mut out),
+        Source::Server(client) => source::write(client, &text, format, args.partial, &mut out),
         Source::Folder(engine) => {
             clean_up_on_signals(engine, &[SIGINT, SIGTERM])?;
             match args.influxql {
+                _ if args.partial => {
+                    write_partial(engine, &text, args.influxql.is_some(), format, &mut out)
+                }
                 Some(_) => write_influxql(engine, &text, format, &mut out),
                 None => engine.write_blocking(&text, format, &mut out).map(drop),
             }
@@ -118,6 +124,22 @@ fn write_influxql(
     table.write(format, out)?;
     // Report damage only after the result.
     table.whole().map(drop)
+}
+
+/// What is missing becomes a warning. The whole result is held in memory.
+fn write_partial(
+    engine: &Engine,
+    text: &str,
+    is_influxql: bool,
+    format: tidewire_query::Format,
+    out: &mut dyn Write,
+) -> Result<(), QueryError> {
+    let run = if is_influxql { Engine::influxql_for } else { Engine::sql_for };
+    let table = run(engine, text, &ReadScope::all().partial(true))?;
+    table.write(format, out)?;
+    let notes = table.notes().iter().filter(|_| format != tidewire_query::Format::Table);
+    notes.chain(table.damaged()).for_each(|note| tracing::warn!("{note}"));
+    Ok(())
 }
 
 /// On these signals, removes the running query's temporary files and exits.

@@ -12,7 +12,7 @@ use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 
 use crate::base::output::{self, number};
 use crate::base::time::instant;
-use crate::base::{Remedy, Usage};
+use crate::base::{Remedy, Usage, shards};
 use crate::cli::server::cluster::ensure_standalone;
 
 #[derive(Debug, clap::Args)]
@@ -64,6 +64,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         );
     }
     let failed = || format!("cannot delete from {}", dir.display());
+    shards::refuse_share(
+        dir,
+        "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP",
+    )?;
     let engine = Engine::open(dir).with_context(failed)?;
     engine.table(name)?;
     let store = match args.dry_run {

@@ -10,7 +10,7 @@ use tidewire_store::{Store, StoreOptions};
 
 use super::interrupt;
 use crate::base::output::{self, count};
-use crate::base::{AlreadyReported, Progress, bus, error};
+use crate::base::{AlreadyReported, Progress, bus, error, shards};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::RowRules;
 
@@ -75,6 +75,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(missing) = files.iter().find(|file| !file.exists()) {
         anyhow::bail!("there is no {}", missing.display());
     }
+    shards::refuse_share(
+        dir,
+        "send the rows to one of its recorders, with `tidewire write` or POST /ingest",
+    )?;
     let how = Import { point: point.clone(), types: Some(bus::registry(types)?) };
     let options = rows::Options {
         table: args.table.clone(),

@@ -23,6 +23,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let reader = StoreReader::open(&args.dir)
         .with_context(|| format!("cannot read {}", args.dir.display()))?;
+    crate::base::shards::warn_if_share(&args.dir);
     let topics = reader.topics();
     let (tables, unread) = tables::list(&reader);
     let moved = tier::held(&args.dir)?;

@@ -49,6 +49,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         limit.parse::<RateLimit>().map_err(|wrong| Usage(format!("--max-hz: {wrong}")))?;
     }
     args.params.retention.check_options()?;
+    args.params.replication.check_options()?;
     args.params.snapshots.options().map_err(|what| Usage(format!("--max-cache-size: {what}")))?;
     if args.params.access.boards.is_some() && args.params.http.is_none() {
         let text = "--boards needs the dashboard: add --http 127.0.0.1:8080";

@@ -1,37 +1,50 @@
-//! `tidewire cluster`: inspects and changes a Raft cluster of recorders.
+//! `tidewire cluster`: inspects and changes a cluster of recorders.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 use tidewire_client::{Client, Precision};
+use tidewire_cluster::{ClusterError, is_group_name};
+use tidewire_server::groups::{GroupState, Groups, Recorder, voters};
 use tidewire_store::replication::{Member, Placement, VolumePlacement};
 
+use super::groups;
 use crate::base::output::{self, shell_word};
-use crate::base::{AlreadyReported, Remedy};
+use crate::base::{AlreadyReported, Progress, Remedy, Usage};
 use crate::kinds::ingress::upstream::{Sending, Upstream};
 
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
+/// How often `drain --wait` polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long it tolerates a server that does not respond, or does not know of the drain.
+const POLL_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire cluster status --server http://127.0.0.1:8081\n  \
                   tidewire cluster add n4\n  \
+                  tidewire cluster add b1 --group b\n  \
                   tidewire cluster copies 2 --after 7d\n  \
                   tidewire cluster drain 127.0.0.1:9003\n  \
-                  tidewire cluster remove 127.0.0.1:9003 --server http://127.0.0.1:8081")]
+                  tidewire cluster remove 127.0.0.1:9003 --server http://127.0.0.1:8081\n  \
+                  tidewire cluster drain --group b --wait\n  \
+                  tidewire cluster remove --group b")]
 pub enum Command {
-    /// Show the leader and followers; the exit code is 1 if one is missing
+    /// Show the recorders, and the groups with their load and skew; the exit code is 1 if a recorder is missing
     Status(Server),
     /// Print the command with which another recorder joins, on this machine or another
     Add {
         /// Folder for its recording, on its machine
         #[arg(default_value = "recording")]
         dir: String,
+        /// Replica group that it joins or adds [default: that of the server]
+        #[arg(long, value_name = "NAME")]
+        group: Option<String>,
         #[command(flatten)]
         server: Server,
     },
@@ -48,10 +61,19 @@ pub enum Command {
         #[command(flatten)]
         server: Server,
     },
-    /// Move all volumes off a recorder that is to leave
+    /// Move all volumes off a recorder, or all data off a group, that is to leave
+    #[command(after_help = "Examples:\n  tidewire cluster drain 127.0.0.1:9003\n  \
+                            tidewire cluster drain --group b --wait")]
     Drain {
         /// Its address, as `status` shows it
-        address: String,
+        #[arg(required_unless_present = "group")]
+        address: Option<String>,
+        /// Drain this group: the other groups take over its data
+        #[arg(long, value_name = "NAME", conflicts_with = "address")]
+        group: Option<String>,
+        /// Return when the group is drained
+        #[arg(long, conflicts_with_all = ["address", "stop"])]
+        wait: bool,
         /// Cancel the drain
         #[arg(long)]
         stop: bool,
@@ -76,10 +98,19 @@ pub enum Command {
         #[command(flatten)]
         server: Server,
     },
-    /// Remove a recorder that has stopped permanently
+    /// Remove a recorder that has stopped permanently, or a drained group
+    #[command(after_help = "Examples:\n  tidewire cluster remove 127.0.0.1:9003\n  \
+                            tidewire cluster remove --group b")]
     Remove {
         /// Its address, as `status` shows it
-        address: String,
+        #[arg(required_unless_present = "group")]
+        address: Option<String>,
+        /// Remove this group
+        #[arg(long, value_name = "NAME", conflicts_with = "address")]
+        group: Option<String>,
+        /// The group is not drained and will never return: abandon its data
+        #[arg(long, conflicts_with = "address")]
+        lost: bool,
         #[command(flatten)]
         server: Server,
     },
@@ -105,20 +136,35 @@ struct Cluster {
     recorders: Vec<Recorder>,
     #[serde(flatten)]
     shares: Option<Placement>,
-}
-
-#[derive(Deserialize, serde::Serialize)]
-struct Recorder {
+    /// The group of `recorders`.
+    group: Option<String>,
+    /// Why the server has no map, or why the map does not change.
+    problem: Option<String>,
     #[serde(flatten)]
-    member: Member,
-    #[serde(default)]
-    damaged_files: u64,
+    sharded: Option<Groups>,
 }
 
 impl Cluster {
-    fn members(&self) -> Vec<Member> {
-        self.recorders.iter().map(|recorder| recorder.member.clone()).collect()
+    /// Fails if a recorder is in another group than the server, which then cannot change it.
+    fn ensure_near(&self, address: &str) -> anyhow::Result<()> {
+        let mut all = self.sharded.iter().flat_map(|it| &it.groups);
+        let group = all.find(|group| group.nodes.iter().any(|it| it.member.address == address));
+        let Some(group) = group.filter(|it| Some(&it.name) != self.group.as_ref()) else {
+            return Ok(());
+        };
+        let name = output::plain(&group.name);
+        Err(anyhow!("{address} is in group {name}, and the server is in another")).remedy(format!(
+            "send this to a recorder of group {name}:{}",
+            server_option(&group.nodes)
+        ))
     }
+}
+
+/// The option with which a suggested command reaches one of some recorders.
+fn server_option(recorders: &[Recorder]) -> String {
+    let mut members = recorders.iter().map(|it| &it.member);
+    let member = members.find(|it| it.answers && !it.http.is_empty());
+    format!(" --server {}", member.map_or("URL".into(), |it| output::plain(&it.http)))
 }
 
 fn copies(text: &str) -> Result<u64, String> {
@@ -172,7 +218,7 @@ impl Server {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Status(server) => status(server, json),
-        Command::Add { dir, server } => add(dir, server, json),
+        Command::Add { dir, group, server } => add(dir, group.as_deref(), server, json),
         Command::Volumes(server) => volumes(server, json),
         Command::Copies { copies, after, server } => {
             let copies = copies.to_string();
@@ -190,13 +236,35 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             };
             server.arrange(&parameters, &done, json)
         }
-        Command::Drain { address, stop: false, server } => server.arrange(
-            &[("drain", address)],
-            &format!("draining {address}: its volumes move to other recorders"),
-            json,
-        ),
-        Command::Drain { address, stop: true, server } => {
-            server.arrange(&[("stay", address)], &format!("cancelled the drain of {address}"), json)
+        Command::Drain { group: Some(name), stop, wait, server, .. } => {
+            let parameter = if *stop { "stay_group" } else { "drain_group" };
+            server.client()?.post("/api/v1/cluster", &[(parameter, name)])?;
+            if *wait {
+                await_drain(name, server, json)?;
+            }
+            if json {
+                return output::json(&json!({ parameter: name, "drained": wait }));
+            }
+            let at = server.option();
+            output::say(&match (stop, wait) {
+                (true, _) => format!("cancelled the drain of group {name}"),
+                (_, true) => groups::drained(name, &at),
+                _ => format!(
+                    "draining group {name}: its data moves to the other groups; see tidewire cluster status{at}"
+                ),
+            });
+            Ok(())
+        }
+        Command::Drain { address, stop, server, .. } => {
+            let address = address.as_deref().unwrap_or_default();
+            server.fetch()?.ensure_near(address)?;
+            let (parameter, done) = match stop {
+                true => ("stay", format!("cancelled the drain of {address}")),
+                false => {
+                    ("drain", format!("draining {address}: its volumes move to other recorders"))
+                }
+            };
+            server.arrange(&[(parameter, address)], &done, json)
         }
         Command::Move { volume, from, to, server } => {
             let number = volume.to_string();
@@ -211,8 +279,20 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             let number = volume.to_string();
             server.arrange(&[("lost", &number)], &format!("abandoned volume {volume}"), json)
         }
-        Command::Remove { address, server } => {
-            let shares = server.fetch()?.shares.unwrap_or_default();
+        Command::Remove { group: Some(name), lost, server, .. } => {
+            let parameters = [("group", name.as_str()), ("lost", &lost.to_string())];
+            server.client()?.delete("/api/v1/cluster", &parameters)?;
+            if json {
+                return output::json(&json!({ "removed_group": name, "lost": lost }));
+            }
+            let rest = if *lost { " and its data" } else { "" };
+            output::say(&format!("the cluster continues without group {name}{rest}"));
+            Ok(())
+        }
+        Command::Remove { address, server, .. } => {
+            let (address, cluster) = (address.as_deref().unwrap_or_default(), server.fetch()?);
+            cluster.ensure_near(address)?;
+            let shares = cluster.shares.unwrap_or_default();
             let lone =
                 |share: &&VolumePlacement| share.keepers.iter().all(|keeper| keeper == address);
             let lone = shares.volumes.iter().filter(lone).count() as u64;
@@ -232,37 +312,104 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     }
 }
 
+/// Shows the progress of a group's drain until it has ended.
+fn await_drain(name: &str, server: &Server, json: bool) -> anyhow::Result<()> {
+    let (mut progress, mut confirmed) = (Progress::new(json), Instant::now());
+    let ended = loop {
+        let polled = server.fetch().and_then(|cluster| {
+            let mut all = cluster.sharded.into_iter().flat_map(|it| it.groups);
+            let group = all.find(|it| it.name == name && it.state != GroupState::Active);
+            let group = group.with_context(|| format!("group {name} is no longer draining"))?;
+            Ok((group, cluster.problem))
+        });
+        match polled {
+            Ok((group, _)) if group.state == GroupState::Drained => break Ok(()),
+            Ok((group, problem)) => {
+                confirmed = Instant::now();
+                progress.show(|| {
+                    let left = match group.state {
+                        GroupState::Unavailable => "it is unavailable".to_owned(),
+                        _ => format!("{} left", output::number(group.rows, "row")),
+                    };
+                    let problem = problem.map(|it| format!("; {it}")).unwrap_or_default();
+                    format!("draining group {name}: {left}{problem}")
+                });
+            }
+            Err(error) if confirmed.elapsed() >= POLL_TIMEOUT => break Err(error),
+            Err(_) => {}
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    };
+    progress.clear();
+    ended
+}
+
 fn status(server: &Server, json: bool) -> anyhow::Result<()> {
-    let cluster = server.fetch()?;
-    let recorders = cluster.members();
-    let has_volumes = cluster.shares.is_some_and(|shares| !shares.volumes.is_empty());
+    let Cluster { recorders, shares, group, problem, mut sharded } = server.fetch()?;
+    sharded.iter_mut().for_each(|all| all.problem.clone_from(&problem));
+    let has_volumes = shares.is_some_and(|shares| !shares.volumes.is_empty());
     if json {
-        output::json(&json!({ "recorders": cluster.recorders }))?;
+        let mut all = sharded.as_ref().map_or_else(|| json!({}), |all| json!(all));
+        all["recorders"] = json!(recorders);
+        group.iter().for_each(|name| all["group"] = json!(name));
+        output::json(&all)?;
     } else if recorders.is_empty() {
         output::say("this server is not in a cluster");
+    } else if let Some(all) = &sharded {
+        let nodes = all.groups.iter().flat_map(|it| it.nodes.iter().map(|node| (&*it.name, node)));
+        let nodes: Vec<_> = nodes.collect();
+        let has_volumes = nodes.iter().any(|(_, it)| it.member.volumes.is_some_and(|n| n > 0));
+        output::print(&format!("{}\n{}", table(&nodes, has_volumes), groups::describe(all)));
     } else {
-        let mut titles = vec!["RECORDER", "STATE", "BEHIND", "ON DISK", "HTTP"];
-        if has_volumes {
-            titles.push("VOLUMES");
-        }
-        let row = |member| {
-            let mut row = row(member);
-            if has_volumes {
-                row.push(kept(member));
-            }
-            row
-        };
-        output::print(&output::table(&titles, recorders.iter().map(row)));
-    }
-    let voters = || recorders.iter().filter(|member| member.votes);
-    let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
-    let has_quorum = 2 * here > all;
-    if !has_quorum && all > 0 {
-        output::note(&format!(
-            "{here} of {all} recorders are reachable: no quorum, so writes fail"
-        ));
+        let nodes: Vec<_> = recorders.iter().map(|it| ("", it)).collect();
+        output::print(&table(&nodes, has_volumes));
     }
     let at = server.option();
+    let is_healthy = match &sharded {
+        None => {
+            let (here, all) = voters(&recorders);
+            if 2 * here <= all && all > 0 {
+                output::note(&format!(
+                    "{here} of {all} recorders are reachable: no quorum, so writes fail"
+                ));
+            }
+            problem.iter().for_each(|problem| output::note(&output::plain(problem)));
+            advise(&recorders, &at) && problem.is_none()
+        }
+        Some(all) => {
+            let mut is_healthy = true;
+            for it in &all.groups {
+                let is_own = Some(&it.name) == group.as_ref();
+                let at = if is_own { at.clone() } else { server_option(&it.nodes) };
+                is_healthy &= advise(&it.nodes, &at) && it.state != GroupState::Unavailable;
+            }
+            groups::notes(all, &at).iter().for_each(|note| output::note(note));
+            is_healthy
+        }
+    };
+    if is_healthy { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+/// Recorders, each with the name of its group, or with none if there is only one.
+fn table(recorders: &[(&str, &Recorder)], has_volumes: bool) -> String {
+    let has_groups = recorders.iter().any(|(group, _)| !group.is_empty());
+    let mut titles = vec!["RECORDER", "STATE", "BEHIND", "ON DISK", "HTTP"];
+    titles.extend(has_volumes.then_some("VOLUMES"));
+    titles.extend(has_groups.then_some("GROUP"));
+    let row = |(group, Recorder { member, .. }): &(&str, &Recorder)| {
+        let mut row = row(member);
+        row.extend(has_volumes.then(|| kept(member)));
+        row.extend(has_groups.then(|| output::plain(group).into_owned()));
+        row
+    };
+    output::table(&titles, recorders.iter().map(row))
+}
+
+/// Prints what to do about the recorders of one group, and returns whether all are healthy.
+fn advise(group: &[Recorder], at: &str) -> bool {
+    let recorders: Vec<Member> = group.iter().map(|it| it.member.clone()).collect();
+    let (here, all) = voters(group);
+    let has_quorum = 2 * here > all;
     for member in recorders.iter().filter(|member| has_quorum && !member.answers) {
         let address = output::plain(&member.address);
         output::note(&format!(
@@ -277,8 +424,7 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
              tidewire cluster drain {address} --stop{at}"
         ));
     }
-    let damaged: Vec<&Recorder> =
-        cluster.recorders.iter().filter(|it| it.damaged_files > 0).collect();
+    let damaged: Vec<&Recorder> = group.iter().filter(|it| it.damaged_files > 0).collect();
     for Recorder { member, damaged_files } in &damaged {
         output::note(&format!(
             "{} has {}: its log names them. Data files are replaced from a replica",
@@ -286,26 +432,30 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
             output::number(*damaged_files, "damaged file")
         ));
     }
-    if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
+    here == recorders.len() && damaged.is_empty()
 }
 
 /// Prints the command that starts another recorder, which the user runs on its machine.
-fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
-    let recorders = server.fetch()?.members();
-    let there: Vec<&str> =
-        recorders.iter().filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
+fn add(dir: &str, group: Option<&str>, server: &Server, json: bool) -> anyhow::Result<()> {
+    if let Some(name) = group.filter(|name| !is_group_name(name)) {
+        return Err(Usage(format!("--group: {}", ClusterError::GroupName(name.to_owned()))).into());
+    }
+    let recorders = server.fetch()?.recorders;
+    let members = recorders.iter().map(|it| &it.member);
+    let there: Vec<&str> = members.filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
     if there.is_empty() {
         let what = "this server is not in a cluster: restart it with --cluster ADDRESS, so that others can join at that address";
         return Err(anyhow::anyhow!(what));
     }
-    let voters = || recorders.iter().filter(|member| member.votes);
-    let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
+    let (here, all) = voters(&recorders);
     if 2 * here <= all {
         output::note(&format!(
             "{here} of {all} recorders are reachable: no quorum, so no recorder can join"
         ));
     }
-    let command = ["tidewire", "serve", "-d", dir, "--join", &there.join(",")];
+    let addresses = there.join(",");
+    let mut command = vec!["tidewire", "serve", "-d", dir, "--join", &addresses];
+    command.extend(group.into_iter().flat_map(|name| ["--group", name]));
     if json {
         return output::json(&json!({ "command": command }));
     }
@@ -339,7 +489,7 @@ fn kept(member: &Member) -> String {
 }
 
 fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
-    let Cluster { recorders, shares } = server.fetch()?;
+    let Cluster { recorders, shares, .. } = server.fetch()?;
     let shares = shares.unwrap_or_default();
     if json {
         return output::json(&shares);

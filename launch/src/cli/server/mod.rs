@@ -1,6 +1,7 @@
 //! Commands that run, feed and administer the database server and its cluster.
 
 pub mod cluster;
+mod groups;
 pub mod rules;
 pub mod serve;
 pub mod token;

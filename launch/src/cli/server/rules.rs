@@ -175,6 +175,7 @@ fn read_recording(
     engine: &RuleEngine,
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
+    crate::base::shards::warn_if_share(dir);
     let reader = StoreReader::open(dir)?;
     let (mut report, mut names) = (Report::default(), Vec::new());
     let mut is_meant = false;

@@ -14,7 +14,8 @@ use crate::kinds::serve;
 #[command(
     after_help = "Examples:\n  tidewire serve -d plant\n  tidewire serve -d plant --http 127.0.0.1:9000 --keep 30d --keep 'cpu*=7d' --max-size 100GB\n  \
                   tidewire serve -d n1 --cluster 127.0.0.1:9000\n  \
-                  tidewire serve -d n2 --join 127.0.0.1:9000\n\n\
+                  tidewire serve -d n2 --join 127.0.0.1:9000\n  \
+                  tidewire serve -d b1 --join 127.0.0.1:9000 --group b\n\n\
                   It accepts JSON, CSV, Protobuf and line protocol, and runs SQL and InfluxQL queries. Clients of InfluxDB,\n\
                   Prometheus and Arrow Flight SQL work with it. An acknowledged row is on disk.\n\
                   An existing recording is continued. TIDEWIRE_CLUSTER_SECRET holds the shared secret of a cluster."
@@ -29,6 +30,7 @@ pub struct Args {
 /// Serves until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.params.retention.check_options()?;
+    args.params.replication.check_options()?;
     let spec = NodeSpec {
         name: "serve".into(),
         kind: serve::KIND.name.into(),

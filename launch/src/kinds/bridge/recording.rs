@@ -10,6 +10,8 @@ use tidewire_qos::Qos;
 use tidewire_store::tables::Retention;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
 
+use crate::base::shards;
+
 const BATCH_SAMPLES: usize = 256;
 
 /// Records the forwarded samples, with their original writers, sequence numbers, times and collection points.
@@ -30,6 +32,7 @@ fn identity(info: &SampleInfo) -> Identity {
 
 impl Recorder {
     pub fn open(dir: &Path, keep: Retention) -> anyhow::Result<Self> {
+        shards::refuse_share(dir, "record into another folder")?;
         let store = Store::open(dir, StoreOptions::default());
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
         store.configure_rollups(&[], Some(keep))?;
@@ -125,6 +128,7 @@ impl Past for Recorded {
         wanted: &dyn Fn(&str) -> bool,
         take: &mut dyn FnMut(&Topic, Vec<Sample>) -> bool,
     ) -> Result<(), Failure> {
+        shards::warn_if_share(&self.0);
         let reader = StoreReader::open(&self.0)?;
         for summary in reader.topics() {
             let TopicMeta { name, type_name, keyed, descriptor, qos } =

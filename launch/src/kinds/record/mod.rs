@@ -113,7 +113,7 @@ fn check(params: &Value) -> Result<(), String> {
 
 impl Params {
     fn check(&self) -> Result<Policy, String> {
-        self.replication.log_size()?;
+        self.replication.check()?;
         self.snapshots.options()?;
         self.retention.parse().map_err(|(_, what)| what)
     }

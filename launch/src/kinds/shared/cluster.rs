@@ -8,18 +8,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
-use tidewire_cluster::{Cluster, ClusterOptions, Extensions, Gossip, Status, View};
+use tidewire_cluster::{
+    Cluster, ClusterError, ClusterOptions, Extensions, Gossip, Status, View, is_group_name,
+};
 use tidewire_server::tokens::Tokens;
+use tidewire_store::replication::shards::{HashFunction, Share};
 use tidewire_store::{Store, StoreOptions};
 
 use super::retention::Size;
 use super::settings::Settings;
-use crate::base::output;
+use super::sharding::ShardOptions;
+use crate::base::shards::secret;
+use crate::base::{Usage, output};
 use crate::kinds::kind::ParamMap;
 use crate::kinds::params;
-
-/// The environment variable with the shared secret of a cluster.
-pub const SECRET_ENV: &str = "TIDEWIRE_CLUSTER_SECRET";
 
 /// How long to wait for a host name to resolve. The names of new machines take a moment.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -133,6 +135,18 @@ params::declare! {
         /// Member of the cluster to join; without it a new cluster starts
         #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_JOIN_ADDRESS", value_delimiter = ',')]
         pub join: Vec<Address> => optional(List(&Text)),
+        /// Replica group to join or to add; each group stores a share of the series [default: that of the member it joins; a in a new cluster]
+        #[arg(long, value_name = "NAME", env = "TIDEWIRE_GROUP")]
+        pub group: Option<String> => optional(Text),
+        /// Tags that decide which group stores a series: cpu*=site,host; the first match applies [default: the collection point, else all tags] (repeatable)
+        #[arg(long, value_name = "[TABLES=]TAGS", env = "TIDEWIRE_SHARD_KEY", value_delimiter = ';')]
+        pub shard_key: Vec<String> => optional(List(&Text)),
+        /// Hash function of the shard key: xxh64, crc32 or fnv1a [default: xxh64]
+        #[arg(long, value_name = "NAME", env = "TIDEWIRE_SHARD_HASH")]
+        pub shard_hash: Option<String> => optional(Choice(&HashFunction::NAMES)),
+        /// A new group or shard key applies from the next multiple of this [default: 1h]
+        #[arg(long, value_name = "DURATION", env = "TIDEWIRE_SHARD_PERIOD")]
+        pub shard_period: Option<String> => optional(Text),
         /// Raft log kept for lagging followers; one further behind gets all files again
         #[arg(long, value_name = "SIZE", default_value = "256MiB")]
         pub keep_log: Option<String> => optional(Text),
@@ -146,6 +160,38 @@ impl ClusterParams {
     /// The size of the Raft log, if one is given.
     pub fn log_size(&self) -> Result<Option<Size>, String> {
         self.keep_log.clone().map(Size::try_from).transpose()
+    }
+
+    fn group(&self) -> Option<String> {
+        self.group.clone().filter(|name| !name.is_empty())
+    }
+
+    /// An error holds the name of the option and the message.
+    pub(super) fn sharding(&self) -> Result<ShardOptions, (&'static str, String)> {
+        let (hash, period) = (self.shard_hash.as_deref(), self.shard_period.as_deref());
+        let options = ShardOptions::parse(&self.shard_key, hash, period)?;
+        if let Some(name) = self.group().filter(|name| !is_group_name(name)) {
+            return Err(("group", ClusterError::GroupName(name).to_string()));
+        }
+        let given = options.export().into_iter().find(|(_, value)| !value.is_null());
+        match self.group().map(|_| "group").or(given.map(|(name, _)| name)) {
+            Some(name) if self.is_alone() => Err((
+                name,
+                "only a cluster has groups and shards: give --cluster to start one, or --join"
+                    .into(),
+            )),
+            _ => Ok(options),
+        }
+    }
+
+    pub fn check(&self) -> Result<(), String> {
+        self.log_size()?;
+        self.sharding().map(drop).map_err(|(_, what)| what)
+    }
+
+    /// Names the option of sharding that is wrong.
+    pub fn check_options(&self) -> Result<(), Usage> {
+        self.sharding().map(drop).map_err(|(option, what)| Usage(format!("--{option}: {what}")))
     }
 
     /// Whether the recorder runs without a cluster.
@@ -176,9 +222,16 @@ impl ClusterParams {
         store: &Arc<Store>,
         http: String,
         settings: &Settings,
+        records: bool,
     ) -> anyhow::Result<Option<Cluster>> {
         if self.is_alone() {
             let dir = store.dir().display();
+            if let Some(lacks) = Share::lacks(store.dir()) {
+                anyhow::bail!(
+                    "{lacks}: give --cluster or --join; to continue with this share alone, remove {dir}/cluster and {dir}/{}",
+                    Share::FILE
+                );
+            }
             anyhow::ensure!(
                 !Cluster::is_member(store.dir()),
                 "{dir} belongs to a cluster: give --cluster or --join as before; to continue with this recording alone, remove {dir}/cluster"
@@ -186,6 +239,7 @@ impl ClusterParams {
             return Ok(None);
         }
         let log_size = self.log_size().map_err(anyhow::Error::msg)?;
+        let group = self.group();
         let join: Vec<String> =
             self.join.into_iter().filter(Address::is_set).map(|Address(text)| text).collect();
         let (address, name) = match self.cluster.filter(Address::is_set) {
@@ -195,10 +249,12 @@ impl ClusterParams {
         let mut options = ClusterOptions::new(address);
         options.name = name;
         (options.join, options.http) = (join, http);
-        options.secret = std::env::var(SECRET_ENV).ok().filter(|secret| !secret.is_empty());
+        options.secret = secret();
         options.keep_log_bytes = log_size.map_or(options.keep_log_bytes, Size::bytes);
         let mut extensions = Extensions::default();
         extensions.encrypt = self.cluster_tls;
+        (extensions.group, extensions.records) = (group, records);
+        extensions.sharding = settings.sharding();
         extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
         extensions.gossip.extend(settings.gossip().map(|shared| ("settings".into(), shared)));
         Ok(Some(Cluster::start_with(store, options, extensions)?))
@@ -224,7 +280,11 @@ pub fn describe(view: &View) -> Option<String> {
         return None;
     }
     let place = |node| nodes.iter().find(|(other, _)| *other == node).map(|(_, address)| address);
-    let recorders = output::number(nodes.len() as u64, "recorder");
+    let mut recorders = output::number(nodes.len() as u64, "recorder");
+    // The first group's default name says nothing while it is the only one.
+    if let Some(group) = view.group().filter(|name| name != "a") {
+        recorders += &format!(" in group {group}");
+    }
     let own = place(own).map(|own| format!(", this one is {own}")).unwrap_or_default();
     Some(match leader.and_then(place) {
         Some(address) => format!("{recorders}, {address} leads{own}"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_cluster::Cluster;
+use tidewire_query::ShardWorker;
 use tidewire_query::rollup::BackgroundBuilder;
 use tidewire_store::{Scrub, Store};
 use tidewire_tiers::Mover;
@@ -34,8 +35,8 @@ pub struct Config<'a> {
 
 /// Drop `background` first, then `cluster`, then `store`.
 pub struct Database {
-    /// Rollups, tiering and scrubbing, which run until they are dropped.
-    pub background: (Option<BackgroundBuilder>, Option<Mover>, Scrub),
+    /// Rollups, tiering, scrubbing and the queries of other groups, which run until they are dropped.
+    pub background: (Option<BackgroundBuilder>, Option<Mover>, Scrub, Option<ShardWorker>),
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
     pub settings: Settings,
@@ -45,7 +46,6 @@ pub struct Database {
 pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
     let Config { dir, http, policy, replication, records_topics, .. } = config;
     // Whatever may be invalid is checked before the folder is created.
-    tier::check(policy.tier.as_ref(), dir, replication.is_alone())?;
     let rules = (config.rules, RowRules::load(config.rules)?);
     let listener = http.map(|(http, access)| http::bind(http, access, spec.was_at)).transpose()?;
     Cluster::prepare(dir)?;
@@ -60,7 +60,11 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
     let scrub = Scrub::start(&store).context("cannot start the scrub")?;
     let store = Arc::new(store);
     let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
-    let cluster = replication.start(&store, url, &settings)?;
+    let cluster = replication.start(&store, url, &settings, records_topics)?;
+    let worker = ShardWorker::start(&store);
+    if cluster.is_some() {
+        tidewire_backup::serve_checkpoints(&store);
+    }
     if let Some(cluster) = &cluster
         && (!records_topics || settings.keep() != MaxAges::default())
     {
@@ -68,7 +72,8 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
     }
     let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
     let background =
-        (settings.rollups.start(&store, keep)?, tier::start(policy.tier, &store)?, scrub);
-    let listener = listener.map(|listener| listener.within(spec.resources.memory));
+        (settings.rollups.start(&store, keep)?, tier::start(policy.tier, &store)?, scrub, worker);
+    let view = cluster.as_ref().map(Cluster::view);
+    let listener = listener.map(|listener| listener.within(spec.resources.memory).in_group(view));
     Ok(Database { background, cluster, store, settings, listener })
 }

@@ -10,6 +10,7 @@ use anyhow::bail;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidewire_cluster::View;
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
@@ -108,6 +109,10 @@ impl HttpListener {
         options.max_waiting_bytes = part(memory, 8, options.max_waiting_bytes);
         options.max_answer_bytes = part(memory, 8, options.max_answer_bytes);
         self
+    }
+
+    pub fn in_group(self, view: Option<View>) -> Self {
+        Self { listener: self.listener.in_group(move || view.as_ref()?.group()), ..self }
     }
 
     /// Where programs on this machine will reach it.

@@ -9,5 +9,6 @@ pub mod retention;
 pub mod rollup;
 pub mod rules;
 mod settings;
+mod sharding;
 pub mod simulator;
 pub mod tier;

@@ -1,4 +1,4 @@
-//! Retention, rollups and rules, which are the same on all recorders of a cluster.
+//! Retention, rollups, rules and sharding, which are the same on all recorders of a cluster.
 //!
 //! Each has a version, and the highest version wins. A recorder creates a new version when it founds the cluster, or is started with other
 //! options than the last time. See `docs/concepts/replication.md`.
@@ -12,15 +12,17 @@ use anyhow::Context;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidewire_cluster::{Cluster, Gossip};
+use tidewire_cluster::{Cluster, Gossip, WantedSharding};
 use tidewire_store::files::{OsFiles, make_root, replace};
 use tidewire_store::json;
+use tidewire_store::replication::shards::Sharding;
 use tidewire_store::store::now_ns;
 
 use super::cluster::ClusterParams;
 use super::retention::MaxAges;
 use super::rollup::Rollups;
 use super::rules::{self, RowRules};
+use super::sharding;
 
 const KEEP: &str = "keep";
 const ROLLUP: &str = "rollup";
@@ -38,7 +40,7 @@ pub struct Settings {
 struct Shared {
     file: PathBuf,
     stored: Mutex<Stored>,
-    /// The values that it was started with.
+    /// The values that it was started with, of the settings whose change needs a restart.
     running: BTreeMap<String, Value>,
 }
 
@@ -104,6 +106,13 @@ impl Stored {
         }
     }
 
+    /// `None` if no recorder has ever had such an option, so that a restored cluster keeps the sharding of its map.
+    fn sharding(&self) -> Option<Sharding> {
+        let mut all = sharding::NAMES.iter().filter_map(|name| self.cluster.get(*name));
+        all.find(|it| it.version > 0 || !it.value.is_null())?;
+        sharding::import(|name| self.cluster.get(name).map_or(&Value::Null, |it| &it.value))
+    }
+
     fn effective(&self) -> BTreeMap<String, Value> {
         let value = |(name, own): (&String, &Value)| {
             (name.clone(), self.cluster.get(name).map_or(own, |it| &it.value).clone())
@@ -135,6 +144,8 @@ impl Settings {
             (ROLLUP, rollups.export()),
             (RULES, rules::export(rules_file)?),
         ];
+        let shards = replication.sharding().map_err(|(_, what)| anyhow::Error::msg(what))?;
+        let options = options.into_iter().chain(shards.export());
         let role = match (Cluster::is_member(dir), replication.joins()) {
             (true, _) => Role::Member,
             (false, true) => Role::Joiner,
@@ -154,8 +165,12 @@ impl Settings {
                 .map_err(anyhow::Error::msg)
                 .with_context(unreadable)?,
         };
-        stored.start(options.map(|(name, value)| (name.to_owned(), value)).into(), role, now_ns());
-        let running = stored.effective();
+        stored.start(
+            options.map(|(name, value)| (name.to_owned(), value)).collect(),
+            role,
+            now_ns(),
+        );
+        let mut running = stored.effective();
         for (name, _) in
             stored.options.iter().filter(|(name, own)| !own.is_null() && running[*name] != **own)
         {
@@ -169,6 +184,7 @@ impl Settings {
         };
         let (keep, rollups) =
             (MaxAges::import(&running[KEEP])?, Rollups::import(&running[ROLLUP])?);
+        running.retain(|name, _| !sharding::NAMES.contains(&name.as_str()));
         let shared = Shared { file, stored: Mutex::new(stored), running };
         shared
             .save(&shared.stored.lock())
@@ -178,6 +194,12 @@ impl Settings {
 
     pub fn gossip(&self) -> Option<Arc<dyn Gossip>> {
         self.shared.clone().map(|shared| shared as Arc<dyn Gossip>)
+    }
+
+    /// The cluster's current options of sharding. They change without a restart.
+    pub fn sharding(&self) -> Option<WantedSharding> {
+        let shared = self.shared.clone()?;
+        Some(Arc::new(move || shared.stored.lock().sharding()))
     }
 
     /// Whether the cluster's settings have changed, so that the recorder must reopen its recording.

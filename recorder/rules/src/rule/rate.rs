@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidewire_store::{Store, StoreError};
-use tidewire_table::{Table, TableName, Want};
+use tidewire_table::{Registry, Table, TableName, Want};
 use tidewire_text::duration::saturating_nanos;
 use tidewire_yaml::Problems;
 
 use super::{Action, Names, Rejection, RuleSource, SampleCheck, number, text};
-use crate::rows::{Rows, RuleRef, number as value, numbers};
+use crate::rows::{Rows, RuleRef, number as value, numbers, renumber};
 use crate::samples::{DecodedSample, Instances};
 
 #[derive(Clone, Debug)]
@@ -72,7 +72,11 @@ struct TableState {
 
 /// The last values of all tables that have such rules.
 #[derive(Debug, Default)]
-pub(crate) struct Rates(Mutex<HashMap<TableName, Arc<Mutex<Option<TableState>>>>>);
+pub(crate) struct Rates {
+    tables: Mutex<HashMap<TableName, Arc<Mutex<Option<TableState>>>>>,
+    /// Numbers the series in a sharded cluster, where the IDs in a batch do not last.
+    registry: Registry,
+}
 
 impl Rates {
     /// Checks rows that are about to be stored in a table; `series` are their IDs there.
@@ -85,7 +89,17 @@ impl Rates {
         store: Option<&Store>,
     ) -> Result<(), StoreError> {
         let Some(within) = rules.iter().map(|(_, rule)| rule.within).max() else { return Ok(()) };
-        let known = self.0.lock().entry(table.name.clone()).or_default().clone();
+        let lasting = store.and_then(Store::shards).map(|_| {
+            let own = self.registry.table(&table.name);
+            let mut known = HashMap::new();
+            let number = |(series, removed): (&u32, &bool)| match removed {
+                true => 0,
+                false => *known.entry(*series).or_insert_with(|| renumber(table, *series, &own)),
+            };
+            (series.iter().zip(&rows.removed).map(number).collect::<Vec<_>>(), own)
+        });
+        let (series, table) = lasting.as_ref().map_or((series, table), |it| (&it.0, &it.1));
+        let known = self.tables.lock().entry(table.name.clone()).or_default().clone();
         let mut known = known.lock();
         // The table may have been dropped since.
         if known.as_ref().is_none_or(|known| !Arc::ptr_eq(&known.table, table)) {
@@ -187,7 +201,7 @@ impl SampleCheck for Samples {
     }
 }
 
-/// The last stored value of each series since a time, by field.
+/// The last stored value of each series since a time, by field. Series that other groups store have none.
 fn stored(
     store: &Store,
     table: &Arc<Table>,
@@ -224,6 +238,19 @@ fn stored(
     view.read_past_damage(&want, &mut take, &mut |error| {
         tracing::warn!(%error, "rate rules restart without previous values");
     });
+    if store.shards().is_some() {
+        let (all, mut own) = (view.all_series(), vec![LastValues::new(); found.len()]);
+        for series in series.iter().copied() {
+            let tags = all.tags().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
+            let tags: Vec<_> = tags.filter(|(_, value)| !value.is_empty()).collect();
+            let at = table.number(tags.iter().copied()) as usize;
+            for (own, found) in own.iter_mut().zip(&found) {
+                own.resize(own.len().max(at + 1), None);
+                own[at] = found[series as usize];
+            }
+        }
+        found = own;
+    }
     last.extend(names.into_iter().zip(found));
     Ok(last)
 }

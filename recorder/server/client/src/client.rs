@@ -186,8 +186,24 @@ impl Client {
     /// # Errors
     /// The server returns an error, or does not respond.
     pub fn sql(&self, query: &str, format: &str) -> Result<QueryResult, ClientError> {
+        self.sql_with(query, &[("format", format)])
+    }
+
+    /// As [`Self::sql`], but leaves out groups of a cluster that are unavailable. The notes of the result name them.
+    ///
+    /// # Errors
+    /// The server returns an error, or does not respond.
+    pub fn partial_sql(&self, query: &str, format: &str) -> Result<QueryResult, ClientError> {
+        self.sql_with(query, &[("format", format), ("partial", "true")])
+    }
+
+    fn sql_with(
+        &self,
+        query: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<QueryResult, ClientError> {
         let request = self.authorized(self.agent.post(format!("{}/api/v1/sql", self.server)));
-        let request = request.query("format", format);
+        let request = request.query_pairs(parameters.iter().copied());
         match request.header(CONTENT_TYPE, "text/plain; charset=utf-8").send(query) {
             Ok(response) if response.status().is_success() => {
                 let notes = response.headers().get("tidewire-notes");

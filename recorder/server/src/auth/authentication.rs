@@ -67,10 +67,10 @@ impl Caller {
     /// A batch that accepts rows only for the tables that it may write.
     pub fn batch(&self, store: &Store) -> Batch {
         if self.scope.admin || self.scope.write.iter().any(|pattern| pattern == "*") {
-            return store.batch();
+            return store.routed_batch();
         }
         let (scope, catalog) = (self.scope.clone(), store.catalog());
-        store.batch().restrict(move |table| scope.may_write(&catalog.title(table)))
+        store.routed_batch().restrict(move |table| scope.may_write(&catalog.title(table)))
     }
 
     /// Returns when its token is revoked or changed.

@@ -1,10 +1,12 @@
 //! Live mode: sends samples as they reach the disk.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidewire_idl::{Guid, SampleInfo};
-use tidewire_store::{FeedEvent, Store};
+use tidewire_query::ClusterFeed;
+use tidewire_store::{FeedEvent, Store, TopicMeta};
 
 use super::protocol;
 use super::session::{Change, End, Session, open};
@@ -31,9 +33,16 @@ impl Latched {
     }
 }
 
-pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
-    let feed = store.subscribe();
+/// `others` are the topics of all groups, if there are several.
+pub(super) fn run(
+    store: &Arc<Store>,
+    others: &[Arc<TopicMeta>],
+    session: &mut Session,
+) -> Result<(), End> {
+    let feed = ClusterFeed::new(store);
     session.send(protocol::server_info(None))?;
+    session.advertise(others)?;
+    let mut unavailable = Vec::new();
     let mut known = 0;
     let mut latched = Latched::default();
     loop {
@@ -47,6 +56,11 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
             if let Change::Subscriptions(mut new) = change {
                 new.retain(|meta| meta.is_latched());
                 if !new.is_empty() {
+                    if store.shards().is_some() {
+                        let text =
+                            "earlier messages of latched topics come from this server's group only";
+                        session.send(protocol::warning(text))?;
+                    }
                     latched.extend(session.deliver_latest(
                         &open(store)?,
                         &new,
@@ -63,6 +77,12 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
                 }
             }
         }
+        let before = std::mem::replace(&mut unavailable, feed.missing());
+        for group in unavailable.iter().filter(|group| !before.contains(group)) {
+            let text =
+                format!("group {group} of the cluster is unavailable: its messages are left out");
+            session.send(protocol::warning(&text))?;
+        }
         if feed.take_lost() > 0 && !session.subscribed().is_empty() {
             session
                 .send(protocol::warning("the connection is too slow: messages were left out"))?;
@@ -74,7 +94,7 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
 mod tests {
     use tidewire_idl::{InstanceState, Sample, TypeRegistry};
     use tidewire_qos::{Durability, Qos};
-    use tidewire_store::{StoreOptions, TopicMeta};
+    use tidewire_store::StoreOptions;
 
     use super::*;
     use crate::auth::Caller;
@@ -84,7 +104,7 @@ mod tests {
     #[test]
     fn a_latched_sample_in_both_snapshot_and_feed_is_sent_once() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+        let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
         let writer = Guid([1; 16]);
         let mut types = TypeRegistry::new();
         types.add_str("t.idl", "struct T { octet number; };").unwrap();
@@ -112,7 +132,7 @@ mod tests {
             let (outgoing, mut frames) = tokio::sync::mpsc::channel(1);
             let store = &store;
             scope.spawn(move || {
-                session::run(store, Mode::Live, Caller::admin(), incoming, outgoing);
+                session::run(store, &[], Mode::Live, Caller::admin(), incoming, outgoing);
             });
             // The session has its feed once it sends the first frame, and blocks on the second.
             while frames.is_empty() {

@@ -60,7 +60,8 @@ struct Channel {
 
 /// Serves a client until it disconnects.
 pub fn run(
-    store: &Store,
+    store: &Arc<Store>,
+    sharded_topics: &[Arc<TopicMeta>],
     mode: Mode,
     caller: Caller,
     requests: Receiver<Request>,
@@ -68,7 +69,7 @@ pub fn run(
 ) {
     let mut session = Session { caller, requests, frames, channels: BTreeMap::new(), next_id: 1 };
     let ended = match mode {
-        Mode::Live => live::run(store, &mut session),
+        Mode::Live => live::run(store, sharded_topics, &mut session),
         Mode::Playback => playback::run(store, &mut session),
     };
     if let Err(End::Store(error)) = ended {

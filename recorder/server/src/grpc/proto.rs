@@ -48,6 +48,8 @@ pub struct News {
     pub tables: Vec<Table>,
     #[prost(uint64, tag = "2")]
     pub missed: u64,
+    #[prost(string, repeated, tag = "3")]
+    pub unavailable: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -121,7 +121,10 @@ pub async fn subscribe(
                         let bytes = match messages.recv().await? {
                             Message::Rows(bytes) => bytes,
                             Message::Missed(missed) => {
-                                News { missed, tables: Vec::new() }.encode_to_vec().into()
+                                News { missed, ..News::default() }.encode_to_vec().into()
+                            }
+                            Message::Unavailable(unavailable) => {
+                                News { unavailable, ..News::default() }.encode_to_vec().into()
                             }
                         };
                         Some((Ok(bytes), messages))
@@ -152,7 +155,7 @@ pub async fn subscribe(
 fn query_results(changes: LiveQuery) -> impl Stream<Item = Result<Bytes, Status>> {
     stream::try_unfold(changes, async |mut changes| {
         let tables = changes.next().await?.iter().map(Table::of).collect();
-        Ok(Some((News { tables, missed: 0 }.encode_to_vec().into(), changes)))
+        Ok(Some((News { tables, ..News::default() }.encode_to_vec().into(), changes)))
     })
 }
 

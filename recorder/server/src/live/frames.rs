@@ -142,7 +142,7 @@ impl Frames {
                 MessageFormat::Json => json_of(wanted).into(),
                 MessageFormat::Proto => {
                     let tables = wanted.flat_map(Table::proto).collect();
-                    proto::News { tables, missed: 0 }.encode_to_vec().into()
+                    proto::News { tables, ..Default::default() }.encode_to_vec().into()
                 }
             }
         });

@@ -1,12 +1,12 @@
-//! Fan-out: one thread reads the store's feed and broadcasts to all subscribers.
+//! Fan-out: one thread reads the feed of all groups and broadcasts to all subscribers.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_query::{Live, ReadScope};
-use tidewire_store::{Feed, Store};
+use tidewire_query::{ClusterFeed, Live, ReadScope};
+use tidewire_store::Store;
 use tokio::sync::mpsc::{Receiver, Sender, channel, error::TrySendError};
 
 use super::frames::{Frames, MessageFormat, limit_rows, names};
@@ -60,6 +60,8 @@ pub enum Message {
     Rows(Bytes),
     /// The subscriber was too slow, and missed this many rows.
     Missed(u64),
+    /// The groups of the cluster whose rows do not arrive from now on.
+    Unavailable(Vec<String>),
 }
 
 /// Subscribers with equal subscriptions, which share messages.
@@ -76,6 +78,8 @@ struct Group {
 struct Subscriber {
     messages: Sender<Message>,
     missed: u64,
+    /// The last [`Message::Unavailable`] that it got.
+    unavailable: Vec<String>,
 }
 
 impl Group {
@@ -100,7 +104,7 @@ impl Hub {
         let tables = ReadScope::only(patterns);
         let mut groups = self.groups.lock();
         let is_first = groups.is_empty();
-        let subscriber = Subscriber { messages, missed: 0 };
+        let subscriber = Subscriber { messages, missed: 0, unavailable: Vec::new() };
         let same = |group: &&mut Group| {
             (&group.tables, &group.scope, group.form) == (&tables, &scope, form)
         };
@@ -109,9 +113,12 @@ impl Hub {
             None => groups.push(Group { tables, scope, form, subscribers: vec![subscriber] }),
         }
         if is_first && let Some(store) = self.store.upgrade() {
-            let (feed, all) = (store.subscribe(), self.groups.clone());
-            let (store, limit) = (self.store.clone(), self.limit);
             drop(groups);
+            let feed = match store.shards() {
+                Some(_) => tokio::task::block_in_place(|| ClusterFeed::new(&store)),
+                None => ClusterFeed::new(&store),
+            };
+            let (store, all, limit) = (self.store.clone(), self.groups.clone(), self.limit);
             let run = move || broadcast(&store, &feed, &all, limit);
             if let Err(error) = std::thread::Builder::new().name("http-live".into()).spawn(run) {
                 tracing::error!(%error, "subscribers get nothing");
@@ -127,7 +134,7 @@ impl Hub {
 }
 
 /// Runs until the last subscriber has left or the store is closed.
-fn broadcast(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, limit: usize) {
+fn broadcast(store: &Weak<Store>, feed: &ClusterFeed, all: &Mutex<Vec<Group>>, limit: usize) {
     // The recorder has priority on the CPU.
     let _ = rustix::process::nice(5);
     let (mut live, mut last) = (Live::default(), Instant::now());
@@ -144,7 +151,7 @@ fn broadcast(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, limit: u
         }
         let seconds = last.elapsed().as_secs_f64();
         last = Instant::now();
-        let missed = feed.take_lost();
+        let (missed, unavailable) = (feed.take_lost(), feed.missing());
         let Some(catalog) = store.upgrade().map(|store| store.catalog()) else {
             return all.lock().clear();
         };
@@ -173,6 +180,14 @@ fn broadcast(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, limit: u
             let frame = frames.of(group.form, &|table| group.wants(table));
             for subscriber in &mut group.subscribers {
                 subscriber.missed += missed;
+                if subscriber.unavailable != unavailable
+                    && subscriber
+                        .messages
+                        .try_send(Message::Unavailable(unavailable.clone()))
+                        .is_ok()
+                {
+                    subscriber.unavailable.clone_from(&unavailable);
+                }
                 send(subscriber, frame.clone());
             }
         }

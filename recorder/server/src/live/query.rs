@@ -40,8 +40,11 @@ impl LiveQuery {
             sleep_until(self.next).await;
             self.next = Instant::now() + self.every;
             let through = self.shared.store.acknowledged();
-            // `now()` advances even while no data arrives.
-            if self.through == Some(through) && !self.sql.to_ascii_lowercase().contains("now") {
+            // `now()` advances even while no data arrives, and other groups have journals of their own.
+            if self.through == Some(through)
+                && !self.sql.to_ascii_lowercase().contains("now")
+                && self.shared.store.shards().is_none()
+            {
                 continue;
             }
             let mut rows = self.shared.start(&self.sql, &self.scope).await?;

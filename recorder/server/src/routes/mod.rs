@@ -25,7 +25,7 @@ use hyper::{HeaderMap, Method};
 use tidewire_points::Heads;
 use tidewire_query::influxql::Influx;
 use tidewire_query::{Engine, ReadScope};
-use tidewire_store::{DATABASE, Store};
+use tidewire_store::{DATABASE, Store, TopicMeta};
 use tokio::sync::Semaphore;
 use tower::ServiceExt;
 use utoipa_axum::router::OpenApiRouter;
@@ -35,6 +35,7 @@ use crate::admission::{Limiter, MemoryPool};
 use crate::auth::authorization::Authenticated;
 use crate::auth::{Authenticator, Caller};
 use crate::connection_limit::Busy;
+use crate::groups::GroupName;
 use crate::grpc;
 use crate::idempotency::IdempotencyKeys;
 use crate::live::Hub;
@@ -50,6 +51,7 @@ use crate::{ServerError, ServerOptions, streaming};
 #[derive(Debug)]
 pub struct Shared {
     pub store: Arc<Store>,
+    pub group: Option<GroupName>,
     pub influx: Influx,
     pub engine: Engine,
     pub heads: Heads,
@@ -74,10 +76,45 @@ impl Shared {
         database: Option<&str>,
     ) -> Result<ReadScope, ApiError> {
         let Some(name) = database else { return Ok(caller.read_scope()) };
-        if name != DATABASE && !caller.read_scope().sees_database(&self.store.catalog(), name) {
+        if name != DATABASE && !self.sees_database(caller, name)? {
             return Err(ApiError::new(404, format!("database not found: {name:?}")));
         }
         Ok(caller.read_scope().within(name))
+    }
+
+    /// Whether a database is visible to a caller. That may depend on a table that only another group has.
+    pub fn sees_database(&self, caller: &Caller, name: &str) -> Result<bool, ApiError> {
+        let (scope, catalog) = (caller.read_scope(), self.store.catalog());
+        let sees = scope.sees_database(&catalog, name);
+        if sees || self.store.shards().is_none() || !catalog.databases.contains_key(name) {
+            return Ok(sees);
+        }
+        let all = tokio::task::block_in_place(|| self.engine.listing(&ReadScope::all()))?;
+        Ok(scope.sees_database(&all.catalog, name))
+    }
+
+    /// The topics of all reachable groups; none unless the cluster is sharded. It blocks.
+    pub fn sharded_topics(&self) -> Vec<Arc<TopicMeta>> {
+        let all = self.store.shards().map(|_| self.engine.listing(&ReadScope::all().partial(true)));
+        let all =
+            all.transpose().inspect_err(|error| tracing::warn!(%error, "topics are not listed"));
+        all.into_iter().flatten().flat_map(|all| all.topics).map(|topic| topic.meta).collect()
+    }
+
+    /// Status 501 for a feature that reads this recorder's files alone, if other groups have data too.
+    pub fn require_all_data(&self, feature: &str, instead: &str) -> Result<(), ApiError> {
+        let Some(shards) = self.store.shards() else { return Ok(()) };
+        let Some(map) = shards.map()? else { return Ok(()) };
+        let others = map.groups.iter().filter(|it| Some(it.id) != shards.own_group());
+        let others: Vec<&str> =
+            others.filter(|it| map.owns_anything(it.id)).map(|it| &*it.name).collect();
+        if others.is_empty() {
+            return Ok(());
+        }
+        let others = others.join(", ");
+        let text =
+            format!("{feature} reads one group only, and would lack the data of group {others}");
+        Err(ApiError::new(501, text).hint(instead))
     }
 
     /// Reads a request body, unless shutdown interrupts it.
@@ -103,6 +140,7 @@ pub struct App {
 impl App {
     pub fn new(
         store: Arc<Store>,
+        group: Option<GroupName>,
         options: ServerOptions,
         shutdown: Shutdown,
     ) -> Result<Self, ServerError> {
@@ -118,6 +156,7 @@ impl App {
             counts: HttpMetrics::default(),
             hub: Hub::new(&store, options.max_live_rows),
             store,
+            group,
             heads: Heads::default(),
             writes: Limiter::new(options.max_writes),
             queries: Limiter::new(options.max_queries),

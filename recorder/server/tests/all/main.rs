@@ -8,6 +8,7 @@ mod access;
 mod clients;
 mod conformance;
 mod flight;
+mod groups;
 mod idempotency;
 mod influxdb2;
 mod json;

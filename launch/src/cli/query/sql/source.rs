@@ -119,6 +119,7 @@ pub fn write(
     client: &Client,
     text: &str,
     format: Format,
+    is_partial: bool,
     out: &mut dyn Write,
 ) -> Result<(), QueryError> {
     let name = match format {
@@ -126,7 +127,9 @@ pub fn write(
         Format::Csv => "csv",
         Format::Json => "json",
     };
-    let mut answer = client.sql(text, name).map_err(|error| QueryError::Plan(error.to_string()))?;
+    let sql = if is_partial { Client::partial_sql } else { Client::sql };
+    let mut answer =
+        sql(client, text, name).map_err(|error| QueryError::Plan(error.to_string()))?;
     let notes = answer.notes.take();
     if format == Format::Table {
         return Ok(Table::read(answer, notes.into_iter().collect())?.write(format, out)?);

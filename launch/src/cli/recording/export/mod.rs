@@ -126,6 +126,7 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
 
 /// Opens the recording with the time order that the options select.
 fn open(args: &Args) -> anyhow::Result<StoreReader> {
+    crate::base::shards::warn_if_share(&args.dir);
     let mut reader = StoreReader::open(&args.dir)?;
     let is_meant =
         |topic: &str| args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name));

@@ -46,6 +46,7 @@ pub struct QueryBody {
         ("epoch" = Option<String>, Query, description = "Times as numbers in ns, u, ms, s, m or h; by default RFC 3339 strings."),
         ("chunked" = Option<bool>, Query, description = "Stream the result as several JSON documents."),
         ("chunk_size" = Option<u32>, Query, description = "Rows per document."),
+        ("partial" = Option<bool>, Query, description = "Leave out groups of the cluster that are unavailable, and name them in `messages`."),
         ("pretty" = Option<bool>, Query, description = "Indent the JSON."),
     ),
     responses(
@@ -135,7 +136,7 @@ async fn result(
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
     let (here, cancellation, scope) =
         (shared.clone(), cancel_on_drop.cancellation(), caller.read_scope());
-    let scope = scope.deleting_in(parameters.get("rp"));
+    let scope = scope.deleting_in(parameters.get("rp")).partial(parameters.is_on("partial"));
     let is_chunked = output.chunk.is_some();
     let ask = move |take: &mut ResultSink<'_>| {
         let mut budget = Budget::new(&here.options);
@@ -183,7 +184,7 @@ fn authorize(shared: &Shared, caller: &Caller, effect: Effect<'_>) -> Result<boo
                 let catalog = shared.store.catalog();
                 let writes = caller.authorize(Permission::WriteInto(name)).is_ok();
                 let knows = writes && catalog.databases.contains_key(name)
-                    || caller.read_scope().sees_database(&catalog, name);
+                    || shared.sees_database(caller, name)?;
                 return if knows { Ok(false) } else { Err(refusal) };
             }
         },

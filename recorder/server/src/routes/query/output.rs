@@ -50,13 +50,22 @@ impl Output {
         })
     }
 
-    /// All results in one document.
+    /// All results in one document, or status 503 if a statement needs a group that is unavailable.
     pub fn whole(&self, execute: impl FnOnce(&mut ResultSink<'_>)) -> Result<Response, ApiError> {
         let mut results = Vec::new();
         execute(&mut |result| {
             results.push(result);
             true
         });
+        let unavailable = |result: &Result<_, _>| match result {
+            Err(QueryError::Read(error) | QueryError::Write(error)) => {
+                ApiError::unavailable(&**error)
+            }
+            _ => None,
+        };
+        if let Some(problem) = results.iter().find_map(unavailable) {
+            return Err(problem);
+        }
         let mut text = self.text(json(&results, self.epoch));
         let compressed = self.compressed && text.len() > MIN_COMPRESSED_BYTES;
         if compressed {

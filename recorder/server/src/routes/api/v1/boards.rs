@@ -4,9 +4,10 @@ use axum::extract::Request;
 use axum::response::Response;
 use tidewire_yaml::Source;
 
-use crate::auth::{Authorized, Read};
+use crate::auth::{Authorized, Caller, Read};
 use crate::boards;
 use crate::response::{self, ApiError};
+use crate::routes::Shared;
 
 /// Lists the boards in the server's boards folder.
 #[utoipa::path(
@@ -21,14 +22,16 @@ pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
     let Some(folder) = shared.options.boards.clone() else { return Ok(response::value(&[(); 0])) };
+    let (here, own) = (shared.clone(), caller.clone());
     let read = tokio::task::spawn_blocking(move || {
         let failed =
             |error| ApiError::new(500, format!("cannot read {}: {error}", folder.display()));
-        boards::all(&folder).map_err(failed)
+        let mut all = boards::all(&folder).map_err(failed)?;
+        let has_topic = topic_lookup(&here, &own);
+        all.iter_mut().filter_map(|it| it.board.as_mut()).for_each(|it| it.resolve(&has_topic));
+        Ok::<_, ApiError>(all)
     });
     let mut all = read.await.map_err(|error| ApiError::new(500, error.to_string()))??;
-    let has_topic = |name: &str| caller.may_read(name) && shared.store.has_topic(name);
-    all.iter_mut().filter_map(|entry| entry.board.as_mut()).for_each(|it| it.resolve(has_topic));
     if !caller.reads_all() {
         all.retain_mut(|entry| {
             entry.board.as_mut().is_some_and(|it| it.narrow(|table| caller.may_read(table)))
@@ -52,7 +55,7 @@ pub async fn post(
     request: Request,
 ) -> Result<Response, ApiError> {
     let received = shared.receive(request).await?;
-    let store = shared.store.clone();
+    let here = shared.clone();
     let read = move || {
         let body = received.whole()?;
         if body.len() > boards::MAX_BOARD_BYTES {
@@ -63,8 +66,17 @@ pub async fn post(
         let text = text.map_err(|_| ApiError::new(400, "a board must be UTF-8 text"))?;
         let board = boards::parse(&Source::new("board.yaml", text));
         let mut board = board.map_err(|error| ApiError::new(400, error))?;
-        board.resolve(|name| caller.may_read(name) && store.has_topic(name));
+        board.resolve(topic_lookup(&here, &caller));
         Ok(response::value(&board))
     };
     shared.queries.acquire().await?.work(read).await?
+}
+
+/// Whether any group has a topic that the caller may read.
+fn topic_lookup(shared: &Shared, caller: &Caller) -> impl Fn(&str) -> bool {
+    let others = shared.sharded_topics();
+    move |name| {
+        caller.may_read(name)
+            && (shared.store.has_topic(name) || others.iter().any(|it| it.name == name))
+    }
 }

@@ -1,14 +1,14 @@
-//! `/api/v1/cluster`: membership, and the placement of volumes.
+//! `/api/v1/cluster`: membership, groups, and the placement of volumes.
 
 use std::sync::Arc;
 
 use axum::response::Response;
 use serde_json::json;
-use tidewire_store::replication::{
-    Member, MembershipError, Placement, PlacementChange, Replicator,
-};
+use tidewire_store::replication::shards::GroupChange;
+use tidewire_store::replication::{MembershipError, Placement, PlacementChange, Replicator};
 
 use crate::auth::{Authorized, ClusterAdmin, Read};
+use crate::groups::{Groups, Recorder};
 use crate::request::Parameters;
 use crate::response::{self, ApiError, done};
 use crate::routes::Shared;
@@ -17,7 +17,7 @@ use crate::routes::Shared;
 #[utoipa::path(
     get, path = "/api/v1/cluster", tag = "server", operation_id = "cluster",
     responses(
-        (status = 200, description = "`recorders` has an object for each, none if the server is alone; `volumes` has the placement of old rows and samples.", content_type = "application/json"),
+        (status = 200, description = "`recorders` has an object for each in this server's `group`, none if it is alone; `volumes` has the placement of old rows and samples. A sharded cluster adds `groups`, `map`, `skew` and `problem`.", content_type = "application/json"),
         ApiError,
     )
 )]
@@ -25,21 +25,34 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
     let Some(peers) = shared.store.replicator() else {
         return Ok(response::value(&json!({ "recorders": [] })));
     };
-    let (members, shares) =
-        call_cluster(peers, |peers| (peers.members_with_damage(), peers.shares())).await?;
-    let recorder = |(member, damaged): (Member, u64)| {
-        let mut member = json!(member);
-        member["damaged_files"] = damaged.into();
-        member
+    let report = move |peers: &dyn Replicator| {
+        let recorders: Vec<Recorder> =
+            peers.members_with_damage().into_iter().map(Into::into).collect();
+        let Placement { copies, after_s, volumes } = peers.shares();
+        let mut all = json!({});
+        let mut group = shared.group.as_ref().and_then(|name| name.0());
+        if let Some(shards) = shared.store.shards() {
+            // Polling may bring a newer map.
+            let polled = shards.status();
+            match shards.map() {
+                Ok(Some(map)) => {
+                    all = json!(Groups::new(&map, &polled));
+                    group = shards.own_group().map(|own| map.name(own));
+                }
+                Ok(None) => {}
+                Err(error) => all["problem"] = error.to_string().into(),
+            }
+        }
+        all["group"] = group.into();
+        all["recorders"] = json!(recorders);
+        (all["copies"], all["after_s"]) = (copies.into(), after_s.into());
+        all["volumes"] = json!(volumes);
+        all
     };
-    let members: Vec<_> = members.into_iter().map(recorder).collect();
-    let Placement { copies, after_s, volumes } = shares;
-    let all =
-        json!({ "recorders": members, "copies": copies, "after_s": after_s, "volumes": volumes });
-    Ok(response::value(&all))
+    Ok(response::value(&call_cluster(peers, report).await?))
 }
 
-/// Changes the placement of volumes. The files move in the background.
+/// Changes the placement of volumes, or drains a group. The data moves in the background.
 #[utoipa::path(
     post, path = "/api/v1/cluster", tag = "server", operation_id = "arrange_cluster",
     params(
@@ -47,6 +60,8 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
         ("after" = Option<u64>, Query, description = "Age in seconds after which only those replicas keep it."),
         ("drain" = Option<String>, Query, description = "Address of a recorder to drain: others take over its volumes."),
         ("stay" = Option<String>, Query, description = "Address of a recorder whose draining is cancelled."),
+        ("drain_group" = Option<String>, Query, description = "Name of a group to drain: the other groups take over its data."),
+        ("stay_group" = Option<String>, Query, description = "Name of a group whose draining is cancelled."),
         ("lost" = Option<u64>, Query, description = "A volume without any replica, to be declared lost."),
         ("volume" = Option<u64>, Query, description = "A volume to move, with `from` and `to`."),
         ("from" = Option<String>, Query, description = "Address of the source recorder."),
@@ -63,6 +78,11 @@ pub async fn post(
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let peers = cluster(&shared)?;
+    for (parameter, stays) in [("drain_group", false), ("stay_group", true)] {
+        if let Some(name) = parameters.get(parameter).map(str::to_owned) {
+            return change_groups(&shared, GroupChange::Drain { name, stays }).await;
+        }
+    }
     let change = arrange(&parameters).map_err(|what| ApiError::new(400, what))?;
     settle(call_cluster(peers, move |peers| peers.arrange(change)).await?)
 }
@@ -84,16 +104,20 @@ fn arrange(parameters: &Parameters) -> Result<PlacementChange, String> {
         (Some(address), None, None, None, None) => Ok(PlacementChange::Drain { address, stays: false }),
         (None, Some(address), None, None, None) => Ok(PlacementChange::Drain { address, stays: true }),
         (None, None, Some(volume), Some(from), Some(to)) => Ok(PlacementChange::Move { volume, from, to }),
-        _ => Err("specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
+        _ => Err("specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?drain_group=NAME, ?stay_group=NAME, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
     }
 }
 
-/// Removes a recorder that has stopped permanently.
+/// Removes a recorder that has stopped permanently, or a group.
 #[utoipa::path(
     delete, path = "/api/v1/cluster", tag = "server", operation_id = "remove_recorder",
-    params(("address" = String, Query, description = "Its cluster address, as listed by `GET`.")),
+    params(
+        ("address" = Option<String>, Query, description = "Cluster address of a recorder in this server's group, as listed by `GET`."),
+        ("group" = Option<String>, Query, description = "Name of a drained group, instead of `address`."),
+        ("lost" = Option<bool>, Query, description = "The group is not drained and will never return: its data is abandoned."),
+    ),
     responses(
-        (status = 204, description = "The recorder is removed."),
+        (status = 204, description = "The recorder or group is removed."),
         (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
         (status = "5XX", description = "No quorum of recorders is reachable.", content_type = "application/json"),
     )
@@ -103,10 +127,29 @@ pub async fn delete(
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let peers = cluster(&shared)?;
-    let Some(address) = parameters.get("address").map(str::to_owned) else {
-        return Err(ApiError::new(400, "specify the recorder: ?address=127.0.0.1:9003"));
+    let text = |name: &str| parameters.get(name).map(str::to_owned);
+    match (text("address"), text("group")) {
+        (Some(address), None) => {
+            settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
+        }
+        (None, Some(name)) => {
+            let is_lost = parameters.is_on("lost");
+            change_groups(&shared, GroupChange::Remove { name, is_lost }).await
+        }
+        _ => Err(ApiError::new(
+            400,
+            "specify the recorder: ?address=127.0.0.1:9003; or instead a group: ?group=b",
+        )),
+    }
+}
+
+async fn change_groups(shared: &Shared, change: GroupChange) -> Result<Response, ApiError> {
+    let Some(shards) = shared.store.shards() else {
+        let text =
+            "the cluster has only one group: a recorder with --join and --group adds another";
+        return Err(ApiError::new(409, text));
     };
-    settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
+    settle(call_cluster(cluster(shared)?, move |_| shards.change(change)).await?)
 }
 
 fn cluster(shared: &Shared) -> Result<Arc<dyn Replicator>, ApiError> {

@@ -44,7 +44,9 @@ pub async fn get(
     request: Request,
 ) -> Result<Response, ApiError> {
     let is_recording = || {
-        !shared.store.has_topics() || shared.store.stats().topics.iter().any(|it| it.samples > 0)
+        shared.store.shards().is_some()
+            || !shared.store.has_topics()
+            || shared.store.stats().topics.iter().any(|it| it.samples > 0)
     };
     let mode = match parameters.get("mode") {
         Some("live") => Mode::Live,
@@ -54,6 +56,9 @@ pub async fn get(
             return Err(ApiError::new(400, format!("mode is {other:?}: write live or playback")));
         }
     };
+    if mode == Mode::Playback {
+        shared.require_all_data("playback", "connect with mode=live")?;
+    }
     let (mut parts, _) = request.into_parts();
     let upgrade: WebSocketUpgrade =
         WebSocketUpgrade::from_request_parts(&mut parts, &()).await.map_err(|_| {
@@ -70,9 +75,9 @@ pub async fn get(
         .max_frame_size(MAX_MESSAGE_BYTES);
     Ok(upgrade.on_upgrade(move |mut socket| async move {
         let ((requests, taken), (sender, frames)) = (sync_channel(MAX_REQUESTS), channel(2));
-        let (store, own) = (shared.store.clone(), caller.clone());
+        let (here, own) = (shared.clone(), caller.clone());
         tokio::task::spawn_blocking(move || {
-            foxglove::run(&store, mode, own, taken, sender);
+            foxglove::run(&here.store, &here.sharded_topics(), mode, own, taken, sender);
             drop(slot);
         });
         let (code, reason) = tokio::select! {

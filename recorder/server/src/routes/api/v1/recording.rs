@@ -29,6 +29,7 @@ pub async fn get(
     let Some(viewer) = shared.options.viewer.clone() else {
         return Err(ApiError::new(404, "this server was built without Rerun"));
     };
+    shared.require_all_data("the export for Rerun", "query /api/v1/sql instead")?;
     let time = |name: &str, usual: i64| match parameters.get(name).map(str::parse) {
         None => Ok(usual),
         Some(Ok(time)) => Ok(time),

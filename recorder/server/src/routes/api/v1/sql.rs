@@ -34,6 +34,7 @@ pub struct QueryBody {
     params(
         ("q" = String, Query, description = "One statement, such as `SELECT * FROM cpu LIMIT 10`."),
         ("db" = Option<String>, Query, description = "A database whose tables go by their short names."),
+        ("partial" = Option<bool>, Query, description = "Leave out groups of the cluster that are unavailable, and name them in `Tidewire-Notes`."),
         ("format" = Option<String>, Query, description = "json, jsonl, csv, arrow or parquet. Defaults to `Accept`, then to json."),
     ),
     responses(
@@ -90,10 +91,14 @@ async fn execute(
         Some(format) => format.parse().map_err(|error: String| ApiError::new(400, error))?,
         None => accepted.unwrap_or(Encoding::Json),
     };
-    let scope = shared.read_scope(&caller, parameters.get("db"))?;
+    let scope =
+        shared.read_scope(&caller, parameters.get("db"))?.partial(parameters.is_on("partial"));
     let rows = shared.start(sql, &scope).await?;
     let notes = rows.notes().to_vec();
-    let mut reply = write(rows, encoding).await?;
+    // What a result lacks is known after its last row, and only the header can name it.
+    let buffered =
+        if scope.is_partial() { shared.options.max_answer_bytes } else { MAX_BUFFERED_BYTES };
+    let mut reply = write(rows, encoding, buffered).await?;
     response::add_notes(&mut reply, &notes);
     if encoding == Encoding::Parquet {
         let name = HeaderValue::from_static("attachment; filename=\"answer.parquet\"");
@@ -126,11 +131,11 @@ fn accepted(headers: &HeaderMap) -> Option<Encoding> {
     Encoding::accepted(headers.get(ACCEPT)?.to_str().ok()?)
 }
 
-/// Sends a small result at once, and streams a large one.
-async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, ApiError> {
+/// Sends a result of less than `buffered` bytes at once, and streams a larger one.
+async fn write(mut rows: Rows, encoding: Encoding, buffered: usize) -> Result<Response, ApiError> {
     let mut encoder = Encoder::new(encoding, rows.schema())?;
     let mut bytes = Vec::new();
-    while bytes.len() < MAX_BUFFERED_BYTES {
+    while bytes.len() < buffered {
         match rows.next().await? {
             Some(batch) => bytes.extend(encoder.put(&batch)?),
             None => {

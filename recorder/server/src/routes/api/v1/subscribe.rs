@@ -123,6 +123,9 @@ async fn relay(
                         // The encoder writes only UTF-8.
                         Message::Rows(json) => Frame::Text(json.try_into().ok()?),
                         Message::Missed(missed) => Frame::text(json!([{"missed": missed}]).to_string()),
+                        Message::Unavailable(groups) => {
+                            Frame::text(json!([{"missed": 0, "unavailable": groups}]).to_string())
+                        }
                     },
                     _ = ping.tick() => Frame::Ping(Default::default()),
                     received = socket.recv() => match received? {

@@ -13,10 +13,12 @@ use parking_lot::Mutex;
 use tidewire_flux::{FluxError, Options, Request as FluxRequest};
 use tidewire_influxql::QueryError;
 use tidewire_influxql::statement::Statement;
+use tidewire_query::ReadScope;
 use tidewire_query::influxql::{DAMAGE, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::auth::{Authorized, Caller, Read};
+use crate::auth::{Authorized, Read};
+use crate::request::Parameters;
 use crate::response::{ApiError, Body, MAX_BUFFERED_BYTES, MIN_COMPRESSED_BYTES, add_notes, typed};
 use crate::routes::Shared;
 use crate::routes::query::{accepts_gzip, content_type};
@@ -30,7 +32,10 @@ const CSV: &str = "text/csv; charset=utf-8";
 /// Runs a Flux query. A common subset of the language is supported.
 #[utoipa::path(
     post, path = "/api/v2/query", tag = "ask", operation_id = "ask_flux",
-    params(("org" = Option<String>, Query, description = "Ignored: there are no organisations.")),
+    params(
+        ("org" = Option<String>, Query, description = "Ignored: there are no organisations."),
+        ("partial" = Option<bool>, Query, description = "Leave out groups of the cluster that are unavailable, and name them in `Tidewire-Notes`."),
+    ),
     request_body(content(
         (serde_json::Value = "application/json", example = json!({"query": "from(bucket: \"tidewire\") |> range(start: -1h)"})),
         (String = "application/vnd.flux"),
@@ -43,14 +48,16 @@ const CSV: &str = "text/csv; charset=utf-8";
 )]
 pub async fn post(
     Authorized { shared, caller, .. }: Authorized<Read>,
+    parameters: Parameters,
     request: Request,
 ) -> Result<Response, ApiError> {
-    execute(shared, caller, request).await.map_err(ApiError::for_influxdb_2)
+    let scope = caller.read_scope().partial(parameters.is_on("partial"));
+    execute(shared, scope, request).await.map_err(ApiError::for_influxdb_2)
 }
 
 async fn execute(
     shared: Arc<Shared>,
-    caller: Caller,
+    scope: ReadScope,
     request: Request,
 ) -> Result<Response, ApiError> {
     let compressed = accepts_gzip(request.headers());
@@ -62,12 +69,12 @@ async fn execute(
     };
     let permit = shared.queries.acquire().await?;
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
-    let (cancellation, scope) = (cancel_on_drop.cancellation(), caller.read_scope());
+    let cancellation = cancel_on_drop.cancellation();
     let (chunks, body) = mpsc::channel(4);
     let (long, is_long) = oneshot::channel();
     let mut out =
         ResultWriter { bytes: Vec::new(), long: Some(long), chunks, compressor: None, compressed };
-    let notes = Arc::new(Mutex::new(Vec::new()));
+    let notes = Arc::new(Mutex::new(Notes::default()));
     let found = notes.clone();
     let mut done = Box::pin(permit.work(move || {
         let options = Options {
@@ -80,15 +87,8 @@ async fn execute(
         let mut ask = |statement: &Statement, database: &str| {
             let database = Some(database).filter(|database| !database.is_empty());
             let result = shared.influx.run_for(statement, database, &options, &scope, &stop)?;
-            if let Some(damage) = result.warnings.iter().find(|it| it.starts_with(DAMAGE)) {
-                return Err(QueryError::Read(damage.as_str().into()));
-            }
             let mut notes = found.lock();
-            for warning in &result.warnings {
-                if notes.len() < MAX_NOTES && !notes.contains(warning) {
-                    notes.push(warning.clone());
-                }
-            }
+            result.warnings.iter().try_for_each(|it| notes.add(it, scope.is_partial()))?;
             Ok(result)
         };
         tidewire_flux::execute(&flux_request, &options, &mut ask, &mut out)?;
@@ -106,8 +106,33 @@ async fn execute(
             reply(Body::Chunks { chunks: body, _query: Some(cancel_on_drop) }, compressed)
         }
     };
-    add_notes(&mut reply, &notes.lock());
+    let mut notes = notes.lock();
+    notes.are_sent = true;
+    add_notes(&mut reply, &notes.all);
     Ok(reply)
+}
+
+/// The warnings for the response header.
+#[derive(Default)]
+struct Notes {
+    all: Vec<String>,
+    are_sent: bool,
+}
+
+impl Notes {
+    /// Missing data is an error, unless the client allows a partial result and the header can still name it.
+    fn add(&mut self, warning: &String, is_partial: bool) -> Result<(), QueryError> {
+        let is_damage = warning.starts_with(DAMAGE);
+        if self.all.contains(warning) {
+            return Ok(());
+        }
+        let fits = self.all.len() < MAX_NOTES;
+        if is_damage && !(is_partial && fits && !self.are_sent) {
+            return Err(QueryError::Read(warning.as_str().into()));
+        }
+        self.all.extend(fits.then(|| warning.clone()));
+        Ok(())
+    }
 }
 
 fn reply(body: Body, compressed: bool) -> Response {
@@ -188,6 +213,11 @@ impl ResultWriter {
 
 impl From<FluxError> for ApiError {
     fn from(error: FluxError) -> Self {
+        if let FluxError::Query(QueryError::Read(error)) = &error
+            && let Some(problem) = Self::unavailable(&**error)
+        {
+            return problem;
+        }
         let status = match &error {
             FluxError::NoBucket(_) => 404,
             FluxError::Query(QueryError::Read(error)) if error.is::<Stopped>() => 408,

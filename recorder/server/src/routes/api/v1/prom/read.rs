@@ -6,7 +6,7 @@ use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
 use regex::{Regex, RegexBuilder};
 use std::collections::HashSet;
 use std::ops::{ControlFlow, RangeInclusive};
-use tidewire_influxql::{Cells, Scan, Table};
+use tidewire_influxql::{Cells, Scan, SourceError, Table};
 use tidewire_points::prometheus::{
     Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
 };
@@ -250,8 +250,9 @@ impl RemoteRead<'_> {
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(500, error.to_string())
+fn failed(error: impl Into<SourceError>) -> ApiError {
+    let error = error.into();
+    ApiError::unavailable(&*error).unwrap_or_else(|| ApiError::new(500, error.to_string()))
 }
 
 /// The label of each tag. Tags that need no other name keep theirs; the others get underscores until they are unique.

@@ -1,0 +1,148 @@
+//! What differs in a sharded cluster. `tests/tests/shards` has the protocols and the faults.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidewire_cluster::{Cluster, ClusterOptions, Extensions};
+use tidewire_query::ShardWorker;
+use tidewire_rules::{RuleEngine, Rules};
+use tidewire_server::tokens::{Scope, Tokens};
+use tidewire_server::{Server, ServerOptions};
+use tidewire_store::{Store, StoreOptions};
+
+use crate::support::{TestServer, curl, python, run};
+
+/// The only recorder of a group.
+struct Node {
+    db: TestServer,
+    _worker: Option<ShardWorker>,
+    cluster: Cluster,
+}
+
+fn until(what: &str, mut done: impl FnMut() -> bool) {
+    let (limit, pause) = (Duration::from_secs(60), Duration::from_millis(20));
+    tidewire_skip::poll(limit, pause, what, || done().then_some(()));
+}
+
+impl Node {
+    fn start(group: &str, first: Option<&Self>) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
+        let mut options = ClusterOptions::new("127.0.0.1:0".parse().unwrap());
+        options.join.extend(first.map(|first| first.cluster.address().to_string()));
+        let mut extensions = Extensions::default();
+        extensions.group = Some(group.to_owned());
+        let cluster = Cluster::start_with(&store, options, extensions).unwrap();
+        let _worker = ShardWorker::start(&store);
+        let options =
+            ServerOptions { http: "127.0.0.1:0".parse().unwrap(), ..ServerOptions::default() };
+        let server = Server::start(store.clone(), options).unwrap();
+        Self { db: TestServer { dir, store, server }, _worker, cluster }
+    }
+
+    /// Adds group `b` to this one, which has no rows.
+    fn add_group(&self) -> Self {
+        let other = Self::start("b", Some(self));
+        for node in [self, &other] {
+            until("both groups have slots", || {
+                let all = curl(&[&node.db.url("/api/v1/cluster")], b"").json();
+                all["groups"][1]["share"] == 0.5 && all["map"]["moving"] == false
+            });
+        }
+        other
+    }
+
+    fn point_of(&self, group: &str) -> String {
+        let map = self.db.store.shards().unwrap().map().unwrap().unwrap();
+        let is_own = |point: &String| map.name(map.owners.at(0).of_point(point)) == group;
+        (0..).map(|at| format!("p{at}")).find(is_own).unwrap()
+    }
+}
+
+#[test]
+fn a_group_is_drained_and_removed_over_http() {
+    let a = Node::start("a", None);
+    let remove =
+        |query: &str| curl(&["-X", "DELETE", &a.db.url(&format!("/api/v1/cluster?{query}"))], b"");
+    a.db.post("/api/v1/cluster?drain_group=b", "").assert_error(409, "only one group");
+    let _b = a.add_group();
+    assert_eq!(a.db.write(format!("load,point={} v=1 5", a.point_of("b"))).status, 204);
+    let playback = || curl(&[&a.db.url("/api/v1/foxglove?mode=playback")], b"");
+    playback().assert_error(501, "group b");
+    remove("group=b&address=127.0.0.1:1").assert_error(400, "?group=b");
+    assert_eq!(remove("group=b").status, 409);
+
+    assert_eq!(a.db.post("/api/v1/cluster?drain_group=b", "").status, 204);
+    until("it is drained", || {
+        curl(&[&a.db.url("/api/v1/cluster")], b"").json()["groups"][1]["state"] == "drained"
+    });
+    assert_eq!(remove("group=b").status, 204);
+    assert_eq!(a.db.values("SELECT v FROM load"), "[[5,1]]");
+    playback().assert_error(426, "WebSocket");
+}
+
+#[test]
+fn a_database_whose_only_table_is_in_another_group_is_known() {
+    let a = Node::start("a", None);
+    let _b = a.add_group();
+    let line = format!("tank,point={} v=1 5", a.point_of("b"));
+    assert_eq!(a.db.post("/api/v2/write?bucket=plant", &line).status, 204);
+    assert_eq!(a.db.post("/write?db=plant", &line).status, 204);
+
+    let scope = Scope { read: vec!["*tank".into()], ..Scope::default() };
+    let token = Tokens::of(a.db.dir.path()).add("tanks", scope).unwrap();
+    let path = format!("/api/v1/sql?db=plant&format=csv&p={token}");
+    until("the token is known", || a.db.post(&path, "SELECT 1").status != 401);
+    assert_eq!(a.db.post(&path, "SELECT count(*) AS n FROM tank").body, "n\n1\n");
+}
+
+#[test]
+fn a_rate_rule_compares_with_the_stored_value_of_the_same_series() {
+    let a = Node::start("a", None);
+    let _b = a.add_group();
+    let (near, far) = (a.point_of("a"), a.point_of("b"));
+    let write = |second: u64, rows: [(&str, u64); 2]| {
+        let line = |(point, v)| format!("tank,point={point} v={v} {second}000000000\n");
+        assert_eq!(a.db.write(rows.map(line).concat()).status, 204);
+    };
+    write(1, [(&near, 100), (&far, 0)]);
+    let rules = "rules: [{table: tank, field: v, rate: {max: 5}}]";
+    let rules = Rules::parse("rules.yaml", rules, ".".as_ref()).unwrap();
+    a.db.store.set_write_hook(Arc::new(RuleEngine::new(&rules)));
+    // The series get other IDs in each of these batches.
+    a.db.store.staging().forget(|_| true);
+    write(2, [(&far, 1), (&near, 2)]);
+    a.db.store.staging().forget(|_| true);
+    write(3, [(&near, 101), (&far, 99)]);
+    let stored = |point: &str| a.db.values(&format!("SELECT v FROM tank WHERE point = '{point}'"));
+    assert_eq!(stored(&near), "[[1000000000,100],[3000000000,101]]");
+    assert_eq!(stored(&far), "[[1000000000,0],[2000000000,1]]");
+}
+
+const SUBSCRIBERS: &str = r#"
+import json, sys
+from websockets.sync.client import connect
+
+with connect(f"ws://{sys.argv[1]}/api/v1/subscribe?tables=*") as page:
+    while "unavailable" not in (news := json.loads(page.recv(30))[0]):
+        pass
+    print(news["unavailable"])
+with connect(f"ws://{sys.argv[1]}/", subprotocols=["foxglove.sdk.v1"]) as viewer:
+    while "group b" not in json.loads(viewer.recv(30)).get("message", ""):
+        pass
+"#;
+
+#[test]
+fn subscribers_and_large_partial_results_name_a_missing_group() {
+    let a = Node::start("a", None);
+    drop(a.add_group());
+    let (point, text) = (a.point_of("a"), "x".repeat(100));
+    let line = |time| format!("log,point={point} text=\"{text}\" {time}\n");
+    assert_eq!(a.db.write((0..20_000).map(line).collect::<String>()).status, 204);
+    let large = a.db.post("/api/v1/sql?format=csv&partial=true", "SELECT * FROM log");
+    assert_eq!(large.body.lines().count(), 20_001);
+    assert!(large.header("tidewire-notes").unwrap().contains("group b"), "{}", large.head);
+
+    let server = a.db.server.address().to_string();
+    assert_eq!(run(python("websockets").args(["-", &server]), SUBSCRIBERS.as_bytes()), "['b']\n");
+}
