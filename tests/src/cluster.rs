@@ -10,12 +10,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Mesh, Namespace, Server, binary, free_address, free_port, text, wait_for};
+use crate::{
+    CommandOutput, Mesh, Namespace, Server, binary, free_address, free_port, text, tidewire,
+    wait_for,
+};
 
 pub const SECRET: &str = "of the tests";
 
 /// libfaketime, which offsets a program's clock by the amount given in a file.
 pub const FAKETIME_LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
+
+/// Runs a command that connects to the cluster.
+pub fn with_secret(args: &[&str]) -> CommandOutput {
+    CommandOutput::of(tidewire(args).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
+}
 
 /// A recorder, and where it runs.
 pub struct Node<'a> {
@@ -55,6 +63,17 @@ impl<'a> Node<'a> {
         self.server = Some(server);
     }
 
+    /// Its server, while it runs.
+    pub fn web(&self) -> &Server {
+        self.server.as_ref().expect("it runs")
+    }
+
+    /// The value of one of its options.
+    pub fn option(&self, name: &str) -> &str {
+        let at = self.options.iter().position(|option| option == name).expect(name);
+        &self.options[at + 1]
+    }
+
     pub fn signal(&self, signal: i32) {
         self.server.as_ref().unwrap().process.signal(signal);
     }
@@ -75,13 +94,18 @@ impl<'a> Node<'a> {
 
     /// The values of each writer's rows, ascending.
     pub fn rows(&self) -> BTreeMap<String, Vec<u64>> {
-        let series = self.influxql("SELECT value FROM load GROUP BY writer");
+        self.rows_by("writer")
+    }
+
+    /// The values in `load` for each value of a tag, ascending.
+    pub fn rows_by(&self, tag: &str) -> BTreeMap<String, Vec<u64>> {
+        let series = self.influxql(&format!("SELECT value FROM load GROUP BY {tag}"));
         let series = series.as_array().cloned().unwrap_or_default();
         let own = |series: &Value| {
             let rows = series["values"].as_array().unwrap().iter();
             let mut rows: Vec<u64> = rows.map(|row| row[1].as_u64().unwrap()).collect();
             rows.sort_unstable();
-            (series["tags"]["writer"].as_str().unwrap().to_owned(), rows)
+            (series["tags"][tag].as_str().unwrap().to_owned(), rows)
         };
         series.iter().map(own).collect()
     }
@@ -101,6 +125,13 @@ impl Endpoint<'_> {
             Some(host) => host.enter(work),
             None => work(),
         }
+    }
+
+    /// The status of the cluster, or null.
+    pub fn status(&self) -> Value {
+        let response =
+            self.on_host(|| Server::client(&self.http).get("/api/v1/cluster", &[("", "")]));
+        serde_json::from_slice(&response.unwrap_or_default().1).unwrap_or_default()
     }
 
     pub fn influxql(&self, query: &str) -> io::Result<Value> {

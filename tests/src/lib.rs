@@ -20,6 +20,7 @@ mod network;
 mod peer;
 mod recording;
 mod server;
+mod shards;
 mod slow_link;
 
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, WriteError};
 
 pub use child::Child;
-pub use cluster::{Endpoint, FAKETIME_LIBRARY, Node, SECRET, cluster};
+pub use cluster::{Endpoint, FAKETIME_LIBRARY, Node, SECRET, cluster, with_secret};
 pub use command::{CommandOutput, cli, query};
 pub use datagrams::{Datagrams, rtps_ports};
 pub use disk::SmallDisk;
@@ -41,6 +42,7 @@ pub use network::{HOSTS, Impairment, Namespace, TwoHosts};
 pub use peer::{Peer, TIMEOUT};
 pub use recording::{EPOCH, Recording, copy, files};
 pub use server::Server;
+pub use shards::Groups;
 pub use slow_link::SlowLink;
 pub use tidewire_skip::{free_port, poll};
 

@@ -1,5 +1,5 @@
 //! Three recorders of a cluster on two hosts record the same topics, while one after the other is killed or paused. Each sample
-//! is recorded exactly once.
+//! is recorded exactly once, also where replica groups divide the collection points.
 //!
 //! `TIDEWIRE_CLUSTER_SECONDS=600` makes the run longer, and `TIDEWIRE_CLUSTER_SEED` repeats a fault schedule.
 
@@ -7,16 +7,17 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
+use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, HOSTS, Impairment, Namespace, SECRET, StopOnDrop, TIMEOUT, TwoHosts, binary, cli,
-    env_number, free_address, participant, retry_write, text, tidewire, until,
+    Child, Groups, HOSTS, Impairment, Namespace, SECRET, StopOnDrop, TIMEOUT, TwoHosts, binary,
+    cli, env_number, free_address, participant, retry_write, text, tidewire, until, with_secret,
 };
 use tidewire_types::line::{Cell, Row, Scalar};
 use tidewire_types::sensor::Temperature;
@@ -48,7 +49,7 @@ impl Recorder<'_> {
         let sql = format!(
             "SELECT count(*) AS n, count(DISTINCT {field}) AS d, max({field}) AS m FROM {topic}"
         );
-        let output = cli(&["query", "--json", "-d", text(&self.dir), &sql]);
+        let output = with_secret(&["query", "--json", "-d", text(&self.dir), &sql]);
         let rows: Value = serde_json::from_str(&output.out).ok()?;
         let number = |name: &str| rows[0][name].as_f64().map(|number| number as u64);
         Some([number("n")?, number("d")?, number("m")?])
@@ -174,4 +175,79 @@ fn each_sample_is_recorded_exactly_once_across_failovers() {
         recorder.child.take().unwrap().stop(libc::SIGTERM);
         cli(&["verify", text(&recorder.dir)]).succeeds();
     }
+}
+
+#[test]
+fn groups_store_each_sample_once_while_they_are_added_killed_and_drained() {
+    let (dir, domain) = (tempfile::tempdir().unwrap(), free_domain());
+    let (first, http, domain_text) = (free_address(), free_address(), domain.to_string());
+    let recorder = |name: &str, options: &[&str]| {
+        let options = [&["--domain", &domain_text, "--group", &name[..1]], options].concat();
+        let options = options.into_iter().map(str::to_owned).collect();
+        let mut recorder =
+            Recorder { host: None, dir: dir.path().join(name), options, child: None };
+        recorder.start();
+        recorder
+    };
+    let stored = |recorder: &Recorder| -> u64 {
+        let topics = StoreReader::open(&recorder.dir).map(|it| it.topics()).unwrap_or_default();
+        topics.iter().filter(|it| it.meta.name == "numbers").map(|it| it.samples).sum()
+    };
+    let await_samples = |recorder: &Recorder| {
+        let before = stored(recorder);
+        until("it records", || stored(recorder) > before + 100);
+    };
+    let mut recorders = vec![recorder("a", &["--cluster", &first, "--shard-period", "1s"])];
+
+    let stop = AtomicBool::new(false);
+    let bus = participant(domain, "writer");
+    let numbers = bus.writer::<Temperature>("numbers", &Qos::reliable()).unwrap();
+    numbers.wait_for_readers(1, TIMEOUT).unwrap();
+    let count = std::thread::scope(|scope| {
+        let end = StopOnDrop(&stop);
+        let writer = scope.spawn(|| {
+            let mut count = 0_u64;
+            while !stop.load(Ordering::Relaxed) {
+                let sample =
+                    Temperature { point: format!("p{}", count % 32), celsius: count as f64 };
+                retry_write(WRITE_TIMEOUT, || numbers.write(&sample));
+                count += 1;
+                sleep(Duration::from_millis(2));
+            }
+            count
+        });
+        await_samples(&recorders[0]);
+        for (name, more) in [("b", &[][..]), ("c", &["--http", &http])] {
+            recorders.push(recorder(name, &[&["--join", &first], more].concat()));
+            recorders.iter().for_each(await_samples);
+        }
+        Groups::await_map(&recorders[0].dir, "all take samples from the bus", |map| {
+            let now = UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
+            map.captors.at(now).owners.counts().len() == 3
+        });
+        // The others keep the samples that a group misses.
+        recorders[2].child = None;
+        await_samples(&recorders[0]);
+        recorders[2].start();
+        await_samples(&recorders[2]);
+        let url = format!("http://{http}");
+        cli(&["cluster", "drain", "--group", "b", "--wait", "--server", &url]).succeeds();
+        cli(&["cluster", "remove", "--group", "b", "--server", &url]).succeeds();
+        Groups::await_map(&recorders[0].dir, "it is removed", |map| map.named("b").is_none());
+        drop(recorders.remove(1));
+        recorders.iter().for_each(await_samples);
+        drop(end);
+        writer.join().unwrap()
+    });
+    for recorder in &recorders {
+        until("every sample is there", || {
+            let found = recorder.has("numbers", "celsius");
+            println!("{found:?} of {count}");
+            assert!(found.is_none_or(|[all, distinct, _]| all == distinct), "duplicates");
+            found == Some([count, count, count - 1])
+        });
+    }
+    recorders.iter_mut().for_each(|it| it.child.take().unwrap().stop(libc::SIGTERM));
+    // A query would hide a sample that a group has without owning it.
+    assert_eq!(recorders.iter().map(stored).sum::<u64>(), count);
 }

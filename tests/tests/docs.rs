@@ -1,11 +1,11 @@
-//! The manual matches the command line, its links resolve, and its tutorial runs as typed.
+//! The manual matches the command line, its links resolve, and its tutorial and its cluster guide run as typed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use regex::Regex;
-use tidewire_tests::{CommandOutput, HelpPage, binary, free_port, root};
+use regex::{Captures, Regex};
+use tidewire_tests::{CommandOutput, HelpPage, binary, free_address, root};
 
 /// How the manual links to files outside docs/, which its website does not contain.
 const REPOSITORY: &str = "https://github.com/tidewire/tidewire/blob/main/";
@@ -221,11 +221,14 @@ fn every_page_is_in_the_summary() {
     assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:?}");
 }
 
-/// Runs the `sh` blocks of the tutorial in one shell, and returns each with its standard output.
-fn run_tutorial(folder: &Path) -> Vec<(String, String)> {
+/// Runs the `sh` blocks of a page in one shell, on free ports, and returns each with its standard output.
+fn run_blocks(page: &str) -> Vec<(String, String)> {
     const SEPARATOR: &str = "--- end of a block ---";
-    let page = read(&root().join("docs/tutorial.md"));
-    let page = page.replace("127.0.0.1:8080", &format!("127.0.0.1:{}", free_port()));
+    let (folder, mut addresses) = (tempfile::tempdir().unwrap(), BTreeMap::new());
+    let page =
+        Regex::new(r"127\.0\.0\.1:\d+").unwrap().replace_all(page, |found: &Captures<'_>| {
+            addresses.entry(found[0].to_owned()).or_insert_with(free_address).clone()
+        });
     let blocks: Vec<&str> =
         page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     // A failed command must not leave a server running.
@@ -238,9 +241,33 @@ fn run_tutorial(folder: &Path) -> Vec<(String, String)> {
     // `timeout` signals the whole process group, and does so before `CommandOutput` gives up.
     let mut shell = Command::new("timeout");
     shell.args(["--kill-after=3", "85", "bash", "-ec", script.as_str()]);
-    let said = CommandOutput::of(shell.current_dir(folder).env("PATH", path)).succeeds();
+    let said = CommandOutput::of(shell.current_dir(&folder).env("PATH", path)).succeeds();
     let outputs = said.out.split(SEPARATOR).map(str::to_owned);
     blocks.into_iter().map(str::to_owned).zip(outputs).collect()
+}
+
+/// The first group of the pattern, in the output of the first block with this command.
+fn find_in(steps: &[(String, String)], command: &str, pattern: &str) -> String {
+    let (_, output) = steps.iter().find(|step| step.0.contains(command)).expect(command);
+    let found = Regex::new(pattern).unwrap().captures(output);
+    let found = found.unwrap_or_else(|| panic!("no {pattern} after `{command}`:\n{output}"));
+    found[1].to_owned()
+}
+
+#[test]
+fn the_cluster_guide_works_as_typed() {
+    let page = read(&root().join("docs/guides/cluster.md"));
+    let (walk, _) = page.split_once("\n## Choose the shard key").unwrap();
+    let steps = run_blocks(walk);
+    let find = |command: &str, pattern: &str| find_in(&steps, command, pattern);
+    let number = r"(?m)^ *(\d+) *$";
+    assert_eq!(find("-d n1", number), "100");
+    find("-d n2", r"(?s)(leads.*follows.*follows|follows.*leads.*follows|follows.*follows.*leads)");
+    assert_eq!(find("-d n2", number), "100");
+    assert_eq!(find("-d n4", number), "200");
+    find("-d n4", r"(?ms)(^a +active +50.*^b +active +50)");
+    find("EXPLAIN", r"(groups=\[a\]|groups=\[b\])");
+    assert_eq!(find("cluster drain", number), "200");
 }
 
 #[test]
@@ -248,15 +275,8 @@ fn the_tutorial_works_as_typed() {
     // The demo has fixed domains. The tests of demo.rs take the same lock.
     let lock = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
     lock.lock().unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let steps = run_tutorial(folder.path());
-    // The first group of the pattern, in the output of the first block with this command.
-    let find = |command: &str, pattern: &str| -> String {
-        let (_, output) = steps.iter().find(|step| step.0.contains(command)).expect(command);
-        let found = Regex::new(pattern).unwrap().captures(output);
-        let found = found.unwrap_or_else(|| panic!("no {pattern} after `{command}`:\n{output}"));
-        found[1].to_owned()
-    };
+    let steps = run_blocks(&read(&root().join("docs/tutorial.md")));
+    let find = |command: &str, pattern: &str| find_in(&steps, command, pattern);
 
     let recorded = find("tidewire demo", r"(?m)^plant +temperature +([\d,]+)");
     find("tidewire info", "(vibration)");

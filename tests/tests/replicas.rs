@@ -6,9 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{
-    CommandOutput, EPOCH, Node, SECRET, Server, TIMEOUT, cli, cluster, files, text, tidewire, until,
-};
+use tidewire_tests::{EPOCH, Node, Server, TIMEOUT, cli, cluster, files, text, until, with_secret};
 
 use crate::damage::flip;
 
@@ -20,10 +18,7 @@ fn start(options: &[&str]) -> ([TempDir; 3], Vec<Node<'static>>) {
 }
 
 fn members(node: &Node<'_>) -> Vec<Value> {
-    let (_, status) =
-        Server::client(&node.http).get("/api/v1/cluster", &[("", "")]).unwrap_or_default();
-    let status: Value = serde_json::from_slice(&status).unwrap_or_default();
-    status["recorders"].as_array().cloned().unwrap_or_default()
+    node.endpoint().status()["recorders"].as_array().cloned().unwrap_or_default()
 }
 
 fn await_members(node: &Node<'_>, count: usize) {
@@ -47,10 +42,6 @@ fn await_rows(nodes: &[Node<'_>], rows: u64) {
             response.is_ok_and(|(_, csv)| csv.lines().nth(1) == Some(&rows.to_string()))
         });
     }
-}
-
-fn with_secret(args: &[&str]) -> CommandOutput {
-    CommandOutput::of(tidewire(args).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
 }
 
 #[test]

@@ -1,0 +1,85 @@
+//! Groups are added, drained and removed.
+
+use serde_json::Value;
+use tidewire_tests::{EPOCH, Groups, until};
+
+use super::{HOUR, all_points, await_rows, lines};
+
+/// Each group's name and rows, as the status has them.
+fn rows(groups: &Groups) -> Vec<(String, u64)> {
+    let status = groups.command(0, &["status", "--json"]).succeeds().json();
+    let own = |it: &Value| (it["name"].as_str().unwrap().to_owned(), it["rows"].as_u64().unwrap());
+    status["groups"].as_array().unwrap().iter().map(own).collect()
+}
+
+#[test]
+fn a_new_group_takes_only_later_rows_and_a_removed_one_is_refused() {
+    let mut groups = Groups::start(&[("a", 1)], &[]);
+    groups.nodes[0].web().write_lines(lines(&all_points(), Some(EPOCH)));
+    groups.command(0, &["drain", "--group", "a"]).fails(1);
+    let add = groups.command(0, &["add", "n4", "--group", "b"]).succeeds().out;
+    assert!(add.contains("--group b") && add.contains("--join"), "{add}");
+    groups.add("b", 1, &[]);
+    let of_b = groups.points_of("b", EPOCH + HOUR).len() as u64;
+    for time in [EPOCH + HOUR - 1, EPOCH + HOUR] {
+        groups.nodes[1].web().write_lines(lines(&all_points(), Some(time)));
+    }
+    let expected = [("a".to_owned(), 192 - of_b), ("b".to_owned(), of_b)];
+    assert_eq!(rows(&groups), expected);
+
+    groups.command(0, &["drain", "--group", "x"]).fails_with(1, &["x", "a, b"]);
+    groups.command(0, &["remove", "--group", "b"]).fails_with(1, &["drain"]);
+    groups.command(1, &["drain", "--group", "b", "--wait"]).succeeds();
+    groups.command(0, &["drain", "--group", "a"]).fails(1);
+    groups.nodes.iter().for_each(|node| await_rows(node, 192));
+    // It misses its own removal.
+    groups.nodes[1].kill();
+    groups.command(0, &["remove", "--group", "b"]).succeeds();
+    assert_eq!(rows(&groups), [("a".to_owned(), 192)]);
+
+    groups.nodes[1].start();
+    let removed = groups.nodes[1].web();
+    let is_refused = |path: &str, body: &str| {
+        let (status, response) = removed.call(&format!("POST {path}"), &[], body);
+        status == 503 && response.contains("group b was removed")
+    };
+    until("it refuses queries", || is_refused("/api/v1/sql", "SELECT * FROM load"));
+    assert!(is_refused("/write", &lines(&all_points(), Some(EPOCH + 1))));
+    assert_eq!(removed.call("GET /health", &[], "").0, 503);
+    assert_eq!(rows(&groups), [("a".to_owned(), 192)]);
+
+    // Its name is free again.
+    let dir = groups.nodes.pop().unwrap().dir;
+    std::fs::remove_dir_all(dir).unwrap();
+    groups.add("b", 1, &[]);
+    groups.nodes[1].web().write_lines(lines(&all_points(), Some(EPOCH + 9 * HOUR)));
+    await_rows(&groups.nodes[0], 256);
+
+    // A group that is lost for good takes its rows with it, but only on request.
+    let lost = groups.points_of("b", EPOCH + 9 * HOUR).len();
+    groups.nodes[1].kill();
+    groups.command(0, &["remove", "--group", "b"]).fails(1);
+    groups.command(0, &["remove", "--group", "b", "--lost"]).succeeds();
+    await_rows(&groups.nodes[0], 256 - lost);
+}
+
+/// Keys count per group, so only timestamps prevent duplicates here.
+#[test]
+fn a_retry_is_stored_once_when_its_rows_have_another_owner() {
+    let mut groups = Groups::start(&[("a", 1)], &[]);
+    let write = |groups: &Groups, key: &str, time: i64| {
+        let lines = lines(&all_points(), Some(time));
+        until("it is acknowledged", || groups.nodes[0].endpoint().write(key, &lines));
+        groups.nodes[0].web().sql("SELECT count(*) FROM load")
+    };
+    // The new group takes over half of the rows that lie in the future.
+    let future = EPOCH + 1_000_000 * HOUR;
+    write(&groups, "past", EPOCH);
+    write(&groups, "future", future);
+    groups.add("b", 1, &[]);
+    assert_eq!(rows(&groups)[1].1, groups.points_of("b", future).len() as u64);
+    assert_eq!([write(&groups, "past", EPOCH), write(&groups, "future", future)], ["128"; 2]);
+    groups.command(0, &["drain", "--group", "b", "--wait"]).succeeds();
+    groups.command(0, &["remove", "--group", "b"]).succeeds();
+    assert_eq!(write(&groups, "future", future), "128");
+}
