@@ -178,7 +178,7 @@ fn each_sample_is_recorded_exactly_once_across_failovers() {
 }
 
 #[test]
-fn groups_store_each_sample_once_while_they_are_added_killed_and_drained() {
+fn groups_store_each_sample_once_while_they_are_added_restarted_and_drained() {
     let (dir, domain) = (tempfile::tempdir().unwrap(), free_domain());
     let (first, http, domain_text) = (free_address(), free_address(), domain.to_string());
     let recorder = |name: &str, options: &[&str]| {
@@ -206,14 +206,16 @@ fn groups_store_each_sample_once_while_they_are_added_killed_and_drained() {
     let count = std::thread::scope(|scope| {
         let end = StopOnDrop(&stop);
         let writer = scope.spawn(|| {
-            let mut count = 0_u64;
+            let (mut count, mut longest) = (0_u64, Duration::ZERO);
             while !stop.load(Ordering::Relaxed) {
+                let started = Instant::now();
                 let sample =
                     Temperature { point: format!("p{}", count % 32), celsius: count as f64 };
                 retry_write(WRITE_TIMEOUT, || numbers.write(&sample));
-                count += 1;
+                (count, longest) = (count + 1, longest.max(started.elapsed()));
                 sleep(Duration::from_millis(2));
             }
+            println!("the longest write took {longest:?}");
             count
         });
         await_samples(&recorders[0]);
@@ -234,7 +236,10 @@ fn groups_store_each_sample_once_while_they_are_added_killed_and_drained() {
         cli(&["cluster", "drain", "--group", "b", "--wait", "--server", &url]).succeeds();
         cli(&["cluster", "remove", "--group", "b", "--server", &url]).succeeds();
         Groups::await_map(&recorders[0].dir, "it is removed", |map| map.named("b").is_none());
-        drop(recorders.remove(1));
+        let mut removed = recorders.remove(1).child.unwrap();
+        recorders.iter().for_each(await_samples);
+        removed.signal(libc::SIGTERM);
+        println!("the removed recorder ends with {}", removed.wait(TIMEOUT));
         recorders.iter().for_each(await_samples);
         drop(end);
         writer.join().unwrap()
