@@ -20,13 +20,27 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Dead peers that are remembered.
 const MAX_DEAD_PEERS: usize = 64;
+/// How many other groups a recorder monitors: those that follow its own in the shard map.
+const MONITORED_GROUPS: usize = 2;
+
+/// The addresses to monitor, each with whether it is in this recorder's group. A group that dies as a whole is noticed by others.
+fn monitored(proposer: &Proposer) -> Vec<(String, bool)> {
+    let mut all: Vec<_> = proposer.others().into_iter().map(|(it, _)| (it, true)).collect();
+    if let Some((own, map)) = proposer.share.get().filter(|_| proposer.groups.records) {
+        let recording = map.groups.iter().filter(|group| group.records && group.id != own);
+        let (before, after): (Vec<_>, Vec<_>) = recording.partition(|group| group.id < own);
+        let next = after.into_iter().chain(before).take(MONITORED_GROUPS);
+        all.extend(next.flat_map(|group| &group.nodes).map(|address| (address.clone(), false)));
+    }
+    all
+}
 
 /// Monitors all peers for as long as the cluster runs.
 pub async fn run(proposer: Arc<Proposer>) {
     let watched: Arc<Mutex<HashSet<String>>> = Arc::default();
     let weak = Arc::downgrade(&proposer);
     while let Some(proposer) = weak.upgrade() {
-        for (address, _) in proposer.others() {
+        for (address, _) in monitored(&proposer) {
             if watched.lock().insert(address.clone()) {
                 let (weak, watched) = (weak.clone(), watched.clone());
                 tokio::spawn(async move {
@@ -43,9 +57,10 @@ pub async fn run(proposer: Arc<Proposer>) {
 /// Monitors one peer until it leaves the membership.
 async fn watch(weak: Weak<Proposer>, address: &str) {
     let mut last_id = String::new();
-    let is_member = |own: &Arc<Proposer>| own.others().iter().any(|(other, _)| other == address);
-    while let Some(proposer) = weak.upgrade().filter(is_member) {
-        let peer = proposer.peer(address);
+    while let Some(proposer) = weak.upgrade()
+        && let Some((_, is_member)) = monitored(&proposer).into_iter().find(|it| it.0 == address)
+    {
+        let peer = if is_member { proposer.peer(address) } else { proposer.link.peer(address) };
         let mut response = peer.probe(Request::Heartbeat).await;
         if response.as_ref().is_err_and(|error| error.kind() != ConnectionRefused) {
             // Only the connection may have broken.
@@ -65,8 +80,8 @@ async fn watch(weak: Weak<Proposer>, address: &str) {
             _ => None,
         };
         let is_dead = !last_id.is_empty() && bus_id.as_ref() != Some(&last_id);
-        // A recorder that is partitioned from the quorum cannot judge its peers.
-        if is_dead && (is_sure || bus_id.is_some() || proposer.trouble().is_none()) {
+        // A recorder that is partitioned from the quorum cannot judge its peers. Two groups may both have one.
+        if is_dead && (is_sure || bus_id.is_some() || is_member && proposer.trouble().is_none()) {
             if let Some((_, on_peer_down)) = &*proposer.bus_id.lock() {
                 on_peer_down(&last_id);
             }

@@ -33,7 +33,7 @@ pub trait Source: Sync {
 }
 
 /// One measurement: series with tags, and rows with a time and fields.
-pub trait Table: Send + Sync {
+pub trait Table: Sync {
     /// The names of the tags, ascending.
     fn tags(&self) -> &[String];
 

@@ -138,9 +138,10 @@ impl IdempotencyKeys {
 
     /// Loads the newest keys from the recording.
     fn read(&self) -> Result<Keys, ApiError> {
-        // In a sharded cluster each group checks the key of its own part of a request.
-        let is_sharded = self.store.shards().is_some();
-        if is_sharded || !self.store.catalog().databases.contains_key(INTERNAL_DATABASE) {
+        // In a cluster, each group's log checks the key of its own part of a request.
+        if self.store.is_replicated()
+            || !self.store.catalog().databases.contains_key(INTERNAL_DATABASE)
+        {
             return Ok(Keys::default());
         }
         let text = format!(

@@ -75,7 +75,7 @@ impl Proposer {
         };
         let (own, map) = self.await_map(until, |_| false)?;
         offer.topics = load.topics();
-        let mut by_captor = load.split(&map.captors, own);
+        let mut by_captor = load.split(&map.captors, own, &self.groups.slots);
         let mut mine = by_captor.remove(&own);
         for (captor, load) in by_captor.extract_if(.., |captor, _| map.group(*captor).is_none()) {
             self.relay_for(captor, load)?;
@@ -83,7 +83,9 @@ impl Proposer {
         let done = loop {
             let is_frozen = |map: &_| mine.as_ref().is_some_and(|load| load.is_frozen(map));
             let (_, map) = self.await_map(until, is_frozen)?;
-            let mut by_owner = mine.map(|load| load.split(&map.owners, own)).unwrap_or_default();
+            let mut by_owner = mine
+                .map(|load| load.split(&map.owners, own, &self.groups.slots))
+                .unwrap_or_default();
             mine = by_owner.remove(&own);
             // IMPORTANT: first. Once this group's log has the samples' ids, no recorder keeps them.
             by_owner
@@ -111,7 +113,7 @@ impl Proposer {
     /// Relays in place of a captor that was removed. All groups do, and the owners drop the duplicates.
     fn relay_for(self: &Arc<Self>, captor: GroupId, load: Load) -> Result<(), StoreError> {
         let (own, map) = self.await_map(deadline(), |_| false)?;
-        for (owner, load) in load.split(&map.owners, own) {
+        for (owner, load) in load.split(&map.owners, own, &self.groups.slots) {
             self.groups.standby.relay(self, owner, (captor, load));
         }
         Ok(())
@@ -128,7 +130,7 @@ impl Proposer {
             Some(_) => Load::of_rows(&store, &offer.payload)?,
             None => Load::Samples(store.unpack(offer.payload.clone())?),
         };
-        let part = load.split(&map.captors, own).remove(&captor);
+        let part = load.split(&map.captors, own, &self.groups.slots).remove(&captor);
         part.map_or(Ok(()), |part| self.relay_for(captor, part))
     }
 

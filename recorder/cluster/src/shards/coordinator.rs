@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidewire_store::replication::shards::{GroupId, Move, ShardMap};
+use tidewire_store::replication::shards::{GroupId, Move, ShardMap, Sharding};
 use tokio::time::{Instant, sleep};
 
 use super::link::{Link, Target};
@@ -28,6 +28,8 @@ const COPY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 struct Progress {
     /// The version that all groups have.
     synced: u64,
+    /// The version and the settings that needed no step.
+    settled: Option<(u64, Option<Sharding>)>,
     /// A drain waits for this time, as long as the map has this version.
     waits: Option<(u64, i64)>,
 }
@@ -83,11 +85,15 @@ impl Proposer {
             self.link.sync_all(map).await.map_err(text)?;
             progress.synced = map.version;
         }
+        let sharding = self.groups.sharding.as_ref().and_then(|wanted| wanted());
+        let state = Some((map.version, sharding.clone()));
+        if progress.settled == state {
+            return Ok(());
+        }
         let store = self.open_store().map_err(text)?;
         let (now, rollups) = (store.now(), store.rollups());
         drop(store);
         let boundaries = |period| Boundaries::new(period, rollups.iter().map(|it| it.every));
-        let sharding = self.groups.sharding.as_ref().and_then(|wanted| wanted());
         if let Some(to) = plan::wanted(map, sharding) {
             let (extents, boundaries) =
                 (self.extents(map.ids()).await?, boundaries(to.sharding.period));
@@ -98,6 +104,7 @@ impl Proposer {
         }
         let draining = plan::draining(map);
         if draining.is_empty() {
+            progress.settled = state;
             return Ok(());
         }
         let step = match progress.waits {

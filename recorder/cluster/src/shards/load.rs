@@ -9,6 +9,8 @@ use tidewire_store::replication::{Samples, encode_runs};
 use tidewire_store::{Store, StoreError, TopicId};
 use tidewire_table::{Run, Span, Table, wire, within};
 
+use super::slots::SlotCache;
+
 #[derive(Debug)]
 pub enum Load {
     Rows(Vec<(Arc<Table>, Run)>),
@@ -100,7 +102,12 @@ impl Load {
     }
 
     /// The part of each group. Internal rows stay with `own`.
-    pub fn split(self, epochs: &Epochs, own: GroupId) -> BTreeMap<GroupId, Self> {
+    pub fn split(
+        self,
+        epochs: &Epochs,
+        own: GroupId,
+        cache: &SlotCache,
+    ) -> BTreeMap<GroupId, Self> {
         match self {
             Self::Samples(all) => {
                 let mut parts = BTreeMap::<_, Vec<_>>::new();
@@ -115,7 +122,7 @@ impl Load {
                 for (table, run) in runs {
                     let spans = match is_internal(&table) {
                         true => [(own, Vec::new())].into(),
-                        false => spans_by_group(&table, &run, epochs),
+                        false => spans_by_group(&table, &run, epochs, cache),
                     };
                     match spans.first_key_value().filter(|_| spans.len() == 1) {
                         Some((group, _)) => parts.entry(*group).or_default().push((table, run)),
@@ -137,21 +144,28 @@ fn is_internal(table: &Table) -> bool {
     table.name.database == INTERNAL_DATABASE
 }
 
-fn spans_by_group(table: &Table, run: &Run, epochs: &Epochs) -> BTreeMap<GroupId, Vec<Span>> {
+fn spans_by_group(
+    table: &Arc<Table>,
+    run: &Run,
+    epochs: &Epochs,
+    cache: &SlotCache,
+) -> BTreeMap<GroupId, Vec<Span>> {
     let mut spans = BTreeMap::<_, Vec<_>>::new();
-    let (Some((first, last)), series) = (run.times(), table.series.read()) else { return spans };
-    let mut keys: Vec<_> = epochs
+    let Some((first, last)) = run.times() else { return spans };
+    let epochs: Vec<_> = epochs
         .within(&(first..=last))
-        .map(|(times, it)| (times, &it.owners, it.sharding.key(&table.name, false).of(&series)))
+        .map(|(times, it)| (times, &it.owners, cache.of(table, &it.sharding, &run.spans)))
         .collect();
-    let is_one_epoch = keys.len() == 1;
-    for span in &run.spans {
-        for (times, owners, key) in &mut keys {
-            let rows =
-                if is_one_epoch { span.rows() } else { within(&run.times, span.rows(), times) };
+    for (at, span) in run.spans.iter().enumerate() {
+        for (times, owners, slots) in &epochs {
+            let rows = if epochs.len() == 1 {
+                span.rows()
+            } else {
+                within(&run.times, span.rows(), times)
+            };
             if !rows.is_empty() {
                 let part = Span { start: rows.start as u32, end: rows.end as u32, ..*span };
-                spans.entry(owners.of(key.slot(span.series))).or_default().push(part);
+                spans.entry(owners.of(slots[at])).or_default().push(part);
             }
         }
     }

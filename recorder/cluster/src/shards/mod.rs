@@ -17,6 +17,7 @@ mod load;
 mod plan;
 mod report;
 mod router;
+mod slots;
 mod standby;
 
 use std::sync::Arc;
@@ -38,6 +39,7 @@ pub struct GroupTasks {
     pub records: bool,
     pub standby: standby::Standby,
     sharding: Option<WantedSharding>,
+    slots: slots::SlotCache,
     announced: capture::Announced,
     copy: copy::CopyTask,
     write_rate: report::WriteRate,

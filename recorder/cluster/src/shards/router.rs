@@ -105,7 +105,7 @@ impl Proposer {
             return Ok(done.outcome);
         }
         self.create_databases(&load)?;
-        let times = load.times().filter(|_| key.is_some()).unwrap_or_default();
+        let times = key.as_ref().and_then(|_| load.times()).unwrap_or_default();
         let head = |part: Part<'_>| {
             let key = key.as_ref().filter(|_| part.is_complete);
             let key = key.map(|key| key_of_part(key, &part, times));
@@ -156,7 +156,7 @@ impl Proposer {
             };
             let is_complete = routed.applied.is_empty() && routed.failed.is_empty();
             let (mut parts, mut commands) = (Vec::new(), Vec::new());
-            for (group, load) in load.split(&map.owners, own) {
+            for (group, load) in load.split(&map.owners, own, &self.groups.slots) {
                 let head = head(Part { group, load: &load, map: &map, is_complete });
                 match head.and_then(|head| Ok((head, load.encode(&*self.open_store()?)?))) {
                     Ok((head, rows)) => {

@@ -25,7 +25,7 @@ type Parts = [Option<usize>; PARTS.len()];
 const SAMPLED_WINDOWS: i64 = 16;
 
 pub(crate) struct WithRollups {
-    pub(super) rows: Box<dyn Table>,
+    pub(super) rows: Box<dyn Table + Send>,
     /// Longest windows first.
     pub(super) rollups: Vec<RollupReader>,
     series: OnceLock<SeriesIndex>,
@@ -34,7 +34,7 @@ pub(crate) struct WithRollups {
 
 pub(super) struct RollupReader {
     pub(super) coverage: Coverage,
-    table: Box<dyn Table>,
+    table: Box<dyn Table + Send>,
     parts: Vec<Parts>,
 }
 
@@ -53,7 +53,7 @@ impl WithRollups {
         source: &dyn TableSource,
         catalog: &Catalog,
         memory: usize,
-    ) -> Result<Option<Box<dyn Table>>, SourceError> {
+    ) -> Result<Option<Box<dyn Table + Send>>, SourceError> {
         if let Some(table) = source.series_with_rollups(memory) {
             return Ok(Some(table));
         }

@@ -166,7 +166,7 @@ impl TableSource for OwnRows {
         Ok(Box::new(OwnScan { scan, key: self.key.clone(), columns, tags }))
     }
 
-    fn series(&self, memory: usize) -> Result<Option<Box<dyn Table>>, StoreError> {
+    fn series(&self, memory: usize) -> Result<Option<Box<dyn Table + Send>>, StoreError> {
         let own = |table| Box::new(OwnSeries { table, key: self.key.clone() }) as _;
         Ok(self.table.series(memory)?.map(own))
     }
@@ -329,7 +329,7 @@ impl BatchScan for OwnScan {
 }
 
 struct OwnSeries {
-    table: Box<dyn Table>,
+    table: Box<dyn Table + Send>,
     key: Key,
 }
 

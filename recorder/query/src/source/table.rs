@@ -52,10 +52,10 @@ pub(crate) trait TableSource: Send + Sync {
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>>;
 
     /// Opens it for reading by series, without its rollups. The reader may prefetch `memory` bytes. `None` if the table is gone.
-    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError>;
+    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError>;
 
     /// The same with its rollups, if the table combines them with its rows itself.
-    fn series_with_rollups(&self, _memory: usize) -> Option<Box<dyn SeriesReader>> {
+    fn series_with_rollups(&self, _memory: usize) -> Option<Box<dyn SeriesReader + Send>> {
         None
     }
 

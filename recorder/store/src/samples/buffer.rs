@@ -77,6 +77,11 @@ impl SampleBuffers {
         self.bytes
     }
 
+    /// The number of samples that the seal thread has not taken yet.
+    pub fn count(&self) -> u64 {
+        self.open.iter().flatten().chain(&self.full).map(|rows| rows.len() as u64).sum()
+    }
+
     pub fn has_full_blocks(&self) -> bool {
         !self.full.is_empty()
     }

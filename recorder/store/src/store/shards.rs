@@ -43,12 +43,13 @@ impl Store {
         self.staging.clone()
     }
 
-    /// Rows, and the samples in files. A row that was written twice may count twice.
+    /// About how many rows and samples it has. A row that was written twice may count twice.
     pub fn stored(&self) -> u64 {
         let files = self.shared.index.lock().listing.parts.clone();
         let samples = files.iter().filter(|it| it.kind == Kind::Samples).map(|it| it.rows);
-        let tables = &self.shared.state.lock().tables;
-        tables.rows() + samples.chain(tables.volumes.away().map(|(_, it)| it.samples)).sum::<u64>()
+        let state = self.shared.state.lock();
+        let away = state.tables.volumes.away().map(|(_, it)| it.samples);
+        state.tables.rows() + state.samples.count() + samples.chain(away).sum::<u64>()
     }
 
     /// Rows and samples that were written since it was opened, without those that were moved here.

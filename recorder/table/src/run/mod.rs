@@ -100,10 +100,11 @@ impl Run {
                 None => spans.push(Span { series: part.series, start, end: len }),
             }
         }
-        let takes: Vec<_> =
-            parts.iter().map(|it| combine::Take::Rows(0, it.start, it.end)).collect();
-        let input = combine::Input { times: &self.times, columns: &self.columns };
-        let (times, columns) = combine::assemble(&[input], &takes, &[], len as usize, &[]);
+        let order: Vec<u32> = parts.iter().flat_map(|part| part.start..part.end).collect();
+        let times = order.iter().map(|row| self.times[*row as usize]).collect();
+        let columns = self.columns.iter().map(|(number, cells)| (*number, cells.gather(&order)));
+        let has_values = |cells: &Cells| cells.valid.as_ref().is_none_or(|it| it.contains(&true));
+        let columns = columns.filter(|(_, cells)| has_values(cells)).collect();
         Self { spans, times, columns }
     }
 

@@ -32,7 +32,7 @@ const MAX_ESTIMATE_PARTS: usize = 64;
 /// A scan, and the filters that it does not apply exactly.
 type Plan = (ScanExec, Option<Arc<dyn PhysicalExpr>>);
 
-type Reader = Arc<Mutex<Box<dyn Table>>>;
+type Reader = Arc<Mutex<Box<dyn Table + Send>>>;
 
 pub(super) struct Pinned {
     catalog: Catalog,

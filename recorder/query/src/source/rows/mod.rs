@@ -133,7 +133,7 @@ impl TableSource for RowSource {
         )?))
     }
 
-    fn series(&self, _memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError> {
+    fn series(&self, _memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
         let Some(view) = self.tables.view(&self.named.name, &NO_TIME)? else { return Ok(None) };
         let (tables, name) = (self.tables.clone(), self.named.name.clone());
         Ok(Some(Box::new(RowSeries::new(

@@ -244,11 +244,11 @@ impl TableSource for ShardedSource {
         Ok(Box::new(ShardScan::new(&self.session, &self.merged().0, asked, schema, request)?))
     }
 
-    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError> {
+    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
         Ok(Some(Box::new(self.reader(memory, false))))
     }
 
-    fn series_with_rollups(&self, memory: usize) -> Option<Box<dyn SeriesReader>> {
+    fn series_with_rollups(&self, memory: usize) -> Option<Box<dyn SeriesReader + Send>> {
         Some(Box::new(self.reader(memory, true)))
     }
 

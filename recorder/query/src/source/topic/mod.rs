@@ -121,7 +121,7 @@ impl TableSource for TopicSource {
         Ok(Box::new(TopicScan::new(self.topic().clone(), session, request)))
     }
 
-    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError> {
+    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
         Ok(Some(Box::new(TopicSeries::new(self.topic().clone(), memory))))
     }
 

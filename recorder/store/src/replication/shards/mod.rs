@@ -99,7 +99,7 @@ pub struct GroupStatus {
     pub id: GroupId,
     /// Its recorders, each with the number of its damaged files.
     pub members: Vec<(Member, u64)>,
-    /// Rows, and the samples in files.
+    /// About how many rows and samples it has.
     pub rows: u64,
     /// Rows and samples per second, over the last few seconds.
     pub writes_per_s: f64,
