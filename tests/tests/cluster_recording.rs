@@ -227,9 +227,9 @@ fn groups_store_each_sample_once_while_they_are_added_restarted_and_drained() {
             let now = UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
             map.captors.at(now).owners.counts().len() == 3
         });
-        // The others keep the samples that a group misses.
+        // The others keep the samples that a group misses, and the writer does not wait for it.
         recorders[2].child = None;
-        await_samples(&recorders[0]);
+        (0..5).for_each(|_| await_samples(&recorders[0]));
         recorders[2].start();
         await_samples(&recorders[2]);
         let url = format!("http://{http}");

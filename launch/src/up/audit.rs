@@ -7,6 +7,7 @@ use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidewire_query::Engine;
+use tidewire_store::replication::shards::{GroupId, Share};
 
 use super::summary::{Anomaly, Fault};
 use crate::base::output::quoted;
@@ -22,16 +23,20 @@ pub struct Audit {
     /// Failed queries, each prefixed with its topic.
     pub problems: Vec<String>,
     pub disk: u64,
+    /// Set if the recording is the share of a replica group.
+    #[serde(default)]
+    pub group: Option<GroupId>,
 }
 
 impl Audit {
     /// Audits the recording in `dir`, including those of `tables` that are not topics.
     pub fn open(dir: &Path, tables: &[String]) -> anyhow::Result<Self> {
-        let query =
-            Queries(Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?);
+        let engine =
+            Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?;
+        let (query, group) = (Queries(engine.own_share()), Share::read(dir)?.map(|it| it.group));
         let topics: Vec<String> =
             query.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
-        let mut audits = Self { disk: size(dir), ..Self::default() };
+        let mut audits = Self { disk: size(dir), group, ..Self::default() };
         for name in topics.iter().chain(tables) {
             audits
                 .rows
@@ -52,6 +57,19 @@ impl Audit {
         }
         Ok(audits)
     }
+}
+
+/// What the recorders of a site have, from the count and the group of each: replicas have the same samples, and groups add up.
+pub fn total(counts: impl IntoIterator<Item = (Option<GroupId>, u64)>) -> Option<u64> {
+    let mut least = BTreeMap::new();
+    for (group, count) in counts {
+        least
+            .entry(group)
+            .and_modify(|known: &mut u64| *known = count.min(*known))
+            .or_insert(count);
+    }
+    let unsharded = least.remove(&None);
+    least.into_values().reduce(u64::saturating_add).into_iter().chain(unsharded).min()
 }
 
 struct Queries(Engine);
@@ -128,4 +146,17 @@ fn size(dir: &Path) -> u64 {
             Err(_) => 0,
         })
         .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_add_up_and_replicas_do_not() {
+        assert_eq!(total([(None, 7), (None, 5)]), Some(5));
+        assert_eq!(total([(Some(0), 3), (Some(0), 3), (Some(1), 4)]), Some(7));
+        assert_eq!(total([(Some(0), 3), (Some(1), 4), (None, 6)]), Some(6));
+        assert_eq!(total([]), None);
+    }
 }

@@ -9,7 +9,7 @@ use tidewire_graph::{Class, LOCAL};
 use tidewire_resources::host::Means;
 use tidewire_resources::report::Report as Latencies;
 
-use super::audit::Audit;
+use super::audit::{Audit, total};
 use super::plan::Plan;
 use super::protocol::Management;
 use super::status_table::StatusTable;
@@ -299,7 +299,7 @@ fn counts(
     counts.table = !audits.is_empty() && !audits.iter().any(has);
     counts.ruled = recorders(supervisor, site).any(|it| !it.report.details["rules"].is_null());
     let restarted = recorders(supervisor, site).any(|n| n.restarts > 0);
-    let recorded = audits.iter().filter_map(|audits| audits.recorded.get(topic).copied()).min();
+    let recorded = total(audits.iter().filter_map(|it| Some((it.group, *it.recorded.get(topic)?))));
     if restarted && let Some(recorded) = recorded {
         // What a killed recorder acknowledged after its last report is known to the recording only.
         counts.recorded = recorded;
@@ -308,7 +308,7 @@ fn counts(
     let (mut rows, mut failed) = (Vec::new(), None);
     for audits in audits {
         match audits.rows.get(topic) {
-            Some(Ok(count)) => rows.push(*count),
+            Some(Ok(count)) => rows.push((audits.group, *count)),
             Some(Err(error)) if has(audits) => problems.push(format!("{site} {topic}: {error}")),
             // Not every recorder has to keep it.
             Some(Err(error)) => failed = Some(error),
@@ -318,7 +318,7 @@ fn counts(
     if rows.is_empty() && counts.recorded > 0 {
         problems.extend(failed.map(|error| format!("{site} {topic}: {error}")));
     }
-    counts.queried = rows.into_iter().min().unwrap_or(0);
+    counts.queried = total(rows).unwrap_or(0);
     counts
 }
 

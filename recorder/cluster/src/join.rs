@@ -146,9 +146,13 @@ impl Joiner {
         if proposer.is_leader() {
             nodes.insert(0, address.clone());
         }
-        let mut what = format!(
-            "group {group} has no other recorder; if its data is lost: tidewire cluster remove --group {group} --lost"
-        );
+        let mut what = format!("group {group} has no other recorder");
+        let advice = match self.identity.sharded && !nodes.iter().any(|it| it == other) {
+            true => format!(
+                "; if all its disks are lost: tidewire cluster remove --group {group} --lost"
+            ),
+            false => String::new(),
+        };
         for member in nodes {
             let request = Request::Join { node, address: address.clone() };
             match proposer.peer(&member).request(request).await {
@@ -157,7 +161,7 @@ impl Joiner {
                 response => what = format!("{member}: {}", Response::error_text(response)),
             }
         }
-        Err(what)
+        Err(what + &advice)
     }
 
     fn set_group(&mut self, group: &str) -> Result<(), String> {

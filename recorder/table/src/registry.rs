@@ -1,7 +1,7 @@
 //! The registry of tables, which numbers their columns and series within one process.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
@@ -29,6 +29,8 @@ pub struct Table {
     pub schema: RwLock<Schema>,
     dropped: AtomicBool,
     watched: bool,
+    /// In a staging registry: how many columns of the stored table it has copied.
+    copied_columns: AtomicUsize,
     /// Its current series. Readers may keep the `Arc` as a snapshot.
     pub series: RwLock<Arc<Series>>,
 }
@@ -36,8 +38,8 @@ pub struct Table {
 impl Table {
     fn new(id: u32, name: &TableName, dropped: bool) -> Self {
         let (name, dropped) = (name.clone(), AtomicBool::new(dropped));
-        let (schema, series) = Default::default();
-        Self { id, name, dropped, watched: false, schema, series }
+        let (schema, series, copied_columns) = Default::default();
+        Self { id, name, dropped, watched: false, copied_columns, schema, series }
     }
 
     /// Whether it is a staging table for rows that the write hook has not seen yet. Its fields may have any kinds.
@@ -115,7 +117,7 @@ struct Inner {
 }
 
 impl Registry {
-    /// A registry for rows that are parsed here and may be stored elsewhere. Its tables begin with the columns of the `stored`
+    /// A registry for rows that are parsed here and may be stored elsewhere. Its tables also have the columns of the `stored`
     /// ones, and can be [forgotten](Self::forget) at any time.
     pub fn staging(stored: Arc<Self>) -> Self {
         let inner = Inner { next_watched: STAGING_IDS, ..Inner::default() };
@@ -138,6 +140,18 @@ impl Registry {
 
     /// A table by its name, which is created if it is missing.
     pub fn table(&self, name: &TableName) -> Arc<Table> {
+        let table = self.find_or_create(name);
+        if let Some(stored) = self.stored.as_ref().and_then(|stored| stored.find(name)) {
+            let (schema, copied) = (stored.schema.read(), &table.copied_columns);
+            for column in schema.columns().iter().skip(copied.load(Ordering::Acquire)) {
+                table.column(column);
+            }
+            copied.store(schema.columns().len(), Ordering::Release);
+        }
+        table
+    }
+
+    fn find_or_create(&self, name: &TableName) -> Arc<Table> {
         if let Some(table) = self.find(name) {
             return table;
         }
@@ -148,9 +162,6 @@ impl Registry {
         let id = inner.tables.len() as u32;
         let first_id = if self.stored.is_some() { STAGING_IDS } else { 0 };
         let table = Arc::new(Table::new(first_id + id, name, false));
-        if let Some(stored) = self.stored.as_ref().and_then(|stored| stored.find(name)) {
-            table.schema.write().clone_from(&stored.schema.read());
-        }
         inner.tables.push(table.clone());
         inner.names.insert(name.clone(), id);
         table
@@ -215,5 +226,19 @@ impl Registry {
 
     pub fn tables(&self) -> Vec<Arc<Table>> {
         self.inner.read().tables.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_staging_table_follows_the_columns_of_the_stored_one() {
+        let (stored, name) = (Arc::new(Registry::default()), TableName::new("pump"));
+        let staging = Registry::staging(stored.clone());
+        assert_eq!(staging.table(&name).schema.read().kind("flow"), None);
+        stored.table(&name).column(&Column { name: "flow".into(), kind: crate::Kind::Integer });
+        assert_eq!(staging.table(&name).schema.read().kind("flow"), Some(crate::Kind::Integer));
     }
 }

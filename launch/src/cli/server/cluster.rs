@@ -280,8 +280,8 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             server.arrange(&[("lost", &number)], &format!("abandoned volume {volume}"), json)
         }
         Command::Remove { group: Some(name), lost, server, .. } => {
-            let parameters = [("group", name.as_str()), ("lost", &lost.to_string())];
-            server.client()?.delete("/api/v1/cluster", &parameters)?;
+            let parameters = [("name", name.as_str()), ("lost", &lost.to_string())];
+            server.client()?.delete("/api/v1/cluster/groups", &parameters)?;
             if json {
                 return output::json(&json!({ "removed_group": name, "lost": lost }));
             }

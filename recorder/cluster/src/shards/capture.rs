@@ -74,7 +74,7 @@ impl Proposer {
             }
         };
         let (own, map) = self.await_map(until, |_| false)?;
-        offer.topics = load.topics();
+        (offer.topics, offer.map) = (load.topics(), Some(map.clone()));
         let mut by_captor = load.split(&map.captors, own, &self.groups.slots);
         let mut mine = by_captor.remove(&own);
         for (captor, load) in by_captor.extract_if(.., |captor, _| map.group(*captor).is_none()) {
@@ -130,7 +130,9 @@ impl Proposer {
             Some(_) => Load::of_rows(&store, &offer.payload)?,
             None => Load::Samples(store.unpack(offer.payload.clone())?),
         };
-        let part = load.split(&map.captors, own, &self.groups.slots).remove(&captor);
+        let part = load
+            .split(&offer.map.as_ref().unwrap_or(&map).captors, own, &self.groups.slots)
+            .remove(&captor);
         part.map_or(Ok(()), |part| self.relay_for(captor, part))
     }
 

@@ -30,7 +30,7 @@ pub struct Part<'a> {
     pub group: GroupId,
     pub load: &'a Load,
     pub map: &'a ShardMap,
-    /// It has all rows of the write that the group owns. Otherwise the map changed after other parts were committed.
+    /// It has all rows of the write that the group owns. Otherwise the owners changed after other parts were committed.
     pub is_complete: bool,
 }
 
@@ -145,7 +145,7 @@ impl Proposer {
         mut load: Load,
         head: impl Fn(Part<'_>) -> Result<CommandHeader, StoreError>,
     ) -> Routed {
-        let (until, mut routed) = (deadline(), Routed::default());
+        let (until, mut routed, mut first) = (deadline(), Routed::default(), None);
         loop {
             let (own, map) = match self.await_map(until, |map| load.is_frozen(map)) {
                 Ok(route) => route,
@@ -154,7 +154,12 @@ impl Proposer {
                     return routed;
                 }
             };
-            let is_complete = routed.applied.is_empty() && routed.failed.is_empty();
+            if routed.applied.is_empty() && routed.failed.is_empty() {
+                first = Some(map.clone());
+            }
+            let is_same =
+                |first: &Arc<ShardMap>| Arc::ptr_eq(first, &map) || first.owners == map.owners;
+            let is_complete = first.as_ref().is_some_and(is_same);
             let (mut parts, mut commands) = (Vec::new(), Vec::new());
             for (group, load) in load.split(&map.owners, own, &self.groups.slots) {
                 let head = head(Part { group, load: &load, map: &map, is_complete });

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_store::replication::Span;
-use tidewire_store::replication::shards::GroupId;
+use tidewire_store::replication::shards::{GroupId, ShardMap};
 use tidewire_store::{StoreError, TopicId};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
@@ -37,6 +37,8 @@ pub struct Offer {
     pub from: Option<Vec<Span>>,
     pub ids: SampleIds,
     pub topics: Vec<TopicId>,
+    /// The map by whose captors it was divided.
+    pub map: Option<Arc<ShardMap>>,
 }
 
 #[derive(Debug, Default)]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::logical_expr::LogicalPlan;
 use futures::TryStreamExt;
 
 use super::plan::{Plan, Planned};
@@ -124,6 +125,7 @@ impl Shared {
         let plan = plan.and_then(asof::join).map_err(failed)?;
         let names = column_names(plan.schema(), &used);
         let restart = Restart::allow(&context);
+        let is_explain = matches!(plan, LogicalPlan::Explain(_));
         let stream = match (catalog.session(), self.coordinator.get()) {
             (Some(session), _) => distributed::run_in_groups(&context, &plan, session).await,
             (None, Some(coordinator)) => coordinator.run(&context, &plan).await,
@@ -135,6 +137,10 @@ impl Shared {
             other => other,
         };
         let stream = stream.map_err(failed)?;
+        // `EXPLAIN` shows an error of planning as its result.
+        if is_explain && attempt.was_interrupted() && attempt.next().is_some() {
+            return Err(QueryError::Plan("the groups have changed".to_owned()));
+        }
         let diagnostics = catalog.diagnostics.clone();
         notes.extend(diagnostics.warnings());
         Ok(Outcome::Running(Execution { stream, names, notes, diagnostics, tables, known, memory }))

@@ -96,6 +96,7 @@ impl Engine {
             dir,
             memory: MemoryBudget::new(memory)?,
             coordinator: OnceLock::new(),
+            is_local: OnceLock::new(),
             disabled: OnceLock::new(),
             sessions: OnceLock::new(),
         };
@@ -128,6 +129,13 @@ impl Engine {
     /// Reads the volumes that this recorder does not store from those that do.
     pub fn with_replicator(self, replicator: Arc<dyn Replicator>) -> Self {
         self.shared.pool.set_replicator(replicator);
+        self
+    }
+
+    /// Of a sharded cluster, reads only the share in its folder.
+    #[doc(hidden)]
+    pub fn own_share(self) -> Self {
+        self.shared.is_local.get_or_init(|| ());
         self
     }
 

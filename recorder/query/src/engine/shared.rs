@@ -19,6 +19,8 @@ pub(super) struct Shared {
     pub memory: MemoryBudget,
     /// Set if the engine has peers.
     pub coordinator: OnceLock<Coordinator>,
+    /// Set if it reads the share in its folder alone.
+    pub is_local: OnceLock<()>,
     /// Set by tests.
     pub disabled: OnceLock<Vec<Shortcut>>,
     /// Built for the first SQL statement.
@@ -40,7 +42,8 @@ impl Shared {
                 None => self.own_catalog(scope),
             };
         }
-        let Some(lacks) = Share::lacks(&self.dir) else { return self.own_catalog(scope) };
+        let lacks = Share::lacks(&self.dir).filter(|_| self.is_local.get().is_none());
+        let Some(lacks) = lacks else { return self.own_catalog(scope) };
         match self.find_cluster(scope, attempt) {
             Ok(session) => Ok(Catalog::of_groups(session, scope)),
             Err(why) => {

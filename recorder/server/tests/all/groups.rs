@@ -62,21 +62,22 @@ impl Node {
 #[test]
 fn a_group_is_drained_and_removed_over_http() {
     let a = Node::start("a", None);
-    let remove =
-        |query: &str| curl(&["-X", "DELETE", &a.db.url(&format!("/api/v1/cluster?{query}"))], b"");
+    let remove = |query: &str| {
+        curl(&["-X", "DELETE", &a.db.url(&format!("/api/v1/cluster/groups?{query}"))], b"")
+    };
     a.db.post("/api/v1/cluster?drain_group=b", "").assert_error(409, "only one group");
     let _b = a.add_group();
     assert_eq!(a.db.write(format!("load,point={} v=1 5", a.point_of("b"))).status, 204);
     let playback = || curl(&[&a.db.url("/api/v1/foxglove?mode=playback")], b"");
     playback().assert_error(501, "group b");
-    remove("group=b&address=127.0.0.1:1").assert_error(400, "?group=b");
-    assert_eq!(remove("group=b").status, 409);
+    remove("group=b").assert_error(400, "?name=b");
+    assert_eq!(remove("name=b").status, 409);
 
     assert_eq!(a.db.post("/api/v1/cluster?drain_group=b", "").status, 204);
     until("it is drained", || {
         curl(&[&a.db.url("/api/v1/cluster")], b"").json()["groups"][1]["state"] == "drained"
     });
-    assert_eq!(remove("group=b").status, 204);
+    assert_eq!(remove("name=b").status, 204);
     assert_eq!(a.db.values("SELECT v FROM load"), "[[5,1]]");
     playback().assert_error(426, "WebSocket");
 }

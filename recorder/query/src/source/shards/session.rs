@@ -55,6 +55,10 @@ impl Attempt {
         Arc::new(Self { number, is_optimistic, is_interrupted, is_refused })
     }
 
+    pub fn was_interrupted(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
+    }
+
     /// The attempt after this one has failed, if it may succeed.
     pub fn next(&self) -> Option<Arc<Self>> {
         let is = |flag: &AtomicBool| flag.load(Ordering::Relaxed);

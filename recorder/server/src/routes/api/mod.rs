@@ -19,6 +19,7 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::boards::get, v1::boards::post))
         .routes(routes!(v1::recording::get))
         .routes(routes!(v1::cluster::get, v1::cluster::post, v1::cluster::delete))
+        .routes(routes!(v1::cluster::delete_group))
         .routes(routes!(v2::query::post))
         .routes(routes!(v2::write::post))
         .routes(routes!(v3::write_lp::post))

@@ -77,6 +77,11 @@ impl World {
         let (leaving, staying): (Vec<_>, _) =
             self.nodes.drain(..).partition(|node| node.group == name);
         self.nodes = staying;
+        // The removal waits until the group has not captured samples for some seconds.
+        self.await_map("it gets no further samples", |map| {
+            map.named(&name).is_some_and(|it| !map.captors.at(i64::MAX).owners.has(it.id))
+        });
+        self.environment.clock.fetch_add(10_000_000_000, std::sync::atomic::Ordering::Relaxed);
         self.nodes[0].change(GroupChange::Remove { name: name.clone(), is_lost: false })?;
         self.await_map("the group is removed", |map| map.named(&name).is_none());
         leaving.into_iter().for_each(|node| node.stop(false));

@@ -108,16 +108,12 @@ fn arrange(parameters: &Parameters) -> Result<PlacementChange, String> {
     }
 }
 
-/// Removes a recorder that has stopped permanently, or a group.
+/// Removes a recorder that has stopped permanently.
 #[utoipa::path(
     delete, path = "/api/v1/cluster", tag = "server", operation_id = "remove_recorder",
-    params(
-        ("address" = Option<String>, Query, description = "Cluster address of a recorder in this server's group, as listed by `GET`."),
-        ("group" = Option<String>, Query, description = "Name of a drained group, instead of `address`."),
-        ("lost" = Option<bool>, Query, description = "The group is not drained and will never return: its data is abandoned."),
-    ),
+    params(("address" = String, Query, description = "Its cluster address, as listed by `GET`.")),
     responses(
-        (status = 204, description = "The recorder or group is removed."),
+        (status = 204, description = "The recorder is removed."),
         (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
         (status = "5XX", description = "No quorum of recorders is reachable.", content_type = "application/json"),
     )
@@ -127,20 +123,32 @@ pub async fn delete(
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let peers = cluster(&shared)?;
-    let text = |name: &str| parameters.get(name).map(str::to_owned);
-    match (text("address"), text("group")) {
-        (Some(address), None) => {
-            settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
-        }
-        (None, Some(name)) => {
-            let is_lost = parameters.is_on("lost");
-            change_groups(&shared, GroupChange::Remove { name, is_lost }).await
-        }
-        _ => Err(ApiError::new(
-            400,
-            "specify the recorder: ?address=127.0.0.1:9003; or instead a group: ?group=b",
-        )),
-    }
+    let Some(address) = parameters.get("address").map(str::to_owned) else {
+        return Err(ApiError::new(400, "specify the recorder: ?address=127.0.0.1:9003"));
+    };
+    settle(call_cluster(peers, move |peers| peers.remove(&address)).await?)
+}
+
+/// Removes a group of a sharded cluster.
+#[utoipa::path(
+    delete, path = "/api/v1/cluster/groups", tag = "server", operation_id = "remove_group",
+    params(
+        ("name" = String, Query, description = "Name of a drained group."),
+        ("lost" = Option<bool>, Query, description = "The group is not drained and will never return: its data is abandoned."),
+    ),
+    responses(
+        (status = 204, description = "The group is removed."),
+        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
+        (status = "5XX", description = "The coordinating group is unavailable.", content_type = "application/json"),
+    )
+)]
+pub async fn delete_group(
+    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    parameters: Parameters,
+) -> Result<Response, ApiError> {
+    let name = parameters.get("name").map(str::to_owned);
+    let name = name.ok_or_else(|| ApiError::new(400, "specify the group: ?name=b"))?;
+    change_groups(&shared, GroupChange::Remove { name, is_lost: parameters.is_on("lost") }).await
 }
 
 async fn change_groups(shared: &Shared, change: GroupChange) -> Result<Response, ApiError> {
