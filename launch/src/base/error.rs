@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::anyhow;
+use tidewire_store::replication::shards::Share;
 
 use super::output;
 
@@ -54,7 +55,12 @@ pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
         1 => "1 damaged part was".to_owned(),
         n => format!("{n} damaged parts were"),
     };
-    let dir = dir.display();
+    let (lacks, dir) = (Share::lacks(dir), dir.display());
+    if let Some(lacks) = lacks {
+        return Err(anyhow!("the result is incomplete: {lacks}")).remedy(format!(
+            "start all groups, and set TIDEWIRE_CLUSTER_SECRET if they have one; `tidewire verify {dir}` finds damaged files"
+        ));
+    }
     Err(anyhow!("{dir}: {parts} skipped"))
         .remedy(format!("run `tidewire verify {dir}` for details"))
 }

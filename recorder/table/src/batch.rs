@@ -38,6 +38,17 @@ pub struct Batch {
     /// The tables that it may write, if not all.
     allowed: Option<Watch>,
     is_dry_run: bool,
+    remote_columns: Option<RemoteColumns>,
+}
+
+type FindColumns = dyn Fn(&TableName, &[&str]) -> Vec<Column> + Send + Sync;
+
+struct RemoteColumns(Box<FindColumns>);
+
+impl std::fmt::Debug for RemoteColumns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("RemoteColumns")
+    }
 }
 
 /// The rows of one table in a batch.
@@ -55,8 +66,16 @@ pub struct Rows {
 
 impl Batch {
     pub fn new(registry: Arc<Registry>) -> Self {
-        let (tables, names) = Default::default();
-        Self { registry, tables, names, is_released: false, allowed: None, is_dry_run: false }
+        let (tables, names, allowed, remote_columns) = Default::default();
+        Self {
+            registry,
+            tables,
+            names,
+            is_released: false,
+            allowed,
+            is_dry_run: false,
+            remote_columns,
+        }
     }
 
     /// Accepts rows of the allowed tables only. Other rows go to scratch tables, so that they neither change nor reveal a schema.
@@ -80,6 +99,28 @@ impl Batch {
     /// Checks rows against the tables' schemas, but changes none and stores no row.
     pub fn dry_run(self) -> Self {
         Self { is_dry_run: true, ..self }
+    }
+
+    /// Sets how [`Batch::fetch_columns`] finds the columns that other recorders have for some fields of a table.
+    pub fn with_remote_columns(
+        self,
+        find: impl Fn(&TableName, &[&str]) -> Vec<Column> + Send + Sync + 'static,
+    ) -> Self {
+        Self { remote_columns: Some(RemoteColumns(Box::new(find))), ..self }
+    }
+
+    /// Adds to one of its tables the columns that other recorders have for those of some fields that it lacks.
+    pub fn fetch_columns<'a>(&self, table: &Table, fields: impl Iterator<Item = &'a str>) {
+        let Some(RemoteColumns(find)) = &self.remote_columns else { return };
+        if table.is_watched() || self.allowed.as_ref().is_some_and(|it| !it.0(&table.name)) {
+            return;
+        }
+        let new: Vec<&str> = fields.filter(|it| table.schema.read().kind(it).is_none()).collect();
+        if !new.is_empty() {
+            for column in find(&table.name, &new) {
+                table.column(&column);
+            }
+        }
     }
 
     /// Removes the rows that [`Batch::restrict`] does not allow, and returns their count for each table. This ends the restriction, and

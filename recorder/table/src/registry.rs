@@ -200,7 +200,8 @@ impl Registry {
     pub(crate) fn scratch_copy(&self, name: &TableName) -> Table {
         let watched = self.watch.get().is_some_and(|watch| watch.0(name));
         let copy = Table { watched, ..self.scratch(name) };
-        if let Some(table) = self.find(name).filter(|_| !watched) {
+        let known = self.find(name).or_else(|| self.stored.as_ref()?.find(name));
+        if let Some(table) = known.filter(|_| !watched) {
             copy.schema.write().clone_from(&table.schema.read());
             copy.declare(table.series.read().tags().map(|tag| &**tag));
         }

@@ -66,6 +66,11 @@ fn key_rule(text: &str) -> Result<KeyRule, String> {
             "`{text}` is not a shard key: write tables and their tags, such as cpu*=host or *=site,line"
         ));
     }
+    if tags.iter().any(|tag| tag == "time") {
+        return Err(format!(
+            "`{text}`: a shard key has tags only; the shard period divides the time"
+        ));
+    }
     Ok(KeyRule { tables: tables.trim().to_owned(), tags })
 }
 

@@ -1,11 +1,11 @@
 //! RPCs between the groups of a sharded cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::deletion::Deletion;
-use tidewire_store::replication::Span;
 use tidewire_store::replication::shards::{Epochs, GroupChange, GroupId, GroupStatus, ShardMap};
+use tidewire_store::replication::{Span, Table};
 use tidewire_store::tables::Database;
 
 use crate::command::InstanceEnd;
@@ -26,6 +26,11 @@ pub enum GroupRequest {
     Copy {
         version: u64,
         starts: bool,
+    },
+    /// The stored columns of some fields of a table.
+    Columns {
+        table: Table,
+        fields: HashSet<String>,
     },
     /// To a leader: why the map does not change.
     Problem,
@@ -74,6 +79,8 @@ pub enum GroupResponse {
     Databases(Databases),
     Status(GroupStatus),
     Problem(Option<String>),
+    /// Names, and kinds as files number them.
+    Columns(Vec<(String, u8)>),
     Extents(Vec<(i64, i64, u64)>),
     /// It is not done yet: ask again.
     Pending,

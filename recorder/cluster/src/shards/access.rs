@@ -12,8 +12,9 @@ use tidewire_store::replication::shards::{
     GroupChange, GroupId, GroupStatus, Service, ShardMap, Shards, Share,
 };
 use tidewire_store::replication::{Member, MembershipError};
+use tidewire_table::{Column, Kind, TableName};
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::link::{Link, Target};
 use crate::ClusterError;
@@ -160,6 +161,28 @@ impl Shards for MemberShards {
 
     fn at_version(&self, group: GroupId, version: u64, snapshot: &mut dyn FnMut()) -> bool {
         self.0.share.at_version(group, version, snapshot)
+    }
+
+    fn columns(&self, table: &TableName, fields: &[&str], limit: Duration) -> Vec<Column> {
+        let (link, own) = (&self.0.link, self.own_group());
+        let mut groups = link.map().map(|map| map.ids()).unwrap_or_default();
+        groups.retain(|group| Some(*group) != own && !link.seems_down(*group));
+        let fields = fields.iter().map(|name| (*name).to_owned()).collect();
+        let request = GroupRequest::Columns { table: table.into(), fields };
+        let ask = move |link: Arc<Link>, group| {
+            let request = request.clone();
+            async move {
+                match timeout(limit, link.ask(group, Target::Any, request)).await {
+                    Ok(Ok(GroupResponse::Columns(columns))) => columns,
+                    _ => Vec::new(),
+                }
+            }
+        };
+        let all = link.blocking(|link| async move { link.each(groups, ask).await });
+        let column = |(name, kind): (String, u8)| {
+            Some(Column { name: name.into(), kind: Kind::from_u8(kind)? })
+        };
+        all.into_iter().flatten().flatten().filter_map(column).collect()
     }
 
     fn status(&self) -> Vec<GroupStatus> {

@@ -20,7 +20,7 @@ use crate::rpc::{GroupRequest, GroupResponse, Request, Response};
 
 const TICK: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Writes and deletions that waited for a step of a drain get this long before the next one.
+/// Writes and deletions that waited for a step get this long before the next one.
 const STEP_PAUSE: Duration = Duration::from_millis(200);
 const COPY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -28,9 +28,9 @@ const COPY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 struct Progress {
     /// The version that all groups have.
     synced: u64,
-    /// The version and the settings that needed no step.
-    settled: Option<(u64, Option<Sharding>)>,
-    /// A drain waits for this time, as long as the map has this version.
+    /// The version, the settings and the rollup windows that needed no step.
+    settled: Option<(u64, Option<Sharding>, Vec<i64>)>,
+    /// A move waits for this time, as long as the map has this version.
     waits: Option<(u64, i64)>,
 }
 
@@ -86,14 +86,15 @@ impl Proposer {
             progress.synced = map.version;
         }
         let sharding = self.groups.sharding.as_ref().and_then(|wanted| wanted());
-        let state = Some((map.version, sharding.clone()));
+        let store = self.open_store().map_err(text)?;
+        let (now, windows): (_, Vec<i64>) =
+            (store.now(), store.rollups().iter().map(|it| it.every).collect());
+        drop(store);
+        let state = Some((map.version, sharding.clone(), windows.clone()));
         if progress.settled == state {
             return Ok(());
         }
-        let store = self.open_store().map_err(text)?;
-        let (now, rollups) = (store.now(), store.rollups());
-        drop(store);
-        let boundaries = |period| Boundaries::new(period, rollups.iter().map(|it| it.every));
+        let boundaries = |period| Boundaries::new(period, windows.iter().copied());
         if let Some(to) = plan::wanted(map, sharding) {
             let (extents, boundaries) =
                 (self.extents(map.ids()).await?, boundaries(to.sharding.period));
@@ -102,13 +103,15 @@ impl Proposer {
         if let Some(captors) = plan::captors(map, now) {
             return self.commit_map(ShardMap { captors, ..map.clone() }).await.map(drop);
         }
-        let draining = plan::draining(map);
-        if draining.is_empty() {
+        let (unaligned, draining) = (plan::align(map, boundaries(1)), plan::draining(map));
+        if unaligned.is_none() && draining.is_empty() {
             progress.settled = state;
             return Ok(());
         }
-        let step = match progress.waits {
-            Some((version, until)) if version == map.version && now < until => Err(until),
+        let task = if unaligned.is_some() { "the move for a new rollup" } else { "the drain" };
+        let step = match (progress.waits, unaligned) {
+            (Some((version, until)), _) if version == map.version && now < until => Err(until),
+            (_, Some(step)) => plan::unless_open(step, &self.extents(map.ids()).await?, now),
             _ => {
                 let boundaries = boundaries(map.owners.at(i64::MAX).sharding.period);
                 plan::drain_step(map, &self.extents(draining).await?, now, boundaries)
@@ -117,7 +120,7 @@ impl Proposer {
         progress.waits = step.as_ref().err().map(|until| (map.version, *until));
         let waits = |until: i64| {
             let time = jiff::Timestamp::from_nanosecond(until.into()).unwrap_or_default();
-            format!("the drain continues after the current period, at {time}")
+            format!("{task} continues after the current period, at {time}")
         };
         self.carry_out(map, step.map_err(waits)?).await?;
         sleep(STEP_PAUSE).await;

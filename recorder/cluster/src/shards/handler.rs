@@ -43,6 +43,13 @@ pub async fn respond(
         }
         GroupRequest::Status => GroupResponse::Status(proposer.group_status().await?),
         GroupRequest::Copy { version, starts } => proposer.poll_copy(version, starts).await,
+        GroupRequest::Columns { table, fields } => {
+            proposer.catch_up_briefly().await;
+            let columns = proposer.open_store().map_err(text)?.columns_of(&table.into(), &fields);
+            GroupResponse::Columns(
+                columns.iter().map(|it| (it.name.to_string(), it.kind as u8)).collect(),
+            )
+        }
         _ if !proposer.is_leader() => return Err(NOT_LEADER.into()),
         GroupRequest::Problem => GroupResponse::Problem(proposer.coordinator_problem()),
         GroupRequest::Extents => {

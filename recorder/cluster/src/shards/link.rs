@@ -126,6 +126,11 @@ impl Link {
         self.groups.lock().get(&group)?.leader.clone()
     }
 
+    /// Whether all recorders of a group have failed lately.
+    pub fn seems_down(&self, group: GroupId) -> bool {
+        self.nodes(group).iter().all(|address| self.is_suspect(address))
+    }
+
     fn is_suspect(&self, address: &str) -> bool {
         self.suspects.lock().get(address).is_some_and(|since| since.elapsed() < SUSPECT_TIME)
     }

@@ -57,6 +57,19 @@ pub fn move_future(to: Assignment, extents: &[Extent], now: i64, boundaries: Bou
     Move { times: newest.map_or(i64::MIN, |it| boundaries.after(it.min(now)))..=i64::MAX, to }
 }
 
+/// Moves the last change of owners that cuts a window of a newer rollup back to a boundary.
+pub fn align(map: &ShardMap, windows: Boundaries) -> Option<Move> {
+    let change = map.owners.changes().rfind(|time| windows.floor(*time) != *time)?;
+    Some(Move { times: windows.floor(change)..=change - 1, to: map.owners.at(change).clone() })
+}
+
+/// Refuses a move that would hold up current writes for long. The error is the time for which it waits.
+pub fn unless_open(step: Move, extents: &[Extent], now: i64) -> Result<Move, i64> {
+    let (start, end) = (*step.times.start(), *step.times.end());
+    let rows: u64 = extents.iter().filter(|it| it.0 <= end && it.1 >= start).map(|it| it.2).sum();
+    if step.times.contains(&now) && rows > MAX_OPEN_ROWS { Err(end + 1) } else { Ok(step) }
+}
+
 /// The draining groups that still own something.
 pub fn draining(map: &ShardMap) -> Vec<GroupId> {
     let draining = map.groups.iter().filter(|it| it.draining && map.owns_anything(it.id));
@@ -164,6 +177,20 @@ mod tests {
         map.moving = drain_step(&map, &files, waits_for, hourly()).ok();
         map.finish_move();
         assert!(draining(&map).is_empty() && map.owners.all().count() == 1);
+    }
+
+    #[test]
+    fn a_change_of_owners_moves_to_the_start_of_a_new_rollup_window() {
+        let mut map = ShardMap::new(Group::default(), Sharding::default());
+        map.owners.set(&(101 * HOUR..=i64::MAX), two_groups().owners.at(0).clone());
+        assert!(align(&map, Boundaries::new(1, [HOUR])).is_none());
+        let days = Boundaries::new(1, [HOUR, 24 * HOUR]);
+        let (step, large) = (align(&map, days).unwrap(), [(0, NOW, 2_000_000)]);
+        assert_eq!(unless_open(step.clone(), &large, NOW), Err(101 * HOUR));
+        map.moving = unless_open(step, &large, 101 * HOUR).ok();
+        map.finish_move();
+        assert_eq!(map.owners.changes().collect::<Vec<_>>(), [96 * HOUR]);
+        assert!(align(&map, days).is_none());
     }
 
     #[test]

@@ -221,8 +221,7 @@ impl<'a> Lines<'a> {
             return self.report.refuse(|| Refusal::Name { line: number, measurement, is_tag });
         }
         let index = self.batch.place(&self.target.table(&line.measurement));
-        let rows = self.batch.at(index);
-        let table = rows.table().clone();
+        let table = self.batch.at(index).table().clone();
         if !table.takes(line.tags.iter().map(|(name, _)| &**name)) {
             let measurement = line.measurement.clone().into_owned();
             return self.report.refuse(|| Refusal::Tags { line: number, measurement });
@@ -243,6 +242,7 @@ impl<'a> Lines<'a> {
                 (written, Column { name: (**name).into(), kind: kind(value) })
             })
             .collect();
+        self.batch.fetch_columns(&table, new.iter().map(|(_, column)| &*column.name));
         if let Some((column, known)) = conflict(&table, new.iter().map(|(_, column)| column)) {
             return self.report.refuse(|| Refusal::Conflict {
                 line: number,
@@ -252,6 +252,7 @@ impl<'a> Lines<'a> {
                 known,
             });
         }
+        let rows = self.batch.at(index);
         for (written, column) in new {
             // The earlier rows get nulls in the new column.
             self.cells_left -= shape.rows;

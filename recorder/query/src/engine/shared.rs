@@ -70,7 +70,9 @@ impl Shared {
         let session =
             Session::start(groups, attempt, scope.is_partial()).map_err(|it| it.to_string())?;
         let session = session.filter(|it| it.descriptions().next().is_some());
-        session.ok_or_else(|| "no recorder of the cluster responds".to_owned())
+        session.ok_or_else(|| {
+            "no recorder of the cluster responds, or they need TIDEWIRE_CLUSTER_SECRET".to_owned()
+        })
     }
 
     /// Runs `query` again as long as another attempt may succeed.

@@ -9,6 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use tidewire_influxql::SourceError;
+use tidewire_store::replication::shards::Share;
 use tidewire_store::rollups::{Built, Ranges};
 use tidewire_store::tables::{self, Policy, Retention};
 use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
@@ -171,6 +172,7 @@ impl Builder {
         let (mut built, mut jobs, mut catalogs) =
             (Vec::new(), Vec::new(), LazyCatalog::new(&tables));
         let (open, mut policies) = (next.from..i64::MAX, BTreeSet::new());
+        let mut split_windows = None;
         for (source, rolled) in tables.marks() {
             let Some(marks) = rolled.rollups.get(&every) else { continue };
             let is_dirty = marks.dirty.overlaps(&open) && !self.failed.contains_key(source);
@@ -199,13 +201,20 @@ impl Builder {
                 }
                 Ok(windows)
             };
+            let split = match &split_windows {
+                Some(known) => known,
+                None => split_windows.insert(self.split_windows(every)?),
+            };
             let mut one = Built { every, version: rolled.version, ..Built::default() };
             match find() {
                 Ok(windows) => {
                     one.due =
                         windows.iter().map(|start| *start..start.saturating_add(every)).collect();
-                    one.done = one.due.within(&open.clone().into()).union(&dirty);
-                    let starts: Vec<i64> = windows.range(next.from..).copied().collect();
+                    one.done = one.due.within(&open.clone().into()).union(&dirty).minus(split);
+                    let is_whole =
+                        |start: &i64| !split.overlaps(&(*start..start.saturating_add(1)));
+                    let starts: Vec<i64> =
+                        windows.range(next.from..).copied().filter(is_whole).collect();
                     for starts in starts
                         .chunk_by(|a, b| a.saturating_add(every) == *b)
                         .flat_map(|it| it.chunks(MAX_WINDOWS))
@@ -241,6 +250,12 @@ impl Builder {
             );
         }
         self.open.store.finish_rollups(&built).map(|()| count)
+    }
+
+    /// The windows whose series are divided among groups. They stay dirty, and their rows stay, until one group has them whole.
+    fn split_windows(&self, every: i64) -> Result<Ranges, StoreError> {
+        let share = Share::read(self.open.store.dir())?;
+        Ok(share.map(|it| it.map.owners.split_windows(every)).unwrap_or_default())
     }
 
     /// Creates or updates the retention policies of a rollup, which decide how long it is kept.

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use tidewire_cluster::{Cluster, ClusterOptions, Extensions};
 use tidewire_query::ShardWorker;
+use tidewire_query::rollup::{BackgroundBuilder, Spec};
 use tidewire_rules::{RuleEngine, Rules};
 use tidewire_server::tokens::{Scope, Tokens};
 use tidewire_server::{Server, ServerOptions};
+use tidewire_store::tables::{Retention, Rule};
 use tidewire_store::{Store, StoreOptions};
 
 use crate::support::{TestServer, curl, python, run};
@@ -95,6 +97,48 @@ fn a_database_whose_only_table_is_in_another_group_is_known() {
     let path = format!("/api/v1/sql?db=plant&format=csv&p={token}");
     until("the token is known", || a.db.post(&path, "SELECT 1").status != 401);
     assert_eq!(a.db.post(&path, "SELECT count(*) AS n FROM tank").body, "n\n1\n");
+}
+
+#[test]
+fn a_field_keeps_the_type_that_it_has_in_another_group() {
+    let a = Node::start("a", None);
+    let (b, point) = (a.add_group(), a.point_of("b"));
+    assert_eq!(b.db.write(format!("tank,point={point} v=1.5 1")).status, 204);
+    a.db.write(format!("tank,point={point} v=2i 2")).assert_error(400, "field type conflict");
+    assert_eq!(a.db.write(format!("tank,point={point} v=2.5 3")).status, 204);
+    assert_eq!(a.db.values("SELECT v FROM tank"), "[[1,1.5],[3,2.5]]");
+}
+
+#[test]
+fn a_later_rollup_has_whole_windows_across_a_change_of_owners() {
+    const HOUR: u64 = 3_600_000_000_000;
+    let a = Node::start("a", None);
+    let write = |hours: std::ops::Range<u64>| {
+        let points = |hour| (0..20).map(move |at| (at, hour, hour * HOUR));
+        let line = |(at, v, time)| format!("tank,point=p{at} v={v} {time}\n");
+        assert_eq!(a.db.write(hours.flat_map(points).map(line).collect::<String>()).status, 204);
+    };
+    write(0..5);
+    let b = a.add_group();
+    write(5..12);
+    let day = Duration::from_secs(86_400);
+    let _builders = [&b, &a].map(|node| {
+        let (mut keep, tables) = (Retention::default(), || "tank".to_owned());
+        keep.rules.push(Rule { tables: tables(), age: day });
+        let specs = vec![Spec { tables: tables(), every: day, keep: None }];
+        let builder = BackgroundBuilder::start_keeping(node.db.store.clone(), specs, keep).unwrap();
+        node.db.store.seal().and_then(|()| node.db.store.maintain()).unwrap();
+        builder
+    });
+    let csv = |sql: &str| a.db.post("/api/v1/sql?format=csv", sql).body;
+    until("the rows have expired", || {
+        for node in [&a, &b] {
+            node.db.store.seal().and_then(|()| node.db.store.maintain()).unwrap();
+        }
+        csv("SELECT time FROM tank") == "time\n"
+    });
+    let windows = "SELECT count(*) AS n, min(count_v) AS c, max(first_v) AS f, min(last_v) AS l FROM tidewire.rollup_1d.tank";
+    assert_eq!(csv(windows), "n,c,f,l\n20,12,0,11\n");
 }
 
 #[test]

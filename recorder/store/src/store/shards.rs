@@ -1,10 +1,12 @@
 //! The part of a store in a sharded cluster.
 
-use std::sync::Arc;
+use std::collections::HashSet;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use tidewire_idl::Sample;
-use tidewire_table::{Batch, Registry};
+use tidewire_table::{Batch, Column, Registry, TableName};
 
 use super::Store;
 use crate::base::StoreError;
@@ -17,6 +19,8 @@ use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer
 
 /// Beyond this, a recorder forgets the series that it has parsed for all groups.
 const MAX_STAGED_SERIES: usize = 200_000;
+/// For how long one batch asks the other groups for the types of new fields.
+const COLUMNS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[doc(hidden)]
 impl Store {
@@ -28,11 +32,19 @@ impl Store {
     /// A batch for [`Self::write`], [`Self::write_once`] or [`Self::pack`] whose series take no lasting memory here if another
     /// group stores them.
     pub fn routed_batch(&self) -> Batch {
-        Batch::new(if self.shards().is_some() {
-            self.staging()
-        } else {
-            self.shared.registry.clone()
+        let Some(shards) = self.shards() else { return self.batch() };
+        let first = OnceLock::new();
+        Batch::new(self.staging()).with_remote_columns(move |table, fields| {
+            let left = COLUMNS_TIMEOUT.checked_sub(first.get_or_init(Instant::now).elapsed());
+            left.map(|left| shards.columns(table, fields, left)).unwrap_or_default()
         })
+    }
+
+    /// The stored columns of some fields of a table.
+    pub fn columns_of(&self, table: &TableName, fields: &HashSet<String>) -> Vec<Column> {
+        let Some(table) = self.shared.registry.find(table) else { return Vec::new() };
+        let schema = table.schema.read();
+        schema.columns().iter().filter(|it| fields.contains(&*it.name)).cloned().collect()
     }
 
     /// The registry for rows that any group may own.

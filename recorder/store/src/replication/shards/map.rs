@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_table::TableName;
 
 use super::key::{SLOTS, Sharding, Slot, TagValues};
+use crate::index::Ranges;
 
 /// The database in which each group has rows of its own. They are neither routed nor moved.
 pub const INTERNAL_DATABASE: &str = "_internal";
@@ -174,6 +175,17 @@ impl Epochs {
 
     pub fn all(&self) -> impl DoubleEndedIterator<Item = (RangeInclusive<i64>, &Assignment)> {
         self.within(&(i64::MIN..=i64::MAX))
+    }
+
+    /// The times at which the assignment changes.
+    pub fn changes(&self) -> impl DoubleEndedIterator<Item = i64> {
+        self.0.iter().skip(1).map(|(from, _)| *from)
+    }
+
+    /// The windows of a length inside which the assignment changes. No group has all their rows of a series.
+    pub fn split_windows(&self, every: i64) -> Ranges {
+        let inside = self.changes().filter(|time| time.rem_euclid(every) != 0);
+        inside.map(|time| time - 1..time).collect::<Ranges>().outward(every)
     }
 
     /// Replaces the assignment of a time range.

@@ -12,8 +12,10 @@ use std::io;
 use std::net::TcpStream;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidewire_table::{Column, TableName};
 
 use super::membership::{Member, MembershipError};
 use crate::base::{StoreError, json};
@@ -59,6 +61,12 @@ pub trait Shards: Debug + Send + Sync {
     fn at_version(&self, group: GroupId, version: u64, snapshot: &mut dyn FnMut()) -> bool {
         let _ = (group, version, snapshot);
         false
+    }
+
+    /// The columns that the other groups have for some fields of a table, as far as they respond within `timeout`.
+    fn columns(&self, table: &TableName, fields: &[&str], timeout: Duration) -> Vec<Column> {
+        let _ = (table, fields, timeout);
+        Vec::new()
     }
 
     /// Polls all groups.

@@ -41,16 +41,6 @@ pub struct MovedMarks {
     table: Option<TableEntry>,
     /// By the length of their windows.
     rollups: Vec<(i64, Marks)>,
-    /// The first and the last time of the move.
-    times: (i64, i64),
-}
-
-/// The windows that a time range cuts. Each group has built them from a part of their rows.
-fn split_windows((first, last): (i64, i64), every: i64) -> Ranges {
-    let edges =
-        [Some(first).filter(|it| *it > i64::MIN), last.checked_add(1)].into_iter().flatten();
-    let inside = edges.filter(|edge| edge.rem_euclid(every) != 0);
-    inside.map(|edge| edge - 1..edge).collect::<Ranges>().outward(every)
 }
 
 pub type Send<'a> = dyn FnMut(GroupId, Moved) -> Result<(), StoreError> + 'a;
@@ -113,7 +103,7 @@ fn owners<const N: usize>(
 
 impl Export<'_, '_> {
     fn marks(&mut self, group: GroupId) -> Result<(), StoreError> {
-        let (times, edges) = (Ranges::from(self.times.clone()), self.times.clone().into_inner());
+        let times = Ranges::from(self.times.clone());
         let fixed = self.tables.rollups.iter().map(|it| it.fixed).max().unwrap_or(i64::MIN);
         for (source, rolled) in self.tables.marks.iter() {
             let within = |(every, marks): (&i64, &Marks)| {
@@ -122,10 +112,9 @@ impl Export<'_, '_> {
                 (*every, Marks { expired, lost, uncounted, ..Marks::default() })
             };
             let rollups: Vec<(i64, Marks)> = rolled.rollups.iter().map(within).collect();
-            let is_plain = |(every, marks): &(i64, Marks)| {
-                marks.gone().is_empty() && split_windows(edges, *every).is_empty()
-            };
-            if source.database == INTERNAL_DATABASE || rollups.iter().all(is_plain) {
+            if source.database == INTERNAL_DATABASE
+                || rollups.iter().all(|it| it.1.gone().is_empty())
+            {
                 continue;
             }
             let mut table = None;
@@ -135,7 +124,7 @@ impl Export<'_, '_> {
                 let Some(known) = self.tables.table(source) else { continue };
                 table = Some(TableEntry::of(&known));
             }
-            let marks = MovedMarks { source: source.into(), table, rollups, times: edges };
+            let marks = MovedMarks { source: source.into(), table, rollups };
             (self.send)(group, Moved::Marks(marks.into()))?;
         }
         Ok(())
@@ -252,10 +241,6 @@ impl Shared {
                 add(&mut own.expired, &theirs.expired);
                 add(&mut own.lost, &theirs.lost);
                 add(&mut own.uncounted, &theirs.uncounted);
-                // Such a window cannot be rebuilt once some of its rows have expired.
-                let split = split_windows(moved.times, *every);
-                let incomplete = split.within(&own.gone()).outward(*every);
-                add(&mut own.lost, &incomplete);
             }
         })
     }
