@@ -116,8 +116,7 @@ fn scans(scale: Scale, runs: usize, bench: &mut Bench<'_, '_>) -> Result<Runs, B
     for run in 1..=runs {
         for (at, cluster) in clusters.iter_mut().enumerate() {
             bench.step(&format!("scans, run {run} of {runs}: {}", named(GROUPS[at])))?;
-            // Until the quota is refilled.
-            bench.pause(Duration::from_millis(100))?;
+            cluster.await_idle(bench)?;
             times[at].push(cluster.scan()?);
         }
     }

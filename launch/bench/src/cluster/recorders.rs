@@ -15,6 +15,10 @@ use crate::{BenchError, disk};
 const ROWS_PER_REQUEST: usize = 5000;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A recorder is idle if it takes at most this share of a CPU during the interval.
+const IDLE_CPU_SHARE: f64 = 0.12;
+const IDLE_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A query that reads one value of every row.
 const SCAN: &str = "SELECT hostname, avg(usage_user) AS busy FROM \"bench.cpu\" GROUP BY hostname ORDER BY busy LIMIT 5";
 
@@ -165,16 +169,34 @@ impl Recorders {
 
     /// Spreads the requests over all recorders. Returns rows per second.
     pub fn write(&mut self, requests: &Requests) -> Result<f64, BenchError> {
-        let each = requests.bodies.len().div_ceil(self.servers.len()).max(1);
+        // In turn, so that rows arrive in the order of their times, as they do on a single recorder.
+        let count = self.servers.len();
+        let part = |at| requests.bodies.iter().skip(at).step_by(count).cloned().collect();
+        let parts: Vec<Vec<Vec<u8>>> = (0..count).map(part).collect();
         let start = Instant::now();
         std::thread::scope(|scope| {
-            let parts = self.servers.iter_mut().zip(requests.bodies.chunks(each));
+            let parts = self.servers.iter_mut().zip(&parts);
             let threads: Vec<_> =
                 parts.map(|(server, part)| scope.spawn(|| server.write(part))).collect();
             let mut ends = threads.into_iter().map(|thread| thread.join());
             ends.try_for_each(|end| end.map_err(|_| fail("a client panicked"))?)
         })?;
         Ok(requests.rows as f64 / start.elapsed().as_secs_f64())
+    }
+
+    /// Waits until no recorder compacts or scrubs a file, which would take a part of its quota.
+    pub fn await_idle(&self, bench: &Bench<'_, '_>) -> Result<(), BenchError> {
+        let used = || self.servers.iter().map(Server::cpu_seconds).collect::<Result<Vec<_>, _>>();
+        let deadline = Instant::now() + IDLE_TIMEOUT;
+        loop {
+            let before = used()?;
+            bench.pause(IDLE_INTERVAL)?;
+            let most = IDLE_CPU_SHARE * IDLE_INTERVAL.as_secs_f64();
+            let is_idle = used()?.iter().zip(before).all(|(now, before)| now - before <= most);
+            if is_idle || Instant::now() > deadline {
+                return Ok(());
+            }
+        }
     }
 
     /// The duration of a query over all rows, in ms.

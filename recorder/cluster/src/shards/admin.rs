@@ -76,7 +76,11 @@ impl Proposer {
                 let request = GroupRequest::Add(Newcomer { group: Some(name), ..newcomer.clone() });
                 let response = match map {
                     Some(map) => self.link.ask(map.coordinator(), Target::Leader, request).await,
-                    None => Ok(self.ask_leader(request).await?),
+                    // The leader may be of a release that does not know this request.
+                    None => match self.first_map().await {
+                        Ok(_) => Ok(self.ask_leader(request).await?),
+                        Err(what) => Ok(GroupResponse::Refused(what)),
+                    },
                 };
                 match response.map_err(text)? {
                     GroupResponse::Map { newer: Some(map), .. } => {

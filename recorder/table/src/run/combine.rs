@@ -121,12 +121,26 @@ fn interleave(
     takes: &mut Vec<Take>,
     merged: &mut Vec<(u32, u32)>,
 ) -> u32 {
-    let mut rows: Vec<(i64, u32, u32)> = Vec::new();
-    for (_, _, run, from, to) in pieces {
-        let times = &runs[*run as usize].times;
-        rows.extend((*from..*to).map(|row| (times[row as usize], *run, row)));
+    let times = |piece: &Piece| &runs[piece.2 as usize].times[piece.3 as usize..piece.4 as usize];
+    // Files usually overlap at their ends only. Before the second start and after the second last end, one piece has all rows.
+    let mut ends: Vec<i64> = pieces.iter().filter_map(|it| times(it).last().copied()).collect();
+    ends.sort_unstable();
+    let (first, last) = (pieces[1].1, ends[ends.len() - 2]);
+    let (mut rows, mut tail, mut outside) = (Vec::new(), None, 0);
+    for piece @ (_, _, run, from, to) in pieces {
+        let start = from + times(piece).partition_point(|time| *time < first) as u32;
+        let end = from + times(piece).partition_point(|time| *time <= last) as u32;
+        if *from < start {
+            takes.push(Take::Rows(*run, *from, start));
+        }
+        if end < *to {
+            tail = Some(Take::Rows(*run, end, *to));
+        }
+        outside += (start - from) + (to - end);
+        rows.extend((start..end).map(|row| (runs[*run as usize].times[row as usize], *run, row)));
     }
-    rows.sort_unstable();
+    // This sort merges the ascending runs that it finds.
+    rows.sort();
     let mut count = 0;
     for same in rows.chunk_by(|a, b| a.0 == b.0) {
         count += 1;
@@ -144,7 +158,8 @@ fn interleave(
             }
         }
     }
-    count
+    takes.extend(tail);
+    count + outside
 }
 
 /// Copies the selected rows, column by column.
