@@ -102,6 +102,27 @@ fn a_late_row_before_the_first_one_is_emitted() {
 }
 
 #[test]
+fn rows_that_come_too_late_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = tidewire_tests::Server::serve(dir.path());
+    let write =
+        |second: i64| server.write_lines(format!("level v={second} {}", START + second * SECOND));
+    [100, 300, 310].into_iter().for_each(write);
+    let sql =
+        "SELECT date_bin(INTERVAL '2 seconds', time) AS time, max(v) AS v FROM level GROUP BY 1";
+    let args = ["stream", sql, "-d", text(dir.path()), "--late", "40s", "--json"];
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut stream = Child::spawn(tidewire(&args).stderr(log.reopen().unwrap()));
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":300"));
+    let lines = [5, 200, 290].map(|at| format!("level v={at} {}", START + at * SECOND));
+    server.write_lines(lines.join("\n"));
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":290"));
+    stream.stop(libc::SIGINT);
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.contains("rows came too late") && log.contains("rows=2"), "{log}");
+}
+
+#[test]
 fn a_topic_is_queried_without_a_recording_and_errors_are_reported() {
     let domain = free_domain();
     let sql = "SELECT time, point, celsius FROM temperature WHERE celsius > 40";

@@ -9,10 +9,11 @@
 mod deprecated;
 mod emitted;
 mod error;
+mod late;
 mod run;
 
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use emitted::{EmittedRows, Row};
 pub use error::StandingError;
-pub use run::{Options, Stats, ago, run};
+pub use run::{Options, Stats, ago, run, run_counting};

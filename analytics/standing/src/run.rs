@@ -17,9 +17,11 @@ use tidewire_types::line::{self, Cell, Scalar, write_tags};
 
 use crate::StandingError;
 use crate::emitted::{EmittedRows, Row};
+use crate::late::ClosedRange;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 /// After this long without new rows, the last windows count as complete.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -94,6 +96,21 @@ pub fn run(
     participant: Option<&Participant>,
     stop: &AtomicBool,
     stats: &Stats,
+    emit: impl FnMut(&Row),
+) -> Result<(), StandingError> {
+    run_counting(options, participant, stop, stats, &AtomicU64::default(), emit)
+}
+
+/// As [`run`], and counts in `too_late` the input rows that arrive after the allowed lateness.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_counting(
+    options: &Options,
+    participant: Option<&Participant>,
+    stop: &AtomicBool,
+    stats: &Stats,
+    too_late: &AtomicU64,
     mut emit: impl FnMut(&Row),
 ) -> Result<(), StandingError> {
     let writer = match (participant, &options.output) {
@@ -137,8 +154,11 @@ pub fn run(
         while !stop.load(Relaxed) && Instant::now() < until {
             std::thread::sleep(POLL_INTERVAL.min(runner.pause));
         }
+        if runner.closed.is_due() {
+            runner.count_late(too_late)?;
+        }
     }
-    Ok(())
+    runner.count_late(too_late)
 }
 
 fn is_unavailable(error: &QueryError) -> bool {
@@ -182,6 +202,11 @@ struct Runner {
     engine: Engine,
     standing: ContinuousQuery,
     emitted: EmittedRows,
+    closed: ClosedRange,
+    /// The start of some window, which tells where the others begin.
+    window_start: i64,
+    /// When late rows were last logged.
+    warned: Option<Instant>,
     late: i64,
     /// Result rows are stored, so those of one time must differ in their keys.
     is_kept: bool,
@@ -211,6 +236,9 @@ impl Runner {
             engine,
             standing,
             emitted: EmittedRows::default(),
+            closed: ClosedRange::new(options.since),
+            window_start: 0,
+            warned: None,
             late,
             is_kept: options.output.is_some(),
             begins: options.begins,
@@ -234,6 +262,31 @@ impl Runner {
     fn query_time(&self, sql: &str) -> Result<Option<i64>, QueryError> {
         let sql = format!("SELECT CAST(t AS BIGINT) AS t FROM ({sql}) AS own(t)");
         Ok(self.engine.sql_blocking(&sql)?.value(0, "t").and_then(|time| time.as_i64()))
+    }
+
+    fn count_late(&mut self, total: &AtomicU64) -> Result<(), StandingError> {
+        let count = |start, end| count_rows(&self.engine, &self.standing, start, end);
+        let late = match self.closed.take_late(&count) {
+            Err(error) if is_unavailable(&error) => 0,
+            late => late?,
+        };
+        let rows = total.fetch_add(late, Relaxed) + late;
+        if late > 0 && self.warned.is_none_or(|at| at.elapsed() >= WARN_INTERVAL) {
+            self.warned = Some(Instant::now());
+            let table = &self.standing.table;
+            tracing::warn!(
+                table,
+                rows,
+                "rows came too late, and are not in the results: raise --late"
+            );
+        }
+        Ok(())
+    }
+
+    /// The start of the first window that begins at or after a time.
+    fn next_window(&self, time: i64) -> i64 {
+        let ahead = self.window_start.saturating_sub(time).checked_rem_euclid(self.standing.size);
+        time.saturating_add(ahead.unwrap_or(0))
     }
 
     /// Queries the windows that are complete now.
@@ -280,20 +333,20 @@ impl Runner {
         // A long recording is read piece by piece.
         let mut until = end.min(first.saturating_add(before).saturating_add(self.step));
         while until < end && self.step > SECOND {
-            let range = format!("time >= {} AND time < {}", literal(first), literal(until));
-            let rows = self
-                .engine
-                .sql_blocking(&format!("SELECT count(*) AS n FROM {table} WHERE {range}"))?;
-            if rows.value(0, "n").and_then(|rows| rows.as_u64()).unwrap_or(0) <= CATCH_UP_ROWS {
+            if count_rows(&self.engine, &self.standing, first, until)? <= CATCH_UP_ROWS {
                 break;
             }
             self.step /= 4;
             until = end.min(first.saturating_add(before).saturating_add(self.step));
         }
+        let closed = self.next_window(until.saturating_sub(before).max(first));
+        let count = |start, end| count_rows(&self.engine, &self.standing, start, end);
+        self.closed.extend(closed, &count)?;
         let mut found = self.engine.run_continuous(&self.standing, first, until, HOUR)?;
         found.retain(|row| {
             row.time >= first && row.time.saturating_add(self.standing.size) <= until
         });
+        self.window_start = found.first().map_or(self.window_start, |row| row.time);
         self.step = match found.len() {
             ..MIN_RESULT_ROWS => self.step.saturating_mul(2),
             MIN_RESULT_ROWS..MAX_RESULT_ROWS => self.step,
@@ -319,6 +372,18 @@ impl Runner {
         }
         Ok(new)
     }
+}
+
+/// The input rows in a half-open time range.
+fn count_rows(
+    engine: &Engine,
+    query: &ContinuousQuery,
+    start: i64,
+    end: i64,
+) -> Result<u64, QueryError> {
+    let (table, start, end) = (quote_identifier(&query.table), literal(start), literal(end));
+    let sql = format!("SELECT count(*) AS n FROM {table} WHERE time >= {start} AND time < {end}");
+    Ok(engine.sql_blocking(&sql)?.value(0, "n").and_then(|rows| rows.as_u64()).unwrap_or(0))
 }
 
 /// Formats a SQL timestamp literal.

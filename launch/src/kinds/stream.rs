@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -94,10 +94,10 @@ pub fn run(
     let output = params.output.map(|topic| spec.topic(&topic));
     let join = |_: &String| spec.join();
     let participant = output.as_ref().map(join).transpose()?;
-    let stats = Arc::new(Stats::default());
+    let (stats, too_late) = (Arc::new(Stats::default()), Arc::new(AtomicU64::default()));
     counts.provide({
-        let (stats, output) = (stats.clone(), output.clone());
-        move || report(&stats, output.as_deref())
+        let (stats, too_late, output) = (stats.clone(), too_late.clone(), output.clone());
+        move || report(&stats, too_late.load(Relaxed), output.as_deref())
     });
     let options = Options {
         sql: params.sql,
@@ -107,11 +107,12 @@ pub fn run(
         begins: params.begins,
         since: params.since_ns,
     };
-    tidewire_standing::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
+    let participant = participant.as_ref();
+    tidewire_standing::run_counting(&options, participant, stop.flag(), &stats, &too_late, emit)?;
     Ok(())
 }
 
-fn report(stats: &Stats, topic: Option<&str>) -> Report {
+fn report(stats: &Stats, too_late: u64, topic: Option<&str>) -> Report {
     let rows = stats.rows.load(Relaxed);
     let refused = stats.refused.load(Relaxed);
     let count =
@@ -128,6 +129,9 @@ fn report(stats: &Stats, topic: Option<&str>) -> Report {
     let again = stats.again.load(Relaxed);
     if again > 0 {
         notes.push(format!("{} changed by late samples", output::number(again, "row")));
+    }
+    if too_late > 0 {
+        notes.push(format!("{} too late and left out", output::number(too_late, "input row")));
     }
     Report {
         ready: true,
