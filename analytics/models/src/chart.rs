@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::numeric::{mean_std, tail_limit, winsorised};
+use crate::numeric::{effective_size, mean_std, tail_limit, winsorised};
 
 /// Probability with which one window of training-like data passes a limit.
 const RISK: f64 = 1e-6;
@@ -34,7 +34,7 @@ const RISK: f64 = 1e-6;
 /// Limits exceed the tail estimate by this factor: new data is never quite like the training data.
 const MARGIN: f64 = 1.25;
 
-/// The same for the mean over all fields: the more there are, the less it scatters.
+/// The margin for the mean over all fields: the more there are, the less it scatters.
 fn overall_margin(fields: usize) -> f64 {
     1.05 + 0.35 / fields.max(1) as f64
 }
@@ -188,7 +188,12 @@ impl Chart {
         self.limits = single.iter().map(limit).collect();
         let overall_score = self.replay(series, |chart, track| vec![chart.overall_score(track)]);
         let margin = overall_margin(self.fields);
-        let limit = overall_score.first().map_or(f64::INFINITY, |s| margin * tail_limit(s, RISK));
+        let limit = overall_score.first().map_or(f64::INFINITY, |scores| {
+            // Correlated fields do not average out, and a short training leaves their baseline uncertain by a standard error.
+            let error = mean_std(scores).0 / effective_size(scores).max(1.0).sqrt();
+            let limit = tail_limit(scores, RISK);
+            (margin * limit).max(limit + error)
+        });
         self.overall = limit.max(MIN_OVERALL_SHARE / (self.fields.max(1) as f64).sqrt());
     }
 

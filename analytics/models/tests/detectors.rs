@@ -112,6 +112,27 @@ fn a_slow_ramp_is_drift() {
 }
 
 #[test]
+fn a_short_training_on_wandering_fields_gives_few_false_alarms() {
+    let names: Vec<String> = (0..50).map(|at| format!("f{at}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let spec = WindowSpec { length: 32, hop: 2, lateness: 0, ..WindowSpec::default() };
+    let (mut alarms, mut windows) = (0, 0);
+    for seed in 0..8 {
+        // Five slow causes move all fields.
+        let (mut rng, mut causes) = (StdRng::seed_from_u64(seed), [0.0; 5]);
+        let mut row = |_| {
+            causes = causes.map(|it| 0.98 * it + 0.2 * noise(&mut rng));
+            (0..names.len()).map(|at| causes[at % 5] + 0.3 * noise(&mut rng)).collect()
+        };
+        let data = rows((0..1500).map(&mut row).collect(), MS);
+        let model = train(Kind::Drift, &set(&names, &spec, &[(&pump(1), &data[..500])]), &spec);
+        let scores = score(&model.into(), &cut(&pump(1), &data[500..], &spec));
+        (alarms, windows) = (alarms + flagged(&scores).len(), windows + scores.len());
+    }
+    assert!(alarms * 40 < windows, "{alarms} of {windows}");
+}
+
+#[test]
 fn a_stuck_sensor_is_a_flatline_though_it_rebuilds_well() {
     let model = vibration_model(Kind::Autoencoder);
     let mut data = vibration(3_000, 9, None);

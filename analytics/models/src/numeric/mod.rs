@@ -3,5 +3,5 @@
 pub mod stats;
 pub mod tail;
 
-pub use stats::{mean_std, quantile, robust, winsorised};
+pub use stats::{effective_size, mean_std, quantile, robust, winsorised};
 pub use tail::tail_limit;

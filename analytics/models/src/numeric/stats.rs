@@ -22,6 +22,19 @@ pub fn mean_std(values: &[f64]) -> (f64, f64) {
     (mean, variance.sqrt())
 }
 
+/// The number of independent values that say as much as this autocorrelated series.
+pub fn effective_size(values: &[f64]) -> f64 {
+    const MAX_LAG: usize = 1000;
+    let (mean, deviation) = mean_std(values);
+    let squares = deviation * deviation * values.len() as f64;
+    let correlation = |lag: usize| {
+        values.iter().zip(&values[lag..]).map(|(a, b)| (a - mean) * (b - mean)).sum::<f64>()
+            / squares
+    };
+    let positive = (1..values.len().min(MAX_LAG)).map(correlation).take_while(|it| *it > 0.0);
+    values.len() as f64 / (1.0 + 2.0 * positive.sum::<f64>())
+}
+
 /// The q-quantile by linear interpolation; zero for no values.
 pub fn quantile(values: &[f64], q: f64) -> f64 {
     let mut sorted = values.to_vec();
