@@ -91,8 +91,10 @@ pub struct Watch {
 pub struct Base(pub Vec<(f64, f64)>);
 
 /// The EWMA state of one series: smoothed deviations, and how far its baseline has moved.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Track {
+    /// Not saved: a deviation before a restart must not raise an alarm after it.
+    #[serde(skip)]
     smoothed: Vec<f64>,
     moved: Vec<f64>,
     weight: f64,

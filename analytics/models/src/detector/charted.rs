@@ -72,6 +72,24 @@ pub(crate) enum SeriesState {
     },
 }
 
+/// What a detector has learned about a series since training.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Baseline(Normaliser, Base, Track);
+
+impl SeriesState {
+    /// `None` until the series is calibrated and has passed its start-up check.
+    pub(crate) fn baseline(&self) -> Option<Baseline> {
+        let Self::Known { normaliser, base, track, first: None } = self else { return None };
+        Some(Baseline(Normaliser::clone(normaliser), Base::clone(base), track.clone()))
+    }
+}
+
+impl From<Baseline> for SeriesState {
+    fn from(Baseline(normaliser, base, track): Baseline) -> Self {
+        Self::Known { normaliser: normaliser.into(), base: base.into(), track, first: None }
+    }
+}
+
 /// The first windows of a series known from training. If hardly any matches the baseline, the
 /// machine was remounted or runs at another speed, and the series is recalibrated.
 #[derive(Debug, Default)]

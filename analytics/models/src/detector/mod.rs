@@ -37,7 +37,7 @@ use tidewire_stream::{SeriesKey, SeriesProfile, Window};
 use crate::network::FitOptions;
 use crate::{ModelError, Normaliser};
 
-pub(crate) use charted::Charted;
+pub(crate) use charted::{Baseline, Charted};
 pub(crate) use drift::Drift;
 pub(crate) use flatline::Flatline;
 pub use reconstruction::Start;

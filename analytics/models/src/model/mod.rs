@@ -48,7 +48,7 @@ use crate::network::FitOptions;
 use crate::{Kind, ModelError, Progress, TrainingSet};
 
 pub use file::FORMAT;
-pub use scorer::Scorer;
+pub use scorer::{Calibration, Scorer};
 
 /// What to train, and under which name.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use tidewire_stream::{SeriesKey, Window};
 
 use super::Model;
-use crate::detector::Memory;
+use crate::detector::{Baseline, Memory};
 use crate::{ModelError, Score};
 
 /// Runs all detectors of a model, and keeps their state for every series.
@@ -14,6 +15,10 @@ pub struct Scorer {
     model: Arc<Model>,
     memories: Vec<Memory>,
 }
+
+/// The baselines of one series in each detector of a model.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Calibration(Vec<Option<Baseline>>);
 
 impl Scorer {
     /// A scorer that has seen no series.
@@ -51,6 +56,18 @@ impl Scorer {
     pub fn silence(&self, series: &SeriesKey, idle: i64) -> Option<Score> {
         let scores = self.model.detectors.iter().filter_map(|d| d.silence(series, idle));
         scores.max_by(|a, b| a.ratio().total_cmp(&b.ratio()))
+    }
+
+    /// What has been learned about a series since training.
+    pub fn calibration(&self, series: &SeriesKey) -> Calibration {
+        Calibration(self.memories.iter().map(|it| it.series.get(series)?.baseline()).collect())
+    }
+
+    /// Continues a series with the calibration that a scorer of the same model gave.
+    pub fn restore(&mut self, series: &SeriesKey, calibration: Calibration) {
+        for (memory, baseline) in self.memories.iter_mut().zip(calibration.0) {
+            memory.series.extend(baseline.map(|baseline| (series.clone(), baseline.into())));
+        }
     }
 
     pub fn remove(&mut self, series: &SeriesKey) {
