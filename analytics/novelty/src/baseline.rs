@@ -1,5 +1,7 @@
 //! The baseline of a distance.
 
+use serde::{Deserialize, Serialize};
+
 /// Distances needed before any is scored.
 const WARM_UP: usize = 50;
 
@@ -11,7 +13,7 @@ const OUTLIER_DEVIATIONS: f64 = 200.0;
 const MAX_OUTLIER_RUN: u32 = 30;
 
 /// An exponentially weighted mean and deviation.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Baseline {
     /// The distances of the warm-up.
     first: Vec<f64>,

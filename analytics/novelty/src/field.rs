@@ -1,12 +1,14 @@
 //! Online novelty scores for one field, from nearest-neighbour distances as in a matrix profile.
 
+use serde::{Deserialize, Serialize};
+
 use std::ops::Range;
 
 use crate::baseline::Baseline;
 
 /// Lengths of the two subsequences that are compared with earlier ones.
 const SHORT_WINDOW: usize = 8;
-const LONG_WINDOW: usize = 24;
+pub const LONG_WINDOW: usize = 24;
 
 /// The k of the k-nearest-neighbour search.
 const NEIGHBOURS: usize = 3;
@@ -17,8 +19,11 @@ const BASELINE_MEMORY: u32 = 5000;
 /// Running sums are recomputed after this many values, so that rounding errors do not add up.
 const RECOMPUTE_INTERVAL: u64 = 1000;
 
+/// Values that are added between two moves of the history.
+const SPARE_VALUES: usize = 256;
+
 /// Settings of a [`Field`].
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FieldOptions {
     /// Values of history that are searched. The cost per value grows with it.
     pub memory: usize,
@@ -50,7 +55,7 @@ impl Default for FieldOptions {
 /// let events: Vec<i32> = (0..1000).filter(|at| field.push(wave(*at)).is_event).collect();
 /// assert_eq!(events, [700]);
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Field {
     options: FieldOptions,
     /// The values, the newest first, from `from` on.
@@ -68,6 +73,12 @@ pub struct Field {
     long_nearest: Nearest,
     baselines: [Baseline; 4],
     last: Option<u64>,
+    /// The row after the last splice.
+    spliced: u64,
+    /// The smallest step between two values.
+    resolution: f64,
+    /// The baselines have been learned anew.
+    has_relearned: bool,
 }
 
 /// The result for one value.
@@ -85,7 +96,7 @@ impl Field {
     /// Creates a detector without history.
     pub fn new(options: FieldOptions) -> Self {
         let memory = options.memory.max(LONG_WINDOW);
-        let capacity = 4 * (memory + LONG_WINDOW);
+        let capacity = memory + LONG_WINDOW + SPARE_VALUES;
         Self {
             options: FieldOptions { memory, ..options },
             past: vec![0.0; capacity],
@@ -99,6 +110,9 @@ impl Field {
             long_nearest: Nearest::default(),
             baselines: Default::default(),
             last: None,
+            spliced: 0,
+            resolution: f64::MAX,
+            has_relearned: false,
         }
     }
 
@@ -109,6 +123,17 @@ impl Field {
 
     pub fn set_threshold(&mut self, threshold: f64) {
         self.options.threshold = threshold;
+    }
+
+    /// Records that the next value does not continue the last one. Subsequences that span the
+    /// splice do not raise the score.
+    pub(crate) fn splice(&mut self) {
+        self.spliced = self.rows;
+    }
+
+    /// Forgets the usual distances, and keeps the history.
+    pub(crate) fn relearn(&mut self) {
+        (self.baselines, self.has_relearned) = (Default::default(), true);
     }
 
     /// The subsequence of 24 values that ends `ago` values before the last one, oldest first.
@@ -183,6 +208,22 @@ impl Field {
         for start in (0..known).step_by(BLOCK_LAGS) {
             let block = start..known.min(start + BLOCK_LAGS);
             let squares = &mut squares[..block.len()];
+            if start >= LONG_WINDOW && start + BLOCK_LAGS <= long.0 {
+                let values = [value, short.1, long.1];
+                let (short, long) = (&mut self.short[block.clone()], &mut self.long[block]);
+                let bounds = [single.bound(), short_nearest.bound(), long_nearest.bound()];
+                let is_near = slide_both(squares, short, long, &past[start..], values, bounds);
+                if is_near[0] {
+                    single.take(squares, start);
+                }
+                if is_near[1] {
+                    short_nearest.take(short, start);
+                }
+                if is_near[2] {
+                    long_nearest.take(long, start);
+                }
+                continue;
+            }
             for (square, old) in squares.iter_mut().zip(&past[block.clone()]) {
                 *square = (old - value) * (old - value);
             }
@@ -195,10 +236,15 @@ impl Field {
         (self.short_nearest, self.long_nearest) = (short_nearest, long_nearest);
         let mut distances =
             [single.distance(), 0.0, short_nearest.distance(), long_nearest.distance()];
+        let is_repetition = long_nearest.places().is_some() && distances[3] < 1e-6 * self.spread;
         // Predict this value from what followed the nearest neighbours of the values before it.
-        if let Some(places) = alike.places() {
+        // An exact repetition needs none, and its neighbours are arbitrary.
+        if let Some(places) = alike.places().filter(|_| !is_repetition) {
             let followed = places.map(|at| past[at]);
             distances[1] = (value - middle(followed, 4.0 * self.spread)).abs();
+        }
+        if let Some(last) = past.first().filter(|last| **last != value) {
+            self.resolution = self.resolution.min((value - last).abs());
         }
         self.from -= 1;
         self.past[self.from] = value;
@@ -223,17 +269,24 @@ impl Field {
     }
 
     fn judge(&mut self, distances: [f64; 4], threshold: f64, quiet: u64, start: u64) -> Judgement {
-        let floor = 1e-6 * self.spread + 1e-12 * self.centre.abs() + 1e-15;
+        // A short baseline may not have seen the last digit flicker.
+        let flicker = if self.has_relearned { self.resolution / 2.0 } else { 0.0 };
+        let floor = 1e-6 * self.spread + 1e-12 * self.centre.abs() + 1e-15 + flicker;
         let row = self.rows - 1;
-        let scores =
-            self.baselines.iter().zip(distances).map(|(baselines, it)| baselines.score(it, floor));
-        let score = scores.sum::<f64>() / 4.0;
-        let begins = [0, SHORT_WINDOW, SHORT_WINDOW, LONG_WINDOW];
-        for ((baselines, distance), begin) in self.baselines.iter_mut().zip(distances).zip(begins) {
-            if row >= (begin + NEIGHBOURS) as u64 {
-                baselines.learn(distance, BASELINE_MEMORY);
+        // The earlier values that each distance depends on.
+        let spans = [0, SHORT_WINDOW, SHORT_WINDOW, LONG_WINDOW];
+        let (mut all, mut unbroken, mut count) = (0.0, 0.0, 0.0);
+        for ((baseline, distance), span) in self.baselines.iter_mut().zip(distances).zip(spans) {
+            let score = baseline.score(distance, floor);
+            all += score;
+            if row - self.spliced >= span as u64 {
+                (unbroken, count) = (unbroken + score, count + 1.0);
+            }
+            if row >= (span + NEIGHBOURS) as u64 {
+                baseline.learn(distance, BASELINE_MEMORY);
             }
         }
+        let score = f64::min(all / 4.0, unbroken / count);
         let is_quiet = self.last.is_some_and(|last| row - last <= quiet);
         let is_event = row >= start && score > threshold && !is_quiet;
         if is_event {
@@ -292,8 +345,36 @@ fn slide(
     }
 }
 
+/// Slides both windows over a whole block in one pass, where they are full. Takes the new value
+/// and those that leave the windows. Returns whether any square, short sum or long sum is below
+/// its bound.
+#[inline(always)]
+fn slide_both(
+    squares: &mut [f64],
+    short: &mut [f64],
+    long: &mut [f64],
+    past: &[f64],
+    [value, short_oldest, long_oldest]: [f64; 3],
+    bounds: [f64; 3],
+) -> [bool; 3] {
+    let (short, long) = (&mut short[..BLOCK_LAGS], &mut long[..BLOCK_LAGS]);
+    let (squares, past) = (&mut squares[..BLOCK_LAGS], &past[..BLOCK_LAGS + LONG_WINDOW]);
+    // As in `any_below`.
+    let mut signs = [0; 3];
+    for at in 0..BLOCK_LAGS {
+        let square = (past[at] - value).powi(2);
+        squares[at] = square;
+        short[at] += square - (short_oldest - past[at + SHORT_WINDOW]).powi(2);
+        long[at] += square - (long_oldest - past[at + LONG_WINDOW]).powi(2);
+        signs[0] |= (square - bounds[0]).to_bits();
+        signs[1] |= (short[at] - bounds[1]).to_bits();
+        signs[2] |= (long[at] - bounds[2]).to_bits();
+    }
+    [signs[0] >> 63 == 1, signs[1] >> 63 == 1, signs[2] >> 63 == 1]
+}
+
 /// The smallest distances so far, with their lags.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Nearest([(f64, usize); NEIGHBOURS]);
 
 impl Default for Nearest {
@@ -310,26 +391,42 @@ impl Nearest {
         Self([((most * (1.0 + 1e-6)).next_up(), usize::MAX); NEIGHBOURS])
     }
 
+    /// The distance that a new neighbour must be below.
+    #[inline(always)]
+    fn bound(&self) -> f64 {
+        self.0[NEIGHBOURS - 1].0
+    }
+
     /// Offers the distances from lag `start` on.
     #[inline(always)]
     fn offer(&mut self, values: &[f64], start: usize) {
-        // Most blocks hold no near neighbour, which their minimum shows at once.
-        if minimum(values) < self.0[NEIGHBOURS - 1].0 {
+        // Most blocks hold no near neighbour.
+        if any_below(values, self.bound()) {
             self.take(values, start);
         }
     }
 
     #[inline(always)]
     fn take(&mut self, values: &[f64], start: usize) {
-        for (part, values) in values.chunks(8).enumerate() {
-            if minimum(values) >= self.0[NEIGHBOURS - 1].0 {
-                continue;
+        let (parts, rest) = values.as_chunks::<16>();
+        for (part, values) in parts.iter().enumerate() {
+            if any_below(values, self.bound()) {
+                self.insert(values, start + 16 * part);
             }
-            for (at, value) in values.iter().enumerate() {
-                if *value < self.0[NEIGHBOURS - 1].0 {
-                    self.0[NEIGHBOURS - 1] = (*value, start + 8 * part + at);
-                    self.0.sort_by(|one, other| one.0.total_cmp(&other.0));
+        }
+        self.insert(rest, start + values.len() - rest.len());
+    }
+
+    #[inline(always)]
+    fn insert(&mut self, values: &[f64], start: usize) {
+        for (at, value) in values.iter().enumerate() {
+            if *value < self.bound() {
+                let mut place = NEIGHBOURS - 1;
+                while place > 0 && *value < self.0[place - 1].0 {
+                    self.0[place] = self.0[place - 1];
+                    place -= 1;
                 }
+                self.0[place] = (*value, start + at);
             }
         }
     }
@@ -356,23 +453,13 @@ impl Nearest {
     }
 }
 
-/// The minimum of some values, vectorised.
+/// Whether a value is below a bound. It collects sign bits, since the compiler vectorises that.
 #[inline(always)]
-fn minimum(values: &[f64]) -> f64 {
-    let mut minimum = [f64::INFINITY; 8];
-    let (eights, rest) = values.as_chunks::<8>();
-    for eight in eights {
-        for (minimum, value) in minimum.iter_mut().zip(eight) {
-            *minimum = if *value < *minimum { *value } else { *minimum };
-        }
+fn any_below(values: &[f64], bound: f64) -> bool {
+    // A plain loop: a closure may become a function of its own, compiled without SIMD.
+    let mut signs = 0;
+    for value in values {
+        signs |= (value - bound).to_bits();
     }
-    // Plain loops: a closure may become a function of its own, compiled without SIMD.
-    let mut all = f64::INFINITY;
-    for value in minimum {
-        all = if value < all { value } else { all };
-    }
-    for value in rest {
-        all = if *value < all { *value } else { all };
-    }
-    all
+    signs >> 63 == 1
 }

@@ -2,20 +2,38 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`Field`] scores the values of one field, [`State`] all fields together, and [`Watch`] turns the
-//! scores into findings with a start and an end.
+//! [`Watch`] is the detector. It scores each field alone (`channel`) and all fields together
+//! (`joint`), and turns the scores into findings with a start and an end.
 
 mod baseline;
+mod cadence;
+mod channel;
+mod counter;
+mod covariance;
 mod field;
+mod finding;
+mod flag;
+mod joint;
+mod level;
+mod period;
+mod quantile;
 mod quota;
 mod silence;
 mod state;
 mod stuck;
+mod switch;
 mod watch;
 
 pub use field::{Field, FieldOptions, Judgement};
+pub use finding::{Finding, Kind, Likeness};
 pub use quota::Quota;
 pub use silence::Silence;
 pub use state::State;
 pub use stuck::Stuck;
-pub use watch::{Finding, Kind, Likeness, Watch};
+pub use watch::Watch;
+
+/// The version of a serialised [`Watch`]. One of another version must not be restored.
+pub const STATE_VERSION: u32 = 1;
+
+/// The false alarms a day that are allowed by default.
+pub const DEFAULT_SENSITIVITY: f64 = 0.3;

@@ -1,5 +1,7 @@
 //! An adaptive threshold that aims at a given number of false alarms a day.
 
+use serde::{Deserialize, Serialize};
+
 use std::collections::VecDeque;
 
 /// Values per block. A block counts as at most one alarm.
@@ -28,7 +30,7 @@ const DAY_NS: f64 = 86_400e9;
 ///
 /// The block maxima of normal data have a roughly exponential tail on this scale, so a few of them
 /// predict the rarer ones.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Quota {
     per_day: f64,
     first: f64,

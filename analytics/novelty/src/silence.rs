@@ -1,5 +1,7 @@
 //! Detects a series that has stopped.
 
+use serde::{Deserialize, Serialize};
+
 /// Rows needed to know the usual interval.
 const MIN_ROWS: u32 = 30;
 
@@ -8,7 +10,7 @@ const MEAN_FACTOR: f64 = 30.0;
 const MAX_GAP_FACTOR: f64 = 5.0;
 
 /// Detects a pause between rows that is much longer than any before.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Silence {
     last: Option<i64>,
     count: u32,
@@ -30,9 +32,14 @@ impl Silence {
 
     /// Takes the time of a row. If it ends a silence, returns that one's start and score.
     pub fn push(&mut self, time: i64) -> Option<(i64, f64)> {
+        self.push_with(time, 1.0)
+    }
+
+    /// The same, where a silence takes `patience` times as long.
+    pub(crate) fn push_with(&mut self, time: i64, patience: f64) -> Option<(i64, f64)> {
         let last = self.last.replace(time)?;
         let pause = time.saturating_sub(last).max(0);
-        let score = self.score(pause);
+        let score = self.score(pause) / patience;
         self.count = self.count.saturating_add(1);
         self.mean += (pause as f64 - self.mean) / f64::from(self.count.min(1000));
         self.longest = self.longest.max(pause as f64);

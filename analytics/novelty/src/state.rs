@@ -1,5 +1,7 @@
 //! Detects a level shift of all fields together.
 
+use serde::{Deserialize, Serialize};
+
 use std::collections::VecDeque;
 
 /// Rows that form the baseline, and rows per moving mean.
@@ -12,7 +14,9 @@ pub const THRESHOLD: f64 = 3.0;
 /// After this many rows the other state becomes the new baseline.
 const RELEARN_ROWS: u32 = 2000;
 
-/// Compares the level of several fields with their baseline.
+/// Compares the level of several fields with one fixed baseline.
+///
+/// [`Watch`](crate::Watch) does not use it: its own view of the level knows operating modes.
 ///
 /// ```
 /// use tidewire_novelty::State;
@@ -22,7 +26,7 @@ const RELEARN_ROWS: u32 = 2000;
 /// let first = (0..800).find(|at| state.push(&row(*at)).1);
 /// assert!((600..610).contains(&first.unwrap()));
 /// ```
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct State {
     rows: VecDeque<Vec<f64>>,
     means: Vec<Vec<f64>>,

@@ -1,5 +1,7 @@
 //! Detects stuck values.
 
+use serde::{Deserialize, Serialize};
+
 /// Shorter runs of equal values are ignored.
 const MIN_RUN: u64 = 30;
 
@@ -7,11 +9,16 @@ const MIN_RUN: u64 = 30;
 const RUN_FACTOR: u64 = 5;
 
 /// Detects a value that stays the same for much longer than ever before.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Stuck {
     value: Option<f64>,
-    /// The current run of equal values, and the longest earlier one.
+    /// The current run of equal values.
     run: u64,
+    /// The value with the longest run, such as 0 while a machine is off, and that run.
+    rest: (f64, u64),
+    /// Whether it has had a second run of that order.
+    is_habit: bool,
+    /// The longest run of any other value.
     longest: u64,
     /// The current run of missing values, and the longest earlier one.
     missing: u64,
@@ -31,8 +38,7 @@ impl Stuck {
         if self.value == Some(value) {
             self.run += 1;
         } else {
-            self.changes += u64::from(self.value.is_some());
-            self.longest = self.longest.max(self.run);
+            self.end_run();
             (self.value, self.run) = (Some(value), 1);
         }
         self.score()
@@ -43,11 +49,27 @@ impl Stuck {
         self.run == 1 && self.missing == 0 || self.missing == 1
     }
 
+    fn end_run(&mut self) {
+        let Some(value) = self.value else { return };
+        self.changes += 1;
+        let shorter = self.run.min(self.rest.1);
+        if value == self.rest.0 {
+            self.is_habit |= shorter >= MIN_RUN && RUN_FACTOR * shorter >= self.rest.1;
+        } else {
+            self.longest = self.longest.max(shorter);
+            self.is_habit &= self.run <= self.rest.1;
+        }
+        if self.run > self.rest.1 {
+            self.rest = (value, self.run);
+        }
+    }
+
     fn score(&self) -> f64 {
         // A switch may rest as long as it likes.
         let moves = self.changes >= MIN_RUN;
         let (run, longest) = match self.missing {
-            0 => (self.run, self.longest),
+            0 if self.is_habit && self.value != Some(self.rest.0) => (self.run, self.longest),
+            0 => (self.run, self.rest.1),
             missing => (missing, self.longest_missing),
         };
         if moves { run as f64 / MIN_RUN.max(RUN_FACTOR * longest) as f64 } else { 0.0 }

@@ -1,0 +1,69 @@
+//! Recognises counters, and turns them into rates.
+
+use serde::{Deserialize, Serialize};
+
+/// A field becomes a counter with this many rises, plus [`RISES_PER_FALL`] for each fall. It stays
+/// one down to half as many rises per fall.
+const MIN_RISES: u64 = 3;
+const RISES_PER_FALL: u64 = 100;
+
+/// Values from the first rise on that are needed too. Noise falls within so many.
+const MIN_VALUES: u64 = 10;
+
+/// Increments that the usual one is averaged over.
+const MEMORY: f64 = 10.0;
+
+/// Bits that are cleared in an increment: they hold the rounding error of the subtraction.
+const NOISE_BITS: u32 = 36;
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Counter {
+    last: Option<f64>,
+    rises: u64,
+    falls: u64,
+    /// Values from the first rise on.
+    values: u64,
+    is_counter: bool,
+    usual: f64,
+}
+
+impl Counter {
+    pub fn is_counter(&self) -> bool {
+        self.is_counter
+    }
+
+    /// Records that values before the next one were lost.
+    pub fn splice(&mut self) {
+        self.last = None;
+    }
+
+    /// Returns a counter's increment per usual interval, and any other value as it is. A reset or
+    /// wrap-around has no increment. `intervals` is the time since the previous value.
+    pub fn push(&mut self, value: f64, intervals: f64) -> Option<f64> {
+        let last = self.last.replace(value);
+        let step = last.map_or(0.0, |last| value - last);
+        self.rises += u64::from(step > 0.0);
+        self.falls += u64::from(step < 0.0);
+        self.values += u64::from(self.rises > 0);
+        self.is_counter = if self.is_counter {
+            self.rises >= RISES_PER_FALL / 2 * self.falls
+        } else {
+            self.values >= MIN_VALUES && self.rises >= MIN_RISES + RISES_PER_FALL * self.falls
+        };
+        if !self.is_counter {
+            self.usual = step;
+            return Some(value);
+        }
+        if step < -last?.abs() / 2.0 {
+            return None;
+        }
+        // A meter counts with time and a sequence number with rows. After an unusual interval,
+        // either is accepted.
+        let timed = step / intervals;
+        let rate = self.usual.clamp(step.min(timed), step.max(timed));
+        self.usual += (rate - self.usual) / MEMORY;
+        let rate = if step.fract() == 0.0 { rate.round() } else { rate };
+        let half = 1 << (NOISE_BITS - 1);
+        Some(f64::from_bits((rate.to_bits() + half) >> NOISE_BITS << NOISE_BITS))
+    }
+}

@@ -1,0 +1,267 @@
+//! Simulated machines with operating modes, counters, flags, sparse columns and gaps.
+
+use std::ops::Range;
+
+use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Finding, Kind, Watch};
+
+const MINUTE: i64 = 60_000_000_000;
+
+/// Noise with a deviation of 1 that depends on the row and the field alone.
+fn noise(row: i64, field: u64) -> f64 {
+    let uniform = |part: u64| {
+        let mut bits = (row as u64 * 1024 + field * 4 + part).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        bits = (bits ^ bits >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        bits = (bits ^ bits >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
+        (bits >> 11) as f64 / (1u64 << 53) as f64 - 0.5
+    };
+    (0..4).map(uniform).sum::<f64>() * 3f64.sqrt()
+}
+
+fn during(rows: Range<i64>, row: i64) -> f64 {
+    f64::from(rows.contains(&row))
+}
+
+fn watch(fields: usize, per_day: f64) -> Watch {
+    Watch::new(fields, FieldOptions::default()).with_alarms(per_day)
+}
+
+/// The findings in rows that are a minute apart, with their starts and ends in rows.
+fn scan<const FIELDS: usize>(
+    per_day: f64,
+    rows: impl IntoIterator<Item = i64>,
+    mut values: impl FnMut(i64) -> [f64; FIELDS],
+) -> Vec<Finding> {
+    let mut watch = watch(FIELDS, per_day);
+    let mut found: Vec<Finding> =
+        rows.into_iter().flat_map(|row| watch.push(row * MINUTE, &values(row))).collect();
+    found.extend(watch.end());
+    let in_rows = |it: Finding| Finding { start: it.start / MINUTE, end: it.end / MINUTE, ..it };
+    found.into_iter().map(in_rows).collect()
+}
+
+/// Kind, first field and start of the findings from a row on that operators would look at.
+fn strong(found: &[Finding], from: i64) -> Vec<(Kind, usize, i64)> {
+    let strong = found.iter().filter(|it| it.score >= 1.5 && it.start >= from);
+    strong.map(|it| (it.kind, it.fields[0], it.start)).collect()
+}
+
+/// Asserts that all strong findings from a row on are of this field and start within these rows,
+/// and that one is of this kind.
+#[track_caller]
+fn assert_only(found: &[Finding], from: i64, kind: Kind, field: usize, rows: Range<i64>) {
+    let strong = strong(found, from);
+    assert!(strong.iter().any(|it| it.0 == kind), "{strong:?}");
+    assert!(strong.iter().all(|it| it.1 == field && rows.contains(&it.2)), "{strong:?}");
+}
+
+/// Speed, current and flow of a machine that works from 8 to 17 on weekdays.
+fn shifts(row: i64) -> [f64; 3] {
+    let on = f64::from(row / 1440 % 7 < 5) * during(480..1020, row % 1440);
+    [1000.0 + 5.0 * noise(row, 0), 12.0 + 0.15 * noise(row, 1), 50.0 + 0.6 * noise(row, 2)]
+        .map(|value| value * on)
+}
+
+/// Rows of the second Tuesday.
+const FAULT: Range<i64> = 12_200..12_320;
+
+fn overloaded(row: i64) -> [f64; 3] {
+    let [speed, current, flow] = shifts(row);
+    [speed, current * (1.0 + 0.15 * during(FAULT, row)), flow]
+}
+
+#[test]
+fn a_fault_within_a_shift_is_found_and_nights_and_weekends_are_not() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..13_000, overloaded);
+    assert_only(&found, 1440, Kind::State, 1, FAULT);
+    assert!(found.iter().all(|it| (1.0..=100.0).contains(&it.score)), "{found:?}");
+    let alone = scan(DEFAULT_SENSITIVITY, 0..13_000, |row| [overloaded(row)[1]]);
+    assert_only(&alone, 1440, Kind::State, 0, FAULT);
+}
+
+#[test]
+fn a_sensor_that_sticks_is_found_although_it_rests_longer_every_night() {
+    let value = |row| [if FAULT.contains(&row) { 12.03 } else { shifts(row)[1] }];
+    let found = scan(DEFAULT_SENSITIVITY, 0..13_000, value);
+    assert_only(&found, 1440, Kind::Stuck, 0, FAULT);
+}
+
+#[test]
+fn a_level_of_one_mode_is_a_fault_in_another() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..9000, |row| {
+        let load = [5.0, 8.0, 10.0][(row / 450 % 3) as usize];
+        let loads = [load, load + 3.0 * during(8200..8300, row), load];
+        [0, 1, 2].map(|field| loads[field] + 0.1 * noise(row, field as u64))
+    });
+    assert_only(&found, 3000, Kind::State, 1, 8195..8310);
+}
+
+#[test]
+fn a_short_fault_is_found_three_times_before_it_is_a_mode() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..6000, |row| {
+        let fault = if row > 1000 { 10.0 * during(500..560, row % 1000) } else { 0.0 };
+        [noise(row, 0), noise(row, 1) + fault, noise(row, 2)]
+    });
+    let states = found.iter().filter(|it| it.kind == Kind::State);
+    assert_eq!(states.map(|it| it.start / 100).collect::<Vec<_>>(), [15, 25, 35]);
+}
+
+#[test]
+fn counters_are_judged_by_their_rates() {
+    let mut energy = 0.0;
+    let found = scan(DEFAULT_SENSITIVITY, 0..4000, |row| {
+        energy += 0.2 + 0.01 * noise(row, 0) + 0.1 * during(3000..3100, row);
+        let (hours, wrapping, parts) = (row as f64 / 60.0, row % 256, row / 7 % 200);
+        [energy % 150.0, hours, wrapping as f64, parts as f64, noise(row, 1)]
+    });
+    assert_only(&found, 0, Kind::State, 0, 2995..3110);
+}
+
+#[test]
+fn a_flag_may_change_at_any_time_but_not_to_a_new_value() {
+    let mut state = 0.0;
+    let found = scan(DEFAULT_SENSITIVITY, 0..8000, |row| {
+        if noise(row, 0) > 2.4 {
+            state = (state + 1.0 + f64::from(noise(row, 1) > 0.0)) % 3.0;
+        }
+        [if row == 7000 { 3.0 } else { state }]
+    });
+    let starts = found.iter().map(|it| it.start).filter(|start| *start > 2000);
+    assert_eq!(starts.collect::<Vec<_>>(), [7000]);
+}
+
+#[test]
+fn sparse_empty_and_late_columns_hide_no_state() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..3000, |row| {
+        let shifted = |field| noise(row, field) + 2.0 * during(2000..2300, row);
+        let only = |is_there: bool| if is_there { 40.0 + noise(row, 3) } else { f64::NAN };
+        [shifted(0), shifted(1), shifted(2), only(row % 60 == 0), f64::NAN, only(row > 900)]
+    });
+    let states: Vec<_> = found.iter().filter(|it| it.kind == Kind::State).collect();
+    assert!(
+        matches!(states[..], [it] if it.start >= 1995 && it.end - it.start > 250),
+        "{states:?}"
+    );
+}
+
+#[test]
+fn a_broken_relation_is_found_although_each_field_stays_in_its_range() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..3000, |row| {
+        let follows = noise(row, if (2500..2600).contains(&row) { 3 } else { 0 });
+        [noise(row, 2), noise(row, 0), follows + 0.1 * noise(row, 1)]
+    });
+    let state = found.iter().find(|it| it.kind == Kind::State).unwrap();
+    assert!((2500..2520).contains(&state.start) && state.end < 2625, "{state:?}");
+    assert!(state.fields.len() == 2 && !state.fields.contains(&0), "{state:?}");
+}
+
+#[test]
+fn a_period_that_lacks_its_pulse_is_found() {
+    // Each 24 rows of the faulty period also occur in a healthy one.
+    let found = scan(DEFAULT_SENSITIVITY, 0..8000, |row| {
+        let pulse = during(0..30, row % 120) * f64::from(row / 120 != 55);
+        [pulse + 0.05 * noise(row, 0)]
+    });
+    assert_only(&found, 0, Kind::Event, 0, 6600..6720);
+}
+
+fn wave(row: i64) -> [f64; 3] {
+    let phase = row as f64 * std::f64::consts::TAU / 50.0;
+    [phase.sin() + 0.01 * noise(row, 0), phase.cos() + 0.01 * noise(row, 1), row as f64]
+}
+
+#[test]
+fn a_gap_in_time_is_no_event() {
+    let rows = (0..4000).filter(|row| !(3000..3013).contains(row));
+    assert_eq!(strong(&scan(DEFAULT_SENSITIVITY, rows, wave), 0), []);
+    // The same jump without a gap is one.
+    let skipping = |row| wave(if row < 3000 { row } else { row + 13 });
+    assert_ne!(strong(&scan(DEFAULT_SENSITIVITY, 0..4000, skipping), 0), []);
+}
+
+#[test]
+fn lost_rows_raise_nothing() {
+    let run = |is_told: bool| {
+        let (mut watch, mut found) = (watch(3, DEFAULT_SENSITIVITY), Vec::new());
+        for row in (0..3000).chain(3213..4000) {
+            if row == 3213 && is_told {
+                watch.lost_rows();
+            }
+            found.extend(watch.push(row * MINUTE, &wave(row)));
+        }
+        found.into_iter().filter(|it| it.end >= 3000 * MINUTE).map(|it| it.kind).collect::<Vec<_>>()
+    };
+    assert_eq!((run(true), run(false)), (vec![], vec![Kind::Silent]));
+}
+
+/// Rows with a weak finding of each kind.
+fn weak_faults(row: i64) -> [f64; 3] {
+    let stuck = if (1500..1550).contains(&row) { 0.1 } else { noise(row, 0) };
+    let shifted = noise(row, 1) + 3.0 * during(1000..1100, row);
+    [stuck, shifted, noise(row, 2) + 7.0 * during(700..701, row)]
+}
+
+fn with_pause() -> impl Iterator<Item = i64> {
+    (0..1700).chain(1750..1900)
+}
+
+#[test]
+fn the_sensitivity_governs_every_kind() {
+    let kinds = |per_day| {
+        let found = scan(per_day, with_pause(), weak_faults);
+        let mut kinds: Vec<Kind> = found.iter().map(|it| it.kind).collect();
+        kinds.sort();
+        kinds.dedup();
+        kinds
+    };
+    assert_eq!(kinds(DEFAULT_SENSITIVITY), [Kind::Event, Kind::State, Kind::Stuck, Kind::Silent]);
+    assert_eq!(kinds(0.0001), []);
+}
+
+#[test]
+fn scores_reach_the_threshold_only_within_findings_and_in_each() {
+    let (mut watch, mut found, mut high) = (watch(3, 10.0), Vec::new(), Vec::new());
+    for row in with_pause() {
+        found.extend(watch.push(row, &weak_faults(row)));
+        let fields = (0..3).filter(|field| watch.scores()[*field] >= 1.0);
+        high.extend(fields.map(|field| (row, field)));
+    }
+    found.extend(watch.end());
+    assert!(found.len() >= 3, "{found:?}");
+    assert!(high.iter().all(|(row, _)| found.iter().any(|it| (it.start..=it.end).contains(row))));
+    assert!(found.iter().all(|it| high.contains(&(it.peak, it.fields[0]))));
+}
+
+#[test]
+fn a_restored_watch_continues_like_the_original() {
+    let row = |row| {
+        let ([speed, current, _], [sine, _, count]) = (overloaded(row + 9000), wave(row));
+        [speed, current, sine, count, f64::NAN]
+    };
+    let mut original = watch(5, DEFAULT_SENSITIVITY);
+    let mut restored = original.clone();
+    for at in 0..3500 {
+        if at % 250 == 0 {
+            restored = postcard::from_bytes(&postcard::to_allocvec(&restored).unwrap()).unwrap();
+        }
+        assert_eq!(restored.push(at * MINUTE, &row(at)), original.push(at * MINUTE, &row(at)));
+        assert_eq!(restored.scores(), original.scores());
+    }
+}
+
+#[test]
+fn extreme_values_and_times_keep_the_scores_in_range() {
+    let extremes = [f64::MAX, f64::MIN, f64::INFINITY, f64::NAN, 5e-324, 0.0, -1e300, 1e-300];
+    for (fields, first) in [(0, 0), (1, 0), (4, 0), (4, 1200)] {
+        let mut watch = watch(fields, DEFAULT_SENSITIVITY);
+        for row in 0..2500 {
+            let pick = |field| (noise(row / 40, field).abs() * 1000.0) as usize % 12;
+            let value = |field| match extremes.get(pick(field)).filter(|_| row >= first) {
+                Some(extreme) => *extreme,
+                None => wave(row)[field as usize % 3],
+            };
+            let time = [i64::MIN, i64::MAX, 0].get(pick(9)).copied().unwrap_or(row);
+            watch.push(time, &(0..fields as u64).map(value).collect::<Vec<_>>());
+            assert!(watch.scores().iter().all(|it| (0.0..=100.0).contains(it)), "row {row}");
+        }
+    }
+}
