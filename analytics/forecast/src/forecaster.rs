@@ -1,21 +1,38 @@
-//! Backtests several forecasting methods, and selects the one with the lowest recent error.
+//! Backtests several forecasting methods, and combines them by their recent errors.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::Arc;
 
-use crate::ridge::Ridge;
-use crate::season::season;
-
-/// Backtests whose errors are kept, and the number needed for a prediction interval.
-const MAX_BACKTESTS: usize = 200;
-const MIN_BACKTESTS: usize = 20;
+use crate::backtest::{Backtest, Backtests, MAX_BACKTESTS, Move, Weights};
+use crate::calendar::Calendar;
+use crate::decomposition::Series;
+use crate::history::History;
+use crate::methods::{Candidate, Method, Methods, Predictor};
+use crate::pretrained::Prediction;
 
 /// A backtest starts every half horizon, and at least once in this many values.
-const BACKTEST_INTERVAL: usize = 12;
+const MAX_ORIGIN_INTERVAL: usize = 97;
 
-/// Values that are searched for a season.
-const SEASON_SEARCH_VALUES: usize = 2000;
+/// A young series has about this many backtests in each doubling of its length.
+const EARLY_BACKTESTS: usize = 24;
+
+/// The values before the first backtest.
+const MIN_VALUES: usize = 8;
+
+/// How far backtests reach back at most, in values.
+const MAX_BACKTEST_SPAN: usize = MAX_BACKTESTS * MAX_ORIGIN_INTERVAL;
+
+/// The older half of the backtests is spread over up to this many days, so that it has a weekend.
+const BACKTEST_DAYS: usize = 8;
+
+/// While catching up, the methods are fitted at most once in this many backtests.
+const BACKTESTS_PER_FIT: usize = 16;
+
+/// A method with a smaller share of the heaviest one's weight is left out of the forecast.
+const MIN_WEIGHT: f64 = 0.02;
+
+/// Forecasts that are kept for the trading backtest.
+const MAX_MOVES: usize = 5000;
 
 /// Settings of a [`Forecaster`].
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -24,7 +41,7 @@ pub struct ForecastOptions {
     pub steps: usize,
     /// How many past values (lags) the regression uses.
     pub inputs: usize,
-    /// Values of history that are kept.
+    /// Values of history that the methods are fitted to.
     pub memory: usize,
     /// Share of values that may lie outside the prediction interval.
     pub miss: f64,
@@ -36,44 +53,6 @@ impl Default for ForecastOptions {
     }
 }
 
-/// A forecasting method.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
-    /// Naive: the last value stays.
-    Last,
-    /// Seasonal naive: the last season repeats.
-    Season,
-    /// Ridge regression on the last values.
-    Ridge,
-    /// A network, if there is one: [`Forecaster::try_too`].
-    Network,
-}
-
-const METHODS: [Method; 4] = [Method::Last, Method::Season, Method::Ridge, Method::Network];
-
-/// Forecasts that are kept for the trading backtest.
-const MAX_MOVES: usize = 5000;
-
-/// Backtests that an external predictor needs before it may be selected.
-const MIN_PREDICTOR_BACKTESTS: u32 = 10;
-
-/// An external, trained forecasting method.
-pub trait Predictor: fmt::Debug + Send + Sync {
-    /// Predicts the values that follow `values`. `None` if it needs more history.
-    fn next(&self, values: &[f64]) -> Option<Vec<f64>>;
-}
-
-impl fmt::Display for Method {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Last => "last value",
-            Self::Season => "last season",
-            Self::Ridge => "ridge",
-            Self::Network => "network",
-        })
-    }
-}
-
 /// A forecast with its prediction interval.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Forecast {
@@ -82,9 +61,9 @@ pub struct Forecast {
     /// The half-width of the prediction interval at each step: 90 % coverage by default. Empty
     /// until there are enough backtests.
     pub widths: Vec<f64>,
-    /// The selected method.
+    /// The method with the largest weight.
     pub method: Method,
-    /// Its recent mean error, relative to the naive forecast's. `None` before the first backtest.
+    /// The recent mean error, relative to the naive forecast's. `None` before the first backtest.
     pub beside_last: Option<f64>,
 }
 
@@ -103,7 +82,8 @@ pub struct Earned {
     pub chance: f64,
 }
 
-/// Forecasts one series.
+/// Forecasts equally spaced values. [`GridForecaster`](crate::GridForecaster) takes values with
+/// their times, and also knows days and weeks.
 ///
 /// ```
 /// use tidewire_forecast::{ForecastOptions, Forecaster, Method};
@@ -117,135 +97,76 @@ pub struct Earned {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Forecaster {
-    options: ForecastOptions,
-    /// The last values, and how many came before them.
-    past: Vec<f64>,
-    before: usize,
-    /// Which of them were present.
-    present: Vec<bool>,
-    /// How many of the last ones were missing.
-    missing: usize,
-    /// Backtests whose actual values have not all arrived.
-    open: VecDeque<PendingBacktest>,
-    /// For each finished backtest: its position, and the errors by method and step.
-    errors: VecDeque<(usize, [Vec<f64>; 4])>,
-    /// For each finished backtest: its position, and the predicted and the actual move.
-    moves: VecDeque<(usize, f64, f64)>,
-    /// The mean error of each method.
-    costs: [f64; 4],
-    backtests: u32,
-    season: Option<usize>,
-    ridge: Option<Ridge>,
-    other: Option<Arc<dyn Predictor>>,
-    /// Finished backtests of the external predictor.
-    tried: u32,
-    /// The position at which season and regression were last fitted.
-    learned: usize,
-    /// The adaptive miss rate of the prediction interval, for each step.
-    misses: Vec<f64>,
-}
-
-#[derive(Clone, Debug)]
-struct PendingBacktest {
-    /// Its position: the number of values before it.
-    at: usize,
-    made: [Vec<f64>; 4],
-    /// The external predictor took part.
-    with_other: bool,
-    best: usize,
-    widths: Vec<f64>,
+    pub(crate) steps: usize,
+    pub(crate) series: Series,
+    /// The last value that was not missing, and how many there were.
+    last: Option<f64>,
+    known: usize,
+    methods: Methods,
+    /// `known` at the last fit.
+    fitted: usize,
+    pub(crate) backtests: Backtests,
+    /// The origins of backtests that are still to be run, each with `known` there.
+    due: VecDeque<(usize, usize)>,
+    next_origin: usize,
+    pub(crate) weights: Weights,
+    /// The half-width of the interval at each tested horizon.
+    widths: Vec<f32>,
+    moves: VecDeque<Move>,
 }
 
 impl Forecaster {
     /// Creates a forecaster without history.
     pub fn new(options: ForecastOptions) -> Self {
-        let options = ForecastOptions { steps: options.steps.max(1), ..options };
+        let steps = options.steps.max(1);
+        let backtests = Backtests::new(steps, options.miss);
+        let memory = options.memory.max(4 * steps);
         Self {
-            options,
-            past: Vec::new(),
-            before: 0,
-            present: Vec::new(),
-            missing: 0,
-            open: VecDeque::new(),
-            errors: VecDeque::new(),
+            steps,
+            series: Series { history: History::default(), calendar: None, memory },
+            last: None,
+            known: 0,
+            methods: Methods::new(steps, options.inputs),
+            fitted: 0,
+            weights: backtests.weights(),
+            backtests,
+            due: VecDeque::new(),
+            next_origin: 0,
+            widths: Vec::new(),
             moves: VecDeque::new(),
-            costs: [0.0; 4],
-            backtests: 0,
-            season: None,
-            ridge: None,
-            other: None,
-            tried: 0,
-            learned: 0,
-            misses: vec![options.miss; options.steps],
         }
     }
 
     /// Adds an external predictor as a candidate. It must not have been trained on later values.
     pub fn try_too(&mut self, other: Arc<dyn Predictor>) {
-        (self.other, self.tried, self.costs[3]) = (Some(other), 0, 0.0);
+        self.methods.network = Some((self.series.history.end(), other));
+        for test in &mut self.backtests.all {
+            test.forecasts[Candidate::Network as usize].clear();
+        }
     }
 
-    /// Takes the next value. A missing one (NaN) repeats the last, and is left out of backtests.
+    /// Takes the next value. A missing one (NaN) is left out of fits and backtests.
     pub fn push(&mut self, value: f64) {
-        self.missing = if value.is_finite() { 0 } else { self.missing + 1 };
-        self.present.push(value.is_finite());
-        let value =
-            if value.is_finite() { value } else { self.past.last().copied().unwrap_or(0.0) };
-        let ForecastOptions { steps, memory, .. } = self.options;
-        self.past.push(value);
-        let kept = memory.max(4 * steps);
-        if self.past.len() >= 2 * kept {
-            let old = self.past.len() - kept;
-            self.past.drain(..old);
-            self.present.drain(..old);
-            self.before += old;
-        }
-        let rows = self.before + self.past.len();
-        if rows < MIN_BACKTESTS
-            || self.missing >= steps
-            || !rows.is_multiple_of(steps.div_ceil(2).min(BACKTEST_INTERVAL))
-        {
-            return;
-        }
-        while self.open.front().is_some_and(|open| open.at + steps <= rows) {
-            let open = self.open.pop_front();
-            open.into_iter().for_each(|open| self.finish_backtest(open));
-        }
-        // Season and weights change slowly: refit them periodically, more often at first.
-        if rows >= self.learned + (self.learned / 4).clamp(steps, steps.max(memory / 8)) {
-            self.learn(rows);
-        }
-        let (made, best) = (self.make(), self.best());
-        let (with_other, widths) = (self.other.is_some(), self.widths(best));
-        self.open.push_back(PendingBacktest { at: rows, made, with_other, best, widths });
+        self.record(1, value);
+        self.update();
+    }
+
+    /// Whether it has had no value yet. Its forecast is then zero, and means nothing.
+    pub fn is_empty(&self) -> bool {
+        self.last.is_none()
     }
 
     /// Forecasts the values after the last one.
     pub fn forecast(&self) -> Forecast {
-        let best = self.best();
-        let [last, ..] = self.costs;
-        let values = self.make().into_iter().nth(best).unwrap_or_default();
-        let beside_last = (self.backtests > 0 && last > 0.0).then(|| self.costs[best] / last);
-        Forecast { values, widths: self.widths(best), method: METHODS[best], beside_last }
+        let (Prediction { values, high, .. }, candidate) = self.predict();
+        let widths = (1..=high.len()).filter_map(|horizon| self.width(horizon)).collect();
+        let beside_last = self.backtests.beside_last(&self.weights, 0.0);
+        Forecast { values, widths, method: candidate.method(), beside_last }
     }
 
     /// The last step of the forecast, and its interval if known. Cheaper than the whole forecast.
     pub fn farthest(&self) -> (f64, Option<f64>) {
-        let (best, steps) = (self.best(), self.options.steps);
-        let last = self.past.last().copied().unwrap_or(0.0);
-        let value = match METHODS[best] {
-            Method::Last => None,
-            Method::Season => self.season.and_then(|season| {
-                let start = self.past.len().checked_sub(season)?;
-                Some(self.past[start + (steps - 1) % season])
-            }),
-            Method::Ridge => self.ridge.as_ref().and_then(|ridge| ridge.farthest(&self.past)),
-            Method::Network => {
-                let next = self.other.as_ref().and_then(|other| other.next(&self.past));
-                next.and_then(|next| next.last().copied())
-            }
-        };
-        (value.unwrap_or(last), self.width(best, steps - 1))
+        (self.combine(&[self.steps]).0[0], self.width(self.steps))
     }
 
     /// Backtests trading on the recent forecasts, each position held for the horizon. `cost` is the
@@ -258,7 +179,7 @@ impl Forecaster {
             if *at < free {
                 continue;
             }
-            free = at + self.options.steps;
+            free = at + self.steps;
             earned.forecasts += 1;
             if expected.abs() > cost {
                 let gain = expected.signum() * came - cost;
@@ -272,149 +193,169 @@ impl Forecaster {
         earned
     }
 
-    fn learn(&mut self, rows: usize) {
-        let ForecastOptions { steps, inputs, memory, .. } = self.options;
-        let past = &self.past[self.past.len().saturating_sub(memory)..];
-        let season = season(&past[past.len().saturating_sub(SEASON_SEARCH_VALUES)..]);
-        // Use fewer weights while there is little data to fit them.
-        let inputs = inputs.min(past.len() / 6);
-        self.ridge = if inputs >= 4 { Ridge::learn(past, inputs, steps) } else { None };
-        self.learned = rows;
-        if std::mem::replace(&mut self.season, season) != season {
-            self.backtest_season();
+    /// Stores a value that comes `steps` after the last one; 0 replaces that. [`Self::update`] must
+    /// follow before a forecast.
+    pub(crate) fn record(&mut self, steps: usize, value: f64) {
+        let value = if value.is_finite() { value } else { f64::NAN };
+        if steps > self.series.memory / 2 {
+            // The gap pushes out the values that the due backtests need.
+            self.update();
         }
-    }
-
-    /// Backtests a newly found season on the history.
-    fn backtest_season(&mut self) {
-        let Some(season) = self.season else { return };
-        let place = |at: usize| at.checked_sub(self.before);
-        self.costs[1] = 0.0;
-        for (count, (at, [_, errors, ..])) in (1..).zip(&mut self.errors) {
-            if let Some(start) = place(*at).filter(|start| *start >= season) {
-                for (step, error) in errors.iter_mut().enumerate() {
-                    let past = self.past[start - season + step % season];
-                    *error = (self.past[start + step] - past).abs();
-                }
-            }
-            self.costs[1] += (mean(errors) - self.costs[1]) * weight(count);
+        let Series { history, calendar, memory } = &mut self.series;
+        let is_new = steps > 0 || history.get(history.end() - 1).is_nan();
+        if steps == 0 {
+            history.replace_last(value);
+        } else {
+            history.skip(steps - 1, *memory);
+            history.push(value);
         }
-        for open in &mut self.open {
-            if let Some(start) = place(open.at).filter(|start| *start >= season) {
-                let own = self.past[start - season..start].iter().copied().cycle();
-                open.made[1] = own.take(self.options.steps).collect();
-            }
-        }
-    }
-
-    /// The forecast of each method. One that is not available yet falls back to the naive forecast.
-    fn make(&self) -> [Vec<f64>; 4] {
-        let steps = self.options.steps;
-        let last = vec![self.past.last().copied().unwrap_or(0.0); steps];
-        let seasonal = self.season.and_then(|season| {
-            let own = &self.past[self.past.len().checked_sub(season)?..];
-            Some(own.iter().copied().cycle().take(steps).collect())
-        });
-        let ridge = self.ridge.as_ref().and_then(|ridge| ridge.next(&self.past));
-        let other = self.other.as_ref().and_then(|other| other.next(&self.past));
-        let other = other.filter(|made| made.len() == steps);
-        let [seasonal, ridge, other] =
-            [seasonal, ridge, other].map(|made| made.unwrap_or_else(|| last.clone()));
-        [last, seasonal, ridge, other]
-    }
-
-    /// The method with the lowest recent error.
-    fn best(&self) -> usize {
-        let methods = if self.tried >= MIN_PREDICTOR_BACKTESTS { 4 } else { 3 };
-        // Ties go to the simplest.
-        (1..methods).fold(
-            0,
-            |best, method| if self.costs[method] < self.costs[best] { method } else { best },
-        )
-    }
-
-    /// Finishes a backtest: compares a forecast with the actual values.
-    fn finish_backtest(&mut self, open: PendingBacktest) {
-        let Some(start) = open.at.checked_sub(self.before) else { return };
-        let places = start..start + self.options.steps;
-        let (truth, present) = (&self.past[places.clone()], &self.present[places]);
-        let known = present.iter().filter(|present| **present).count();
-        if 2 * known < present.len() {
+        let end = history.end();
+        let oldest = self.due.front().map_or(end, |(origin, _)| *origin);
+        let needed = oldest.max(end.saturating_sub(MAX_BACKTEST_SPAN)).saturating_sub(*memory);
+        history.forget(needed);
+        if value.is_nan() {
             return;
         }
-        let (came, expected) = (truth.last().copied(), open.made[open.best].last().copied());
-        let errors = open.made.map(|made| -> Vec<f64> {
-            let mut errors: Vec<f64> =
-                made.iter().zip(truth).map(|(made, truth)| (made - truth).abs()).collect();
-            // Missing values get the mean error of the others.
-            let own = errors.iter().zip(present).filter(|(_, present)| **present);
-            let mean = own.map(|(error, _)| error).sum::<f64>() / known as f64;
-            errors
-                .iter_mut()
-                .zip(present)
-                .filter(|(_, present)| !**present)
-                .for_each(|(it, _)| *it = mean);
-            errors
-        });
-        self.backtests += 1;
-        if let (Some(from), Some(came), Some(expected)) =
-            (start.checked_sub(1).map(|at| self.past[at]), came, expected)
-        {
-            self.moves.push_back((open.at, expected - from, came - from));
-            if self.moves.len() > MAX_MOVES {
-                self.moves.pop_front();
+        if let Some(calendar) = calendar {
+            calendar.add(end - 1, value);
+            if end >= self.next_origin {
+                calendar.forget(needed);
             }
         }
-        self.tried += u32::from(open.with_other);
-        for (method, (cost, errors)) in self.costs.iter_mut().zip(&errors).enumerate() {
-            let count = if method == 3 { self.tried } else { self.backtests };
-            if count > 0 {
-                *cost += (mean(errors) - *cost) * weight(count);
-            }
-        }
-        // Too many misses widen the interval, separately for each step.
-        for ((share, error), width) in
-            self.misses.iter_mut().zip(&errors[open.best]).zip(&open.widths)
-        {
-            let missed = f64::from(u8::from(error > width));
-            *share = (*share + 0.02 * (self.options.miss - missed)).clamp(0.005, 0.5);
-        }
-        self.errors.push_back((open.at, errors));
-        if self.errors.len() > MAX_BACKTESTS {
-            self.errors.pop_front();
+        self.last = Some(value);
+        self.known += usize::from(is_new);
+        if self.known >= MIN_VALUES && end >= self.next_origin {
+            let interval = self.origin_interval().min(self.known / EARLY_BACKTESTS);
+            self.next_origin = end + interval.max(1);
+            self.due.push_back((end, self.known));
+            let spacing = self.old_origin_interval();
+            thin_out(&mut self.due, spacing, |(origin, _)| *origin);
         }
     }
 
-    fn widths(&self, best: usize) -> Vec<f64> {
-        (0..self.options.steps).map_while(|step| self.width(best, step)).collect()
+    /// Runs the backtests that are due, and fits the methods on the way.
+    pub(crate) fn update(&mut self) {
+        let mut since_fit = usize::MAX;
+        while let Some((origin, known)) = self.due.pop_front() {
+            if self.series.history.get(origin - 1).is_nan() {
+                continue;
+            }
+            // Periods and weights change slowly: refit them periodically, more often at first, and
+            // less often while many backtests are due.
+            let interval = (self.fitted / 8).clamp(4, (self.series.memory / 8).max(4));
+            let is_recent = self.due.len() < BACKTESTS_PER_FIT;
+            if known >= self.fitted + interval && (is_recent || since_fit >= BACKTESTS_PER_FIT) {
+                self.fit(origin);
+                (self.fitted, since_fit) = (known, 0);
+            }
+            since_fit = since_fit.saturating_add(1);
+            self.backtest(origin);
+        }
+        if !self.is_empty() {
+            self.methods.update(&self.series, self.series.history.end());
+        }
     }
 
-    fn width(&self, best: usize, step: usize) -> Option<f64> {
-        if self.errors.len() < MIN_BACKTESTS {
-            return None;
-        }
-        // Use the external predictor's errors once there are enough.
-        let tried = self.tried as usize;
-        let (best, last) = if best < 3 {
-            (best, MAX_BACKTESTS)
-        } else if tried < MIN_BACKTESTS {
-            (2, MAX_BACKTESTS)
-        } else {
-            (best, tried)
+    /// The combined forecast with its interval, and the candidate with the largest weight.
+    pub(crate) fn predict(&self) -> (Prediction, Candidate) {
+        let (values, candidate) = self.combine(&Vec::from_iter(1..=self.steps));
+        let end = |sign: f64| {
+            let ends = values.iter().zip(1..);
+            ends.map_while(|(value, horizon)| Some(value + sign * self.width(horizon)?)).collect()
         };
-        let errors = self.errors.iter().rev().take(last).map(|(_, errors)| errors[best][step]);
-        let mut errors: Vec<f64> = errors.collect();
-        let rank = ((1.0 - self.misses[step]) * (errors.len() + 1) as f64).ceil() as usize;
-        let at = rank.clamp(1, errors.len()) - 1;
-        Some(*errors.select_nth_unstable_by(at, f64::total_cmp).1)
+        (Prediction { low: end(-1.0), high: end(1.0), values }, candidate)
+    }
+
+    fn width(&self, horizon: usize) -> Option<f64> {
+        self.backtests.width_at(&self.widths, horizon)
+    }
+
+    /// The weighted mean of the candidates that apply now, and the heaviest of them.
+    fn combine(&self, horizons: &[usize]) -> (Vec<f64>, Candidate) {
+        let last = self.last.unwrap_or(0.0);
+        let mut values = vec![last; horizons.len()];
+        if self.known < MIN_VALUES {
+            return (values, Candidate::Last);
+        }
+        let weight = |candidate: &Candidate| self.weights[*candidate as usize];
+        let mut candidates = Candidate::ALL;
+        candidates.sort_by(|one, other| weight(other).total_cmp(&weight(one)));
+        let (mut heaviest, mut total) = (None, 0.0);
+        for candidate in candidates {
+            if heaviest.is_some_and(|heaviest| weight(&candidate) < MIN_WEIGHT * weight(&heaviest))
+            {
+                break;
+            }
+            let origin = (self.series.history.end(), last);
+            if let Some(own) = self.methods.predict(candidate, &self.series, origin, horizons) {
+                heaviest.get_or_insert(candidate);
+                total += weight(&candidate);
+                let share = weight(&candidate) / total;
+                for (mean, own) in values.iter_mut().zip(own) {
+                    *mean += share * own - share * *mean;
+                }
+            }
+        }
+        let is_naive = values.iter().all(|value| *value == last);
+        (values, heaviest.filter(|_| !is_naive).unwrap_or(Candidate::Last))
+    }
+
+    fn fit(&mut self, end: usize) {
+        if !self.methods.fit(&self.series, end) {
+            return;
+        }
+        // Another period: the backtests of the former one say nothing about it.
+        let Backtests { all, horizons, .. } = &mut self.backtests;
+        for test in all {
+            let origin = (test.origin, test.from);
+            let values =
+                self.methods.predict(Candidate::LastSeason, &self.series, origin, horizons);
+            test.forecasts[Candidate::LastSeason as usize] =
+                test.changes(values.unwrap_or_default());
+            test.forecasts[Candidate::Cycle as usize].clear();
+        }
+    }
+
+    /// Evaluates the earlier backtests up to `origin`, and starts one there.
+    fn backtest(&mut self, origin: usize) {
+        self.backtests.observe(&self.series.history, origin, |own| self.moves.push_back(own));
+        self.moves.drain(..self.moves.len().saturating_sub(MAX_MOVES));
+        self.methods.update(&self.series, origin);
+        let from = self.series.history.get(origin - 1);
+        let mut test = Backtest { origin, from, ..Backtest::default() };
+        test.forecasts = Candidate::ALL.map(|candidate| {
+            let horizons = &self.backtests.horizons;
+            let values = self.methods.predict(candidate, &self.series, (origin, from), horizons);
+            test.changes(values.unwrap_or_default())
+        });
+        self.weights = self.backtests.weights();
+        self.widths = self.backtests.widths(&self.weights);
+        test.issued = self.backtests.combine(&test, &self.weights);
+        test.widths.clone_from(&self.widths);
+        self.backtests.all.push_back(test);
+        let spacing = self.old_origin_interval();
+        thin_out(&mut self.backtests.all, spacing, |test| test.origin);
+    }
+
+    /// Odd, so that the origins do not all fall on the same times of day.
+    fn origin_interval(&self) -> usize {
+        ((self.steps / 2) | 1).min(MAX_ORIGIN_INTERVAL)
+    }
+
+    /// The interval between the origins in the older half of the backtests.
+    fn old_origin_interval(&self) -> usize {
+        let day = self.series.calendar.as_ref().map(Calendar::day);
+        let span =
+            day.filter(|day| *day < MAX_BACKTEST_SPAN / 2).map_or(0, |day| BACKTEST_DAYS * day);
+        (span / (MAX_BACKTESTS / 2)).min(MAX_ORIGIN_INTERVAL)
     }
 }
 
-fn mean(errors: &[f64]) -> f64 {
-    errors.iter().sum::<f64>() / errors.len() as f64
-}
-
-/// The weight of the newest error in the moving mean.
-fn weight(count: u32) -> f64 {
-    (1.0 / f64::from(count)).max(0.05)
+/// Removes a backtest if there is one too many, so that the older half lie `spacing` apart.
+fn thin_out<T>(all: &mut VecDeque<T>, spacing: usize, origin: impl Fn(&T) -> usize) {
+    if all.len() > MAX_BACKTESTS {
+        let middle = MAX_BACKTESTS / 2;
+        let is_near = origin(&all[middle]) - origin(&all[middle - 1]) < spacing;
+        all.remove(if is_near { middle } else { 0 });
+    }
 }

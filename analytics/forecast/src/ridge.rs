@@ -48,6 +48,17 @@ impl Ridge {
         self.weights.chunks(self.inputs).next_back().map(|own| last + product(own, &known))
     }
 
+    /// Predicts the values at these horizons, from 1.
+    pub(crate) fn at(&self, values: &[f64], horizons: &[usize]) -> Option<Vec<f64>> {
+        let (known, last) = self.known(values)?;
+        let weights = |horizon: usize| self.weights.chunks(self.inputs).nth(horizon - 1);
+        horizons.iter().map(|horizon| Some(last + product(weights(*horizon)?, &known))).collect()
+    }
+
+    pub(crate) fn inputs(&self) -> usize {
+        self.inputs
+    }
+
     fn known(&self, values: &[f64]) -> Option<(Vec<f64>, f64)> {
         let values = &values[values.len().checked_sub(self.inputs)?..];
         let last = *values.last()?;
@@ -57,7 +68,7 @@ impl Ridge {
 
 struct NormalEquations {
     rows: usize,
-    /// The lower triangle of the inputs' Gram matrix.
+    /// The inputs' Gram matrix.
     square: Vec<f64>,
     /// The products of each target with each input.
     next: Vec<f64>,
@@ -66,20 +77,30 @@ struct NormalEquations {
 impl NormalEquations {
     fn of(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
         let rows = values.len().checked_sub(inputs + steps)? + 1;
-        // Subtract the last known value, and work in columns: that keeps the sums simple and fast.
-        let last = &values[inputs - 1..inputs - 1 + rows];
-        let column = |at: usize| -> Vec<f64> {
-            values[at..at + rows].iter().zip(last).map(|(value, last)| value - last).collect()
-        };
-        let known: Vec<Vec<f64>> = (0..inputs).map(column).collect();
-        let next: Vec<Vec<f64>> = (inputs..inputs + steps).map(column).collect();
-        let mut square = vec![0.0; inputs * inputs];
-        for one in 0..inputs {
-            for other in 0..=one {
-                square[one * inputs + other] = product(&known[one], &known[other]);
+        let values: Vec<f64> = values.iter().map(|value| value - values[0]).collect();
+        // The products of column `one` with all later columns. Each follows from that of the two
+        // columns before, so only those of the first column need a pass over the values.
+        let width = inputs + steps;
+        let first = (0..width).map(|other| product(&values[..rows], &values[other..other + rows]));
+        let mut products: Vec<f64> = first.collect();
+        for one in 1..inputs {
+            products.resize((one + 1) * width, 0.0);
+            for other in one..width {
+                products[one * width + other] = products[(one - 1) * width + other - 1]
+                    - values[one - 1] * values[other - 1]
+                    + values[one - 1 + rows] * values[other - 1 + rows];
             }
         }
-        let next = next.iter().flat_map(|next| known.iter().map(|known| product(known, next)));
+        // The regression is on the differences from the last known value.
+        let raw = |one: usize, other: usize| products[one.min(other) * width + one.max(other)];
+        let last = inputs.checked_sub(1)?;
+        let with_inputs = |other: usize| {
+            (0..inputs).map(move |one| {
+                (raw(one, other) - raw(one, last)) - (raw(last, other) - raw(last, last))
+            })
+        };
+        let square = (0..inputs).flat_map(with_inputs).collect();
+        let next = (inputs..width).flat_map(with_inputs);
         Some(Self { rows, square, next: next.collect() })
     }
 
@@ -98,7 +119,7 @@ impl NormalEquations {
     }
 }
 
-fn product(one: &[f64], other: &[f64]) -> f64 {
+pub(crate) fn product(one: &[f64], other: &[f64]) -> f64 {
     let (ones, rest) = one.as_chunks::<8>();
     let (others, end) = other.as_chunks::<8>();
     let mut sums = [0.0; 8];
@@ -111,7 +132,7 @@ fn product(one: &[f64], other: &[f64]) -> f64 {
 }
 
 /// Replaces the lower triangle of a matrix with its Cholesky factor.
-fn factor(square: &mut [f64], size: usize) -> Option<()> {
+pub(crate) fn factor(square: &mut [f64], size: usize) -> Option<()> {
     for row in 0..size {
         let (before, own) = square.split_at_mut(row * size);
         for column in 0..row {
@@ -128,7 +149,7 @@ fn factor(square: &mut [f64], size: usize) -> Option<()> {
 }
 
 /// Solves the equations with a Cholesky factor, in place.
-fn solve(factor: &[f64], sums: &mut [f64]) {
+pub(crate) fn solve(factor: &[f64], sums: &mut [f64]) {
     let size = sums.len();
     for row in 0..size {
         let known = product(&factor[row * size..row * size + row], &sums[..row]);

@@ -1,34 +1,45 @@
 //! Detects the seasonal period of a series.
 
+use crate::ridge::product;
+
 const MIN_PERIOD: usize = 4;
 
-const MIN_AUTOCORRELATION: f64 = 0.2;
+/// The autocorrelation at the period: of the first differences, or else of the values.
+const MIN_CORRELATION_OF_DIFFERENCES: f64 = 0.2;
+const MIN_CORRELATION_OF_VALUES: f64 = 0.5;
 
-/// The seasonal period, from the autocorrelation of the first differences. `None` if there is none,
-/// or if the values cover fewer than three periods.
+/// The first peak that reaches this share of the highest is the period; the others are multiples.
+const PEAK_SHARE: f64 = 0.9;
+
+/// The seasonal period, from the autocorrelation. `None` if there is none, or if the values cover
+/// fewer than three periods.
 pub fn season(values: &[f64]) -> Option<usize> {
-    let steps: Vec<f64> = values.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    let count = steps.len();
+    // Differences have no trend, but noise hides a smooth season in them.
+    let differences: Vec<f64> = values.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    peak(&differences, MIN_CORRELATION_OF_DIFFERENCES)
+        .or_else(|| peak(values, MIN_CORRELATION_OF_VALUES))
+}
+
+/// The lag of the autocorrelation's peak, if that is high enough.
+fn peak(values: &[f64], min_correlation: f64) -> Option<usize> {
+    let count = values.len();
     if count < 3 * MIN_PERIOD {
         return None;
     }
-    let mean = steps.iter().sum::<f64>() / count as f64;
-    let steps: Vec<f64> = steps.into_iter().map(|step| step - mean).collect();
-    let along = |lag: usize| {
-        let sum: f64 = steps[lag..].iter().zip(&steps).map(|(one, other)| one * other).sum();
-        sum / (count - lag) as f64
-    };
+    let mean = values.iter().sum::<f64>() / count as f64;
+    let values: Vec<f64> = values.iter().map(|value| value - mean).collect();
+    let along = |lag: usize| product(&values[lag..], &values[..count - lag]) / (count - lag) as f64;
     let own = along(0);
     if own <= 0.0 {
         return None;
     }
     let lags = (1..count / 3 + 1).map(|lag| (lag, along(lag) / own));
     // Short lags correlate too: look only beyond the first zero crossing.
-    let lags = lags
-        .skip_while(|(_, correlation)| *correlation > 0.0)
-        .filter(|(lag, _)| *lag >= MIN_PERIOD);
-    let best = lags.max_by(|one, other| one.1.total_cmp(&other.1));
-    best.filter(|(_, correlation)| *correlation > MIN_AUTOCORRELATION).map(|(lag, _)| lag)
+    let lags = lags.skip_while(|(_, correlation)| *correlation > 0.0);
+    let lags: Vec<(usize, f64)> = lags.filter(|(lag, _)| *lag >= MIN_PERIOD).collect();
+    let &(best, highest) = lags.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
+    let is_period = |(lag, own): &&(usize, f64)| best % lag == 0 && *own >= PEAK_SHARE * highest;
+    lags.iter().find(is_period).map(|(lag, _)| *lag).filter(|_| highest > min_correlation)
 }
 
 #[cfg(test)]
