@@ -1,22 +1,21 @@
 //! Forecasts of live or recorded topics.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashSet, VecDeque};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use tidewire_bus::{Participant, RawReader, now_ns};
-use tidewire_forecast::{ForecastOptions, Forecaster};
-use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeRegistry, TypeSupport};
+use tidewire_forecast::{GridForecast, GridForecaster, Prediction, Pretrained, Zone};
+use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
 use tidewire_replay::{Selection, Timeline};
-use tidewire_stream::Extractor;
 use tidewire_types::event::Forecast;
-use tidewire_types::line::Row;
 
 use crate::discovery::Discovery;
-use crate::online::MAX_CLOCK_SKEW_NS;
+use crate::forecast_series::{Forecasters, Key, Recent, Rows, Topic};
 use crate::recording::Recording;
 use crate::{DetectError, DetectStats};
 
@@ -26,8 +25,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Samples taken from one reader before the next reader is served.
 const MAX_SAMPLES_PER_TURN: usize = 1024;
 
-/// Limits the forecast fields, summed over all series.
-const MAX_FIELDS: usize = 2000;
+/// Live, a pretrained model gets one part in this many of the time, and may be this far ahead of that.
+const MODEL_TIME_DIVISOR: u32 = 4;
+const MODEL_TIME_CREDIT: Duration = Duration::from_secs(2);
+
+/// Live, the fields in one run of a pretrained model, and the backtests that it keeps current.
+const MODEL_FIELDS_PER_TURN: usize = 16;
+const LIVE_MODEL_BACKTESTS: usize = 2;
+
+/// The steps of a series that [`recorded_series`] returns.
+const MAX_SERIES_STEPS: usize = 100_000;
 
 /// What to forecast.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -54,208 +61,179 @@ impl Default for ForecastNodeOptions {
     }
 }
 
-/// The forecasters of one topic or table.
-struct TopicForecaster {
-    topic: Arc<str>,
-    extractor: Extractor,
-    options: ForecastOptions,
-    every: i64,
-    series: HashMap<(Arc<str>, Arc<str>), Series>,
+/// How to forecast. The default is UTC, without a model.
+#[derive(Clone, Debug, Default)]
+pub struct ForecastSetup {
+    /// The time zone of the daily and weekly seasons.
+    pub zone: Zone,
+    /// A pretrained model that competes with the built-in methods.
+    pub model: Option<Arc<dyn Pretrained>>,
 }
 
-struct Series {
-    fields: Vec<Forecaster>,
-    /// Sums and counts of the samples since the last value.
-    sums: Vec<(f64, u32)>,
-    /// The last sample's time, and that of the last value.
-    last: i64,
-    known: i64,
-    /// The most recent intervals between values.
-    steps: VecDeque<i64>,
+/// A field of a recorded series on its time grid.
+#[derive(Clone, Debug, PartialEq)]
+pub struct GridSeries {
+    pub topic: String,
+    pub point: String,
+    pub field: String,
+    /// The interval between values.
+    pub step_ns: i64,
+    /// NaN in gaps.
+    pub values: Vec<f64>,
 }
 
-impl TopicForecaster {
-    fn new(
-        topic: &str,
-        ty: &TypeHandle,
-        options: &ForecastNodeOptions,
-    ) -> Result<Self, DetectError> {
-        if ty.name == Row::TYPE_NAME && options.fields.is_empty() {
-            return Err(DetectError::Lines { topic: topic.into() });
-        }
-        let fields = Some(&options.fields[..]).filter(|fields| !fields.is_empty());
-        Ok(Self {
-            topic: topic.into(),
-            extractor: Extractor::new(ty, fields)?,
-            options: ForecastOptions { steps: options.steps, ..ForecastOptions::default() },
-            every: options.every_ms.max(1).saturating_mul(1_000_000),
-            series: HashMap::new(),
-        })
-    }
-
-    /// Takes a sample. Returns the key of its series if it completes a value.
-    fn push(
-        &mut self,
-        sample: &Sample,
-        now: i64,
-        watched: &mut usize,
-        stats: &DetectStats,
-    ) -> Option<(Arc<str>, Arc<str>)> {
-        stats.samples.fetch_add(1, Relaxed);
-        if sample.info.state != InstanceState::Alive {
-            return None;
-        }
-        let Ok(row) = self.extractor.read(&sample.payload) else {
-            stats.undecodable.fetch_add(1, Relaxed);
-            return None;
-        };
-        let count = row.values.len();
-        let key = (Arc::from(row.point.unwrap_or(&sample.info.point)), Arc::from(row.group));
-        if !row.concerned {
-            return None;
-        }
-        if !self.series.contains_key(&key) {
-            if *watched >= MAX_FIELDS {
-                return None;
-            }
-            *watched += count;
-            if *watched >= MAX_FIELDS {
-                tracing::warn!(
-                    "there are more than {MAX_FIELDS} fields in all series: the others are not forecast"
-                );
-            }
-        }
-        let time = sample.info.source_time;
-        let series = self.series.entry(key.clone()).or_insert_with(|| Series {
-            fields: vec![Forecaster::new(self.options); count],
-            sums: vec![(0.0, 0); count],
-            last: time,
-            known: time,
-            steps: VecDeque::new(),
-        });
-        if time < series.last || time.saturating_sub(now) > MAX_CLOCK_SKEW_NS {
-            stats.late.fetch_add(1, Relaxed);
-            return None;
-        }
-        // Slow topics are not averaged.
-        let is_slow = time - series.last >= self.every / 10 * 9;
-        series.last = time;
-        let is_over = time.div_euclid(self.every) != series.known.div_euclid(self.every);
-        if !is_slow && is_over {
-            series.close(time.div_euclid(self.every) * self.every);
-        }
-        for ((sum, count), value) in series.sums.iter_mut().zip(row.values) {
-            if value.is_finite() {
-                (*sum, *count) = (*sum + value, *count + 1);
-            }
-        }
-        if is_slow {
-            series.close(time);
-        }
-        (is_slow || is_over).then_some(key)
-    }
-
-    fn forecasts(&self, key: &(Arc<str>, Arc<str>)) -> Vec<Forecast> {
-        let Some(series) = self.series.get(key).filter(|series| !series.steps.is_empty()) else {
-            return Vec::new();
-        };
-        let (point, group) = key;
-        let names = self.extractor.fields().iter();
-        let next = names.zip(&series.fields).map(|(name, field)| {
-            let next = field.forecast();
-            let ends = |sign: f64| {
-                next.values
-                    .iter()
-                    .zip(&next.widths)
-                    .map(|(value, width)| value + sign * width)
-                    .collect()
-            };
-            Forecast {
-                point: point.to_string(),
-                topic: self.topic.to_string(),
-                field: if group.is_empty() { name.clone() } else { format!("{group}/{name}") },
-                made_ns: series.known,
-                step_ns: series.step(),
-                low: ends(-1.0),
-                high: ends(1.0),
-                method: next.method.to_string(),
-                beside_last: next.beside_last.unwrap_or(f64::NAN),
-                values: next.values,
-            }
-        });
-        next.collect()
+/// A forecast as a sample, without topic and collection point.
+pub fn forecast_sample(field: String, forecast: GridForecast) -> Forecast {
+    let GridForecast { made_ns, step_ns, prediction, method, beside_last } = forecast;
+    let Prediction { values, low, high } = prediction;
+    let beside_last = beside_last.unwrap_or(f64::NAN);
+    Forecast {
+        field,
+        made_ns,
+        step_ns,
+        values,
+        low,
+        high,
+        method,
+        beside_last,
+        ..Forecast::default()
     }
 }
 
-impl Series {
-    /// Turns the accumulated samples into a value.
-    fn close(&mut self, time: i64) {
-        if self.sums.iter().all(|(_, count)| *count == 0) {
-            return;
-        }
-        for (field, sum) in self.fields.iter_mut().zip(&mut self.sums) {
-            let (sum, count) = std::mem::take(sum);
-            field.push(sum / f64::from(count));
-        }
-        if time > self.known {
-            self.steps.push_back(time - self.known);
-        }
-        if self.steps.len() > 15 {
-            self.steps.pop_front();
-        }
-        self.known = time;
-    }
+/// The forecasts of those fields of a series that have had a value.
+fn forecasts(topic: &mut Topic<Forecasters>, key: &Key) -> Vec<Forecast> {
+    let names = topic.fields(key);
+    let fields = topic.series.get_mut(key).into_iter().flat_map(|series| &mut series.rows.fields);
+    let samples = names.into_iter().zip(fields).filter_map(|(name, field)| {
+        let sample = forecast_sample(name, field.forecast()?);
+        Some(Forecast { point: key.0.to_string(), topic: topic.name.to_string(), ..sample })
+    });
+    samples.collect()
+}
 
-    /// The typical interval between values in ns, ignoring pauses.
-    fn step(&self) -> i64 {
-        let mut steps: Vec<i64> = self.steps.iter().copied().collect();
-        steps.sort_unstable();
-        steps.get(steps.len() / 2).copied().unwrap_or_default()
+/// A failure of the model costs only its share in the forecasts.
+fn run_model(model: &dyn Pretrained, fields: &mut [&mut GridForecaster], backtests: usize) {
+    if let Err(error) = GridForecaster::run_model(model, fields, backtests) {
+        tracing::warn!(%error, model = model.name(), "forecasts are made without the model");
     }
 }
 
-/// Forecasts live topics until `stop` is set. Each [`Forecast`] goes to the callback and the bus.
+/// Runs a pretrained model on live fields in turn, within its share of a core.
+struct ModelQueue<'a> {
+    model: &'a dyn Pretrained,
+    /// The fields with values that the model has not seen: topic, series and field.
+    waiting: VecDeque<(usize, Key, usize)>,
+    queued: HashSet<(usize, Key, usize)>,
+    /// The time at which the model's runs so far are paid for.
+    paid: Instant,
+}
+
+impl<'a> ModelQueue<'a> {
+    fn new(model: &'a dyn Pretrained) -> Self {
+        Self { model, waiting: VecDeque::new(), queued: HashSet::new(), paid: Instant::now() }
+    }
+
+    fn add(&mut self, topic: usize, key: &Key, fields: usize) {
+        let all = (0..fields).map(|field| (topic, key.clone(), field));
+        self.waiting.extend(all.filter(|field| self.queued.insert(field.clone())));
+    }
+
+    fn run(&mut self, topics: &mut [(Topic<Forecasters>, RawReader)]) {
+        while !self.waiting.is_empty() && self.paid < Instant::now() + MODEL_TIME_CREDIT {
+            let begun = Instant::now();
+            let count = self.waiting.len().min(MODEL_FIELDS_PER_TURN);
+            let turn: HashSet<_> = self.waiting.drain(..count).collect();
+            self.queued.retain(|field| !turn.contains(field));
+            let mut fields = Vec::new();
+            for (at, (topic, _)) in topics.iter_mut().enumerate() {
+                for (key, series) in &mut topic.series {
+                    let own = series.rows.fields.iter_mut().enumerate();
+                    let own = own.filter(|(field, _)| turn.contains(&(at, key.clone(), *field)));
+                    fields.extend(own.map(|(_, forecaster)| forecaster));
+                }
+            }
+            run_model(self.model, &mut fields, LIVE_MODEL_BACKTESTS);
+            self.paid = self.paid.max(begun) + begun.elapsed() * MODEL_TIME_DIVISOR;
+        }
+    }
+}
+
+/// [`forecast_with`] in UTC and without a model.
 ///
 /// # Errors
-/// A topic that was named cannot be read, or the bus refuses an endpoint.
+/// As [`forecast_with`].
 pub fn forecast(
     participant: &Participant,
     types: &TypeRegistry,
     options: &ForecastNodeOptions,
     stop: &AtomicBool,
     stats: &Arc<DetectStats>,
+    on_forecast: impl FnMut(&Forecast),
+) -> Result<(), DetectError> {
+    forecast_with(participant, types, options, &ForecastSetup::default(), stop, stats, on_forecast)
+}
+
+/// Forecasts live topics until `stop` is set. Each [`Forecast`] goes to the callback and the bus.
+/// With a model, values of a series that arrive together get one forecast.
+///
+/// # Errors
+/// A topic that was named cannot be read, or the bus refuses an endpoint.
+pub fn forecast_with(
+    participant: &Participant,
+    types: &TypeRegistry,
+    options: &ForecastNodeOptions,
+    setup: &ForecastSetup,
+    stop: &AtomicBool,
+    stats: &Arc<DetectStats>,
     mut on_forecast: impl FnMut(&Forecast),
 ) -> Result<(), DetectError> {
     let writer = participant.writer::<Forecast>(&options.output, &Qos::event())?;
+    let mut publish = |topic: &mut Topic<Forecasters>, key: &Key| {
+        for forecast in forecasts(topic, key) {
+            on_forecast(&forecast);
+            stats.opened.fetch_add(1, Relaxed);
+            if let Err(error) = writer.write(&forecast) {
+                stats.unpublished.fetch_add(1, Relaxed);
+                tracing::warn!(%error, "forecast not published");
+            }
+        }
+    };
     let mut search = Discovery::new(&options.topics, options.depth, types, None);
-    let mut topics: Vec<(TopicForecaster, RawReader)> = Vec::new();
+    let mut topics: Vec<(Topic<Forecasters>, RawReader)> = Vec::new();
+    let mut queue = setup.model.as_deref().map(ModelQueue::new);
     let mut samples = Vec::with_capacity(MAX_SAMPLES_PER_TURN);
     let (mut last_discovery, mut watched): (Option<Instant>, usize) = (None, 0);
     while !stop.load(Relaxed) {
         if last_discovery.is_none_or(|at| at.elapsed() >= POLL_INTERVAL) {
             last_discovery = Some(Instant::now());
-            topics.extend(
-                search.poll(participant, |topic, ty| TopicForecaster::new(topic, &ty, options))?,
-            );
+            topics.extend(search.poll(participant, |topic, ty| {
+                let empty = Forecasters::new(options.steps, setup.zone.clone());
+                Topic::new(topic, &ty, &options.fields, options.every_ms, empty)
+            })?);
             stats.lost.store(topics.iter().map(|(_, reader)| reader.lost()).sum(), Relaxed);
         }
         let epoch = participant.epoch();
-        let mut taken = 0;
-        for (topic, reader) in &mut topics {
+        let (mut taken, mut changed) = (0, Vec::new());
+        for (at, (topic, reader)) in topics.iter_mut().enumerate() {
             taken += reader.take_into(&mut samples, MAX_SAMPLES_PER_TURN);
             let now = now_ns();
             for sample in samples.drain(..) {
                 let Some(key) = topic.push(&sample, now, &mut watched, stats) else { continue };
-                for forecast in topic.forecasts(&key) {
-                    on_forecast(&forecast);
-                    stats.opened.fetch_add(1, Relaxed);
-                    if let Err(error) = writer.write(&forecast) {
-                        stats.unpublished.fetch_add(1, Relaxed);
-                        tracing::warn!(%error, "forecast not published");
+                match &mut queue {
+                    Some(queue) => {
+                        queue.add(at, &key, topic.series[&key].rows.fields.len());
+                        changed.push((at, key));
                     }
+                    None => publish(topic, &key),
                 }
             }
         }
+        if let Some(queue) = &mut queue {
+            queue.run(&mut topics);
+        }
+        changed.sort();
+        changed.dedup();
+        changed.iter().for_each(|(at, key)| publish(&mut topics[*at].0, key));
         if taken == 0 {
             participant.wait_since(epoch, POLL_INTERVAL);
         }
@@ -263,26 +241,93 @@ pub fn forecast(
     Ok(())
 }
 
-/// Forecasts beyond the end of a recording's topics and tables, grouped by collection point.
+/// [`forecast_recorded_with`] in UTC and without a model.
 ///
 /// # Errors
-/// The recording cannot be read, or lacks a topic.
+/// As [`forecast_recorded_with`].
 pub fn forecast_recorded(
-    dir: &std::path::Path,
+    dir: &Path,
     types: &TypeRegistry,
     options: &ForecastNodeOptions,
     stats: &Arc<DetectStats>,
 ) -> Result<Vec<Forecast>, DetectError> {
+    forecast_recorded_with(dir, types, options, &ForecastSetup::default(), stats)
+}
+
+/// Forecasts beyond the end of a recording's topics and tables, grouped by collection point.
+///
+/// # Errors
+/// The recording cannot be read, or lacks a topic.
+pub fn forecast_recorded_with(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: &ForecastNodeOptions,
+    setup: &ForecastSetup,
+    stats: &Arc<DetectStats>,
+) -> Result<Vec<Forecast>, DetectError> {
+    let empty = Forecasters::new(options.steps, setup.zone.clone());
+    let all = Selection { sources: Vec::new(), points: None, start: None, end: None };
+    let mut topics = read(dir, types, options, all, stats, &empty)?;
+    let mut fields = Vec::new();
+    for series in topics.iter_mut().flat_map(|topic| topic.series.values_mut()) {
+        series.rows.check_grid();
+        fields.extend(&mut series.rows.fields);
+    }
+    if let Some(model) = &setup.model {
+        run_model(&**model, &mut fields, GridForecaster::MODEL_BACKTESTS);
+    }
+    let all = topics.iter_mut().flat_map(|topic| {
+        let keys: Vec<Key> = topic.series.keys().cloned().collect();
+        keys.into_iter().flat_map(|key| forecasts(topic, &key))
+    });
+    Ok(all.collect())
+}
+
+/// The series that [`forecast_recorded`] forecasts, up to their last 100,000 steps: from `start`
+/// until `end`, and of the given collection points or else of all.
+///
+/// # Errors
+/// The recording cannot be read, or lacks a topic.
+pub fn recorded_series(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: &ForecastNodeOptions,
+    (start, end, points): (Option<i64>, Option<i64>, &[String]),
+    stats: &Arc<DetectStats>,
+) -> Result<Vec<GridSeries>, DetectError> {
+    let points = (!points.is_empty()).then(|| points.to_vec());
+    let part = Selection { sources: Vec::new(), points, start, end };
+    let mut all = Vec::new();
+    for topic in read(dir, types, options, part, stats, &Recent::new(MAX_SERIES_STEPS))? {
+        for (key, series) in &topic.series {
+            let Some(grid) = series.rows.grid() else { continue };
+            all.extend(topic.fields(key).into_iter().enumerate().map(|(at, field)| GridSeries {
+                topic: topic.name.to_string(),
+                point: key.0.to_string(),
+                field,
+                step_ns: grid.step(),
+                values: grid.resample(series.rows.column(at), MAX_SERIES_STEPS),
+            }));
+        }
+    }
+    Ok(all)
+}
+
+/// Reads a part of the chosen topics and tables. Each series starts as a copy of `empty`.
+fn read<T: Rows>(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: &ForecastNodeOptions,
+    part: Selection,
+    stats: &DetectStats,
+    empty: &T,
+) -> Result<Vec<Topic<T>>, DetectError> {
     let mut recording = Recording::open(dir, types)?;
     let found = recording.chosen(&options.topics, &options.fields, |name, ty, fields| {
-        TopicForecaster::new(
-            name,
-            &ty,
-            &ForecastNodeOptions { fields: fields.to_vec(), ..options.clone() },
-        )
+        Topic::new(name, &ty, fields, options.every_ms, empty.clone())
     })?;
     let (sources, mut topics): (Vec<_>, Vec<_>) = found.into_iter().unzip();
-    let selection = Selection { sources, points: None, start: None, end: None };
+    let selection = Selection { sources, ..part };
     let mut watched = 0;
     for item in Timeline::new(&recording.reader, &selection)? {
         match item {
@@ -293,10 +338,5 @@ pub fn forecast_recorded(
         }
     }
     stats.damaged.store(recording.damage.count(), Relaxed);
-    let all = topics.iter().flat_map(|topic| {
-        let mut keys: Vec<_> = topic.series.keys().collect();
-        keys.sort();
-        keys.into_iter().flat_map(|key| topic.forecasts(key))
-    });
-    Ok(all.collect())
+    Ok(topics)
 }

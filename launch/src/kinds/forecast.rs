@@ -2,8 +2,14 @@
 
 use std::sync::Arc;
 
-use tidewire_detect::{DetectStats, ForecastNodeOptions};
+use jiff::tz::TimeZone;
+use serde::Deserialize;
+use serde_json::Value;
+use tidewire_csv::CsvError;
+use tidewire_detect::{DetectStats, ForecastNodeOptions, ForecastSetup};
+use tidewire_forecast::{Pretrained, Zone};
 use tidewire_graph::TopicHint;
+use tidewire_models::bolt::Bolt;
 use tidewire_types::event::Forecast;
 
 use super::kind::{Hooks, Kind, Phase, Placement, Profile};
@@ -16,7 +22,7 @@ pub static KIND: Kind = Kind {
     command: Some("forecast"),
     params: Params::keys,
     takes_types: false,
-    check: |params| params::check::<ForecastNodeOptions>(params).map(drop),
+    check: |params| parse(params).map(drop),
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
     stop_phase: Phase::Detector,
     resources: Profile::ANALYSIS,
@@ -41,6 +47,12 @@ params::declare! {
         /// Average faster topics and recordings over intervals of this length
         #[arg(long = "every", value_name = "TIME", value_parser = time::millis, default_value = "1s")]
         pub every_ms: i64 => optional(Int).help("Average faster topics over this many ms [default: 1000]"),
+        /// Pretrained model that competes with the other methods: a name such as chronos-bolt-tiny, or a folder
+        #[arg(long, value_name = "NAME|DIR")]
+        pub model: Option<String> => optional(InputFile),
+        /// Time zone of the daily and weekly seasons, such as Europe/Berlin or +01:00 [default: UTC]
+        #[arg(skip)]
+        pub zone: Option<String> => optional(Text),
         /// Topic for the forecasts of live topics
         #[arg(long, default_value = "forecast")]
         pub output: String => optional(Text),
@@ -50,6 +62,36 @@ params::declare! {
     }
 }
 
+/// The parameters beside [`ForecastNodeOptions`].
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    pub zone: String,
+    pub model: Option<String>,
+}
+
+impl Setup {
+    /// Looks up the zone, and loads the model.
+    pub fn open(&self) -> anyhow::Result<ForecastSetup> {
+        let zone = time_zone(&self.zone)?.map(Zone::from).unwrap_or_default();
+        let model = self.model.as_deref().map(Bolt::open).transpose()?;
+        Ok(ForecastSetup { zone, model: model.map(|model| Arc::new(model) as Arc<dyn Pretrained>) })
+    }
+}
+
+/// The zone with this name or offset. `None` if the name is empty.
+pub fn time_zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
+    tidewire_csv::Options { zone: name.into(), ..Default::default() }.time_zone()
+}
+
+fn parse(params: &Value) -> Result<(ForecastNodeOptions, Setup), String> {
+    let mut rest = params.as_object().cloned().unwrap_or_default();
+    let setup: Setup = params::check(&rest.clone().into())?;
+    rest.retain(|key, _| key != "zone" && key != "model");
+    time_zone(&setup.zone).map_err(|error| error.to_string())?;
+    Ok((params::check(&rest.into())?, setup))
+}
+
 /// Forecasts until stopped, and passes each forecast to `emit`.
 pub fn run(
     spec: &NodeSpec,
@@ -57,7 +99,8 @@ pub fn run(
     counts: &Counts,
     emit: impl FnMut(&Forecast),
 ) -> anyhow::Result<()> {
-    let mut options: ForecastNodeOptions = params::parse(spec)?;
+    let (mut options, setup) = params::validated(spec, parse(&spec.params))?;
+    let setup = setup.open()?;
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
         *topic = spec.topic(topic);
     }
@@ -80,6 +123,9 @@ pub fn run(
             if s.lost > 0 {
                 notes.push(format!("{} samples lost on the way", s.lost));
             }
+            if s.late > 0 {
+                notes.push(format!("{} samples out of time order skipped", s.late));
+            }
             // Always ready, since its sources may wait for it before they write.
             Report {
                 ready: true,
@@ -89,6 +135,14 @@ pub fn run(
             }
         }
     });
-    tidewire_detect::forecast(&participant, &types, &options, stop.flag(), &stats, emit)?;
+    tidewire_detect::forecast_with(
+        &participant,
+        &types,
+        &options,
+        &setup,
+        stop.flag(),
+        &stats,
+        emit,
+    )?;
     Ok(())
 }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use tidewire_forecast::{ForecastOptions, Forecaster, Ridge};
+use tidewire_forecast::{ForecastOptions, Grid, GridForecaster, Ridge, Zone};
 
-use super::{fail, read};
+use super::fail;
+use super::forecast::{Trial, columns};
 use crate::{BenchError, Figure};
 
 /// The ends of the training, validation and test sets in hours: the usual 12, 4 and 4 months.
@@ -15,18 +16,40 @@ const INPUTS: usize = 504;
 const STEPS: usize = 96;
 const PENALTY: f64 = 0.03;
 
-pub fn run(file: &Path) -> Result<Vec<Figure>, BenchError> {
-    let text = read(file)?;
-    let rows = text.lines().skip(1).map(|line| -> Option<Vec<f64>> {
-        line.split(',').skip(1).map(|cell| cell.parse().ok()).collect()
-    });
-    let rows: Option<Vec<Vec<f64>>> = rows.collect();
-    let rows = rows.filter(|rows| rows.len() >= SPLIT[2]);
-    let rows =
-        rows.ok_or_else(|| fail(format!("{}: it has no 14,400 hours of numbers", file.display())))?;
-    let columns: Vec<Vec<f64>> =
-        (0..rows[0].len()).map(|at| rows.iter().map(|row| row[at]).collect()).collect();
-    Ok(vec![days(&columns)?, day(&columns)])
+const HOUR_NS: i64 = 3_600_000_000_000;
+
+const DAYS: &str = "ETTh1, 96 hours ahead, all columns: mean squared error";
+const DAY: &str = "ETTh1, 24 hours ahead: mean error beside the last value";
+
+const FIRST_DAYS: Trial = Trial {
+    name: "ETT, a day ahead from 96 rows",
+    rows_per_day: 24,
+    steps: 24,
+    first: 96,
+    interval: 53,
+    is_cold: true,
+    best_known: 0.87,
+};
+
+/// Measures on `ETTh1.csv`. Forecasts from 96 rows also use `ETTh2.csv` if it lies beside it.
+pub fn run(file: &Path, only: &str) -> Result<Vec<Figure>, BenchError> {
+    let mut all = columns(file)?;
+    if all.first().is_none_or(|column| column.len() < SPLIT[2]) {
+        return Err(fail(format!("{}: it has no 14,400 hours of numbers", file.display())));
+    }
+    let mut figures = Vec::new();
+    if DAYS.contains(only) {
+        figures.push(days(&all)?);
+    }
+    if DAY.contains(only) {
+        figures.push(day(&all));
+    }
+    let second = file.with_file_name("ETTh2.csv");
+    if second.exists() {
+        all.extend(columns(&second)?);
+    }
+    figures.extend(FIRST_DAYS.run(&all, only)?);
+    Ok(figures)
 }
 
 /// Four days ahead, by one set of weights for all columns.
@@ -55,21 +78,23 @@ fn days(columns: &[Vec<f64>]) -> Result<Figure, BenchError> {
             }
         }
     }
-    let name = "ETTh1, 96 hours ahead, all columns: mean squared error";
-    Ok(Figure::of_runs(name, "", &[ours / count], "the last value", &[last / count]))
+    Ok(Figure::of_runs(DAYS, "", &[ours / count], "the last value", &[last / count]))
 }
 
 /// A day ahead as `tidewire forecast` does it.
 fn day(columns: &[Vec<f64>]) -> Figure {
     let ratios = columns.iter().map(|column| {
         let options = ForecastOptions::default();
-        let (mut forecaster, mut ours, mut last) = (Forecaster::new(options), 0.0, 0.0);
+        let mut forecaster =
+            GridForecaster::new(options, Grid::fit(&[0, HOUR_NS]), Zone::default());
+        let (mut ours, mut last) = (0.0, 0.0);
         for (at, value) in column.iter().enumerate() {
-            forecaster.push(*value);
+            forecaster.push(at as i64 * HOUR_NS, *value);
             if at < 400 || at % 12 > 0 || at + options.steps >= column.len() {
                 continue;
             }
-            for (made, truth) in forecaster.forecast().values.iter().zip(&column[at + 1..]) {
+            let next = forecaster.forecast().map(|next| next.prediction.values).unwrap_or_default();
+            for (made, truth) in next.iter().zip(&column[at + 1..]) {
                 ours += (made - truth).abs();
                 last += (value - truth).abs();
             }
@@ -77,11 +102,5 @@ fn day(columns: &[Vec<f64>]) -> Figure {
         (ours / last).ln()
     });
     let mean = (ratios.sum::<f64>() / columns.len() as f64).exp();
-    Figure::of_runs(
-        "ETTh1, 24 hours ahead: mean error beside the last value",
-        "",
-        &[mean],
-        "the last value",
-        &[1.0],
-    )
+    Figure::of_runs(DAY, "", &[mean], "the last value", &[1.0])
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use serde_json::{Value as Json, json};
-use tidewire_detect::{DetectStats, ForecastNodeOptions};
-use tidewire_forecast::{Earned, ForecastOptions, Forecaster};
+use tidewire_detect::{DetectStats, ForecastNodeOptions, ForecastSetup, forecast_sample};
+use tidewire_forecast::{Earned, ForecastOptions, Grid, GridForecaster, forward_fill};
 use tidewire_models::network::Mixer;
 use tidewire_types::event::Forecast;
 
@@ -22,7 +22,9 @@ use crate::kinds::forecast;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire forecast data.csv --plot\n  tidewire forecast data.csv --field load --steps 48\n  \
-                  tidewire forecast --live temperature --every 1m\n  tidewire forecast -d recordings/run1 --topic cpu\n\n\
+                  tidewire forecast --live temperature --every 1m\n  tidewire forecast -d recordings/run1 --topic cpu --zone Europe/Berlin\n  \
+                  tidewire forecast data.csv --model chronos-bolt-tiny\n\n\
+                  Daily and weekly seasons follow --zone, or else the UTC offsets in a CSV file.\n\
                   The band is a 90 % prediction interval. ERROR is the recent mean error, relative to that of\n\
                   repeating the last value: 1 is no better than that."
 )]
@@ -89,6 +91,10 @@ impl Args {
             ..ForecastNodeOptions::default()
         }
     }
+
+    fn setup(&self) -> anyhow::Result<ForecastSetup> {
+        forecast::Setup { zone: self.reading.zone.clone(), model: self.params.model.clone() }.open()
+    }
 }
 
 fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
@@ -132,61 +138,81 @@ fn forecast_table(
     quiet: bool,
 ) -> anyhow::Result<Vec<(usize, Forecast)>> {
     let (steps, mut progress) = (args.params.steps as usize, Progress::new(quiet));
+    let model = args.setup()?.model;
     let network = if args.network { train(table, steps, &mut progress)? } else { None };
-    let all = table.fields();
+    let all: Vec<usize> = (0..table.fields()).collect();
     let mut found = Vec::new();
-    for field in 0..all {
-        progress.show(|| format!("field {} of {}", count(field as u64 + 1), count(all as u64)));
-        let rows = table.column(field);
-        let missing = rows.iter().rev().take_while(|(_, value)| !value.is_finite()).count();
-        if missing > steps.min(rows.len() - 1) {
-            table.notes.push(format!(
-                "{} is skipped: its last {} have no value",
-                table.name(field),
-                output::number(missing as u64, "row")
-            ));
-            continue;
+    for batch in all.chunks(FIELDS_PER_BATCH) {
+        let mut forecasters = Vec::new();
+        for &field in batch {
+            progress.show(|| {
+                format!("field {} of {}", count(field as u64 + 1), count(all.len() as u64))
+            });
+            let forecaster = backtest(table, field, args, network.as_ref());
+            forecasters.extend(forecaster.map(|forecaster| (field, forecaster)));
         }
-        let mut forecaster =
-            Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
-        for (at, (_, value)) in rows.iter().enumerate() {
-            if at == training_rows(rows.len())
-                && let Some(network) = &network
-            {
-                let known: Vec<f64> = rows[..at].iter().map(|(_, value)| *value).collect();
-                network.of(&known).into_iter().for_each(|way| forecaster.try_too(way));
-            }
-            forecaster.push(*value);
+        if let Some(model) = &model {
+            let mut all: Vec<_> = forecasters.iter_mut().map(|(_, own)| own).collect();
+            GridForecaster::run_model(&**model, &mut all, GridForecaster::MODEL_BACKTESTS)
+                .map_err(|error| anyhow::anyhow!("cannot run {}: {error}", model.name()))?;
         }
-        if let Some(cost) = args.cost {
-            let Earned { forecasts, trades, paid, sum, chance } = forecaster.earned(cost);
-            table.notes.push(format!(
-                "{}: of {forecasts} forecasts {trades} promised more than {cost}; {paid} of them paid, and all together earned \
-                 {sum:.4}. Chance accounts for ± {chance:.4}; repeating the last value earns 0",
-                table.name(field)
-            ));
-        }
-        let next = forecaster.forecast();
-        let ends = |sign: f64| {
-            let ends = next.values.iter().zip(&next.widths);
-            ends.map(|(value, width)| value + sign * width).collect()
-        };
-        let forecast = Forecast {
-            field: table.name(field),
-            made_ns: rows.last().map_or(0, |(time, _)| *time),
-            step_ns: step(&rows),
-            low: ends(-1.0),
-            high: ends(1.0),
-            method: next.method.to_string(),
-            beside_last: next.beside_last.unwrap_or(f64::NAN),
-            values: next.values,
-            ..Forecast::default()
-        };
-        found.push((field, forecast));
+        found.extend(forecasters.into_iter().filter_map(|(field, mut forecaster)| {
+            Some((field, forecast_sample(table.name(field), forecaster.forecast()?)))
+        }));
     }
     progress.clear();
     Ok(found)
 }
+
+/// The forecaster of a field, after all of its rows. `None` if the field has ended.
+fn backtest(
+    table: &mut Table,
+    field: usize,
+    args: &Args,
+    network: Option<&Mixer>,
+) -> Option<GridForecaster> {
+    let (steps, rows) = (args.params.steps as usize, table.column(field));
+    let missing = rows.iter().rev().take_while(|(_, value)| !value.is_finite()).count();
+    if missing > steps.min(rows.len() - 1) {
+        table.notes.push(format!(
+            "{} is skipped: its last {} have no value",
+            table.name(field),
+            output::number(missing as u64, "row")
+        ));
+        return None;
+    }
+    let options = ForecastOptions { steps, ..ForecastOptions::default() };
+    let mut forecaster = GridForecaster::new(options, grid(&rows), table.zone(field));
+    for (at, (time, value)) in rows.iter().enumerate() {
+        if at == training_rows(rows.len())
+            && let Some(predictor) = network.and_then(|it| it.of(&training_values(&rows)))
+        {
+            forecaster.try_too(predictor);
+        }
+        forecaster.push(*time, *value);
+        // Trading is judged on all backtests, a forecast only on the recent ones.
+        if args.cost.is_some() {
+            forecaster.update();
+        }
+    }
+    forecaster.update();
+    if let Some(cost) = args.cost {
+        let Earned { forecasts, trades, paid, sum, chance } = forecaster.earned(cost);
+        table.notes.push(format!(
+            "{}: of {forecasts} forecasts {trades} promised more than {cost}; {paid} of them paid, and all together earned \
+             {sum:.4}. Chance accounts for ± {chance:.4}; repeating the last value earns 0",
+            table.name(field)
+        ));
+    }
+    Some(forecaster)
+}
+
+fn grid(rows: &[(i64, f64)]) -> Grid {
+    Grid::fit(&rows.iter().map(|(time, _)| *time).collect::<Vec<_>>())
+}
+
+/// The fields that a pretrained model gets together.
+const FIELDS_PER_BATCH: usize = 16;
 
 /// The most rows of a field that the network is trained on.
 const MAX_TRAINING_ROWS: usize = 20_000;
@@ -196,23 +222,20 @@ fn training_rows(rows: usize) -> usize {
     rows / 10 * 7
 }
 
+/// The training set of a field, on its grid and without gaps.
+fn training_values(rows: &[(i64, f64)]) -> Vec<f64> {
+    let training = rows[..training_rows(rows.len())].iter().copied();
+    forward_fill(&grid(rows).resample(training, MAX_TRAINING_ROWS))
+}
+
 /// A network for all fields together, from the first rows of the file.
 fn train(
     table: &mut Table,
     steps: usize,
     progress: &mut Progress,
 ) -> anyhow::Result<Option<Mixer>> {
-    let series = (0..table.fields()).map(|field| {
-        let rows = table.column(field);
-        let mut last = 0.0;
-        let end = training_rows(rows.len());
-        let values = rows[end.saturating_sub(MAX_TRAINING_ROWS)..end].iter().map(|(_, value)| {
-            last = if value.is_finite() { *value } else { last };
-            last
-        });
-        values.collect()
-    });
-    let series: Vec<Vec<f64>> = series.collect();
+    let series: Vec<Vec<f64>> =
+        (0..table.fields()).map(|field| training_values(&table.column(field))).collect();
     let network = Mixer::train(&series, steps, 1, &mut |it| {
         progress.show(|| {
             format!(
@@ -225,19 +248,6 @@ fn train(
         table.notes.push("too few rows to train a network".into());
     }
     Ok(network)
-}
-
-/// The median interval between rows. With a coarse clock, several rows have the same time.
-fn step(rows: &[(i64, f64)]) -> i64 {
-    let mut between: Vec<i64> =
-        rows.windows(2).map(|pair| pair[1].0.saturating_sub(pair[0].0)).collect();
-    between.sort_unstable();
-    match (between.get(between.len() / 2), rows) {
-        (Some(0), [(first, _), .., (last, _)]) => {
-            last.saturating_sub(*first) / between.len() as i64
-        }
-        (step, _) => step.copied().unwrap_or(1_000_000_000),
-    }
 }
 
 /// The last values and their forecast.
@@ -272,8 +282,8 @@ fn row(next: &Forecast) -> Vec<String> {
     let digits = digits(next);
     let value = |at: usize| {
         let value = next.values.get(at).copied().unwrap_or(f64::NAN);
-        match next.high.get(at) {
-            Some(high) => format!("{value:.digits$} ± {:.digits$}", high - value),
+        match next.high.get(at).zip(next.low.get(at)) {
+            Some((high, low)) => format!("{value:.digits$} ± {:.digits$}", (high - low) / 2.0),
             None => format!("{value:.digits$}"),
         }
     };
@@ -353,10 +363,11 @@ fn object(next: &Forecast) -> Json {
 
 fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
+    let setup = args.setup()?;
     let dir = &import_cache::folder(dir, json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
-    let all = tidewire_detect::forecast_recorded(dir, &types, &args.options(), &stats)
+    let all = tidewire_detect::forecast_recorded_with(dir, &types, &args.options(), &setup, &stats)
         .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
         anyhow::bail!(
@@ -373,7 +384,9 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
 
 fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
-    let spec = NodeSpec::of(&args.bus, "forecast", forecast::KIND.name, json!(args.options()));
+    let mut params = json!(args.options());
+    (params["zone"], params["model"]) = (json!(args.reading.zone), json!(args.params.model));
+    let spec = NodeSpec::of(&args.bus, "forecast", forecast::KIND.name, params);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);

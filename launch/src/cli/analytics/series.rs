@@ -8,10 +8,12 @@ use std::path::Path;
 use anyhow::Context;
 use tidewire_csv::{Cell, CsvError, Kind, LABELS, Line};
 use tidewire_files::rows::{Imported, Rejected};
+use tidewire_forecast::Zone;
 
 use crate::base::output;
 use crate::cli::recording::import::rejected_notes;
 use crate::kinds::csv::CsvFormat;
+use crate::kinds::forecast::time_zone;
 
 /// The numeric columns of a CSV file.
 pub struct Table {
@@ -20,6 +22,8 @@ pub struct Table {
     points: Vec<String>,
     /// For each collection point, the indices of its rows.
     places: Vec<Vec<usize>>,
+    /// For each collection point, the time zone of its rows.
+    zones: Vec<Zone>,
     /// In order of time.
     pub rows: Vec<Row>,
     /// What was guessed, and what is ignored.
@@ -108,9 +112,10 @@ pub fn read(
     anyhow::ensure!(!fields.is_empty(), "{} has no numeric column", file.display());
     let (mut points, mut known): (Vec<String>, HashMap<String, usize>) = Default::default();
     let (mut rows, mut others, mut wrong) = (Vec::new(), BTreeSet::new(), Imported::default());
+    let (time_cells, mut offsets) = (source.time_cells(), Vec::<Offsets>::new());
     let below = source.each(&mut |line| {
-        let row = match line {
-            Line::Row(row, _) => row,
+        let (row, cells) = match line {
+            Line::Row(row, cells) => (row, cells),
             Line::Wrong { line, what, .. } => {
                 wrong.rejected += 1;
                 if wrong.rejections.len() < MAX_REPORTED_ROWS {
@@ -129,9 +134,12 @@ pub fn read(
         }
         let at = known.get(point).copied().unwrap_or_else(|| {
             points.push(point.to_owned());
+            offsets.push(Offsets::default());
             known.insert(point.to_owned(), points.len() - 1);
             points.len() - 1
         });
+        let time = time_cells.last().and_then(|at| cells.get(*at));
+        offsets[at].take(row.time_ns, time.copied().unwrap_or_default());
         let values = fields.iter().map(|at| match row.cells[*at] {
             Cell::Number(number) => number,
             Cell::Flag(flag) => f64::from(u8::from(flag)),
@@ -166,7 +174,47 @@ pub fn read(
         notes.push(format!("{} without a number skipped", output::number(empty as u64, "cell")));
     }
     let columns = fields.iter().map(|at| columns[*at].name.clone()).collect();
-    Ok(Table { columns, points, places, rows, notes })
+    let given = reading.options().time_zone()?;
+    let named = source.facts().iter().find(|(name, _)| *name == "zone");
+    let named = named.and_then(|(_, name)| time_zone(name).ok().flatten());
+    let zones = offsets.into_iter().map(|offsets| match &given {
+        Some(zone) => zone.clone().into(),
+        None => offsets.zone().or_else(|| named.clone().map(Zone::from)).unwrap_or_default(),
+    });
+    Ok(Table { columns, points, places, zones: zones.collect(), rows, notes })
+}
+
+/// The UTC offsets with which the times of a collection point are written.
+#[derive(Default)]
+struct Offsets {
+    /// The first and the last time of each run of rows with one offset, with that in seconds.
+    runs: Vec<[(i64, i32); 2]>,
+    /// The last offset, as written.
+    text: String,
+}
+
+impl Offsets {
+    fn take(&mut self, time: i64, cell: &str) {
+        // A sign after the time of day begins an offset; one before it is part of the date.
+        let Some((_, clock)) = cell.trim().split_once(':') else { return };
+        let Some(text) = clock.find(['+', '-', '−', 'Z', 'z']).map(|at| &clock[at..]) else {
+            return;
+        };
+        match self.runs.last_mut().filter(|_| text == self.text) {
+            Some([_, last]) => last.0 = time,
+            None => {
+                let zone = time_zone(text).ok().flatten();
+                if let Some(offset) = zone.and_then(|zone| zone.to_fixed_offset().ok()) {
+                    self.runs.push([(time, offset.seconds()); 2]);
+                    text.clone_into(&mut self.text);
+                }
+            }
+        }
+    }
+
+    fn zone(self) -> Option<Zone> {
+        (!self.runs.is_empty()).then(|| Zone::of_offsets(self.runs.into_flattened()))
+    }
 }
 
 impl Table {
@@ -175,9 +223,9 @@ impl Table {
         self.columns.len() * self.points.len()
     }
 
-    /// How many columns and collection points there are.
-    pub fn size(&self) -> (usize, usize) {
-        (self.columns.len(), self.points.len())
+    /// The names of the columns and of the collection points.
+    pub fn names(&self) -> (&[String], &[String]) {
+        (&self.columns, &self.points)
     }
 
     pub fn name(&self, field: usize) -> String {
@@ -186,6 +234,11 @@ impl Table {
             [_] => column.clone(),
             points => format!("{}/{column}", points[field / self.columns.len()]),
         }
+    }
+
+    /// The time zone of a series: the one that was given, or else that of its times as written.
+    pub fn zone(&self, field: usize) -> Zone {
+        self.zones[field / self.columns.len()].clone()
     }
 
     /// A series over time.
