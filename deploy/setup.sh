@@ -8,7 +8,7 @@
 #   deploy/setup.sh wheel    maturin and uv in that venv
 #   deploy/setup.sh test     nextest, Node.js, ROS 2, and other vendors' DDS: Fast DDS and Cyclone DDS of the system, Cyclone DDS
 #                            and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to join network
-#                            namespaces; stress-ng and OpenSSH
+#                            namespaces; stress-ng and OpenSSH; the pretrained model chronos-bolt-tiny
 set -euo pipefail
 
 say() { printf 'setup: %s\n' "$*" >&2; }
@@ -131,6 +131,20 @@ install_page() {
   touch "$stamp"
 }
 
+# fetch_model OWNER/NAME FILE SHA256: into the venv, since tests have no network.
+fetch_model() {
+  local file=$venv/models/${1#*/}/$2
+  ! sha256sum --check --status <<<"$3  $file" 2>/dev/null || return 0
+  say "downloading into $venv/models: $1/$2"
+  curl --fail --silent --show-error --location --retry 3 --create-dirs --output "$file.part" \
+    "${HF_ENDPOINT:-https://huggingface.co}/$1/resolve/main/$2"
+  if ! sha256sum --check --status <<<"$3  $file.part"; then
+    say "$1/$2 is not the file that the tests' reference was made with: its SHA-256 is not $3"
+    exit 1
+  fi
+  mv "$file.part" "$file"
+}
+
 # What Cyclone DDS is built with.
 install_cyclone() {
   local missing=()
@@ -178,6 +192,8 @@ test)
   command -v openssl >/dev/null || install_packages openssl
   # The server's tests use it as an HTTP client.
   command -v curl >/dev/null || install_packages curl
+  fetch_model amazon/chronos-bolt-tiny config.json 278f0086733031635fb1c861cb01c1bad6477420c7fcb19381a2993e335785e0
+  fetch_model amazon/chronos-bolt-tiny model.safetensors 75068728d376d2bec670379eeef4bfb4d24c0cfe24d957451f8d19b447030a32
   # The Protobuf schema is checked with it.
   command -v protoc >/dev/null || install_packages protobuf-compiler
   # deploy/release-check.sh makes a .deb and reads its manual pages.

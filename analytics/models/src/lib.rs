@@ -3,8 +3,8 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! This crate trains detectors on windows ([`Model::train`]), saves them in small files ([`model`])
-//! and scores windows with them ([`Scorer`]). Only [`network`] uses Burn. Start reading at
-//! [`detector`].
+//! and scores windows with them ([`Scorer`]). [`bolt`] is a pretrained forecaster. Only it and
+//! [`network`] use Burn. Start reading at [`detector`].
 //!
 //! ```
 //! use tidewire_models::Normaliser;
@@ -16,6 +16,7 @@
 //! assert!(normaliser.apply(0, 25.0) > tail_limit(&scores, 1e-6));
 //! ```
 
+pub mod bolt;
 pub mod chart;
 pub mod detector;
 mod error;

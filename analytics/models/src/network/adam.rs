@@ -1,6 +1,6 @@
 //! Adam (Kingma and Ba, ICLR 2015) over a flat vector of weights.
 
-pub(super) struct Adam {
+pub(crate) struct Adam {
     first: Vec<f32>,
     second: Vec<f32>,
     step: i32,
@@ -11,12 +11,12 @@ const BETA2: f32 = 0.999;
 const EPSILON: f32 = 1e-8;
 
 impl Adam {
-    pub(super) fn new(size: usize) -> Self {
+    pub(crate) fn new(size: usize) -> Self {
         Self { first: vec![0.0; size], second: vec![0.0; size], step: 0 }
     }
 
     /// Moves `weights` one step against `gradient`.
-    pub(super) fn step(&mut self, weights: &mut [f32], gradient: &[f32], rate: f32) {
+    pub(crate) fn step(&mut self, weights: &mut [f32], gradient: &[f32], rate: f32) {
         self.step += 1;
         let (unbias1, unbias2) = (1.0 - BETA1.powi(self.step), 1.0 - BETA2.powi(self.step));
         let moments = self.first.iter_mut().zip(&mut self.second);

@@ -1,4 +1,4 @@
-//! The convolutional autoencoder and the network for forecasts: the only code that names Burn.
+//! The convolutional autoencoder and the network for forecasts.
 //!
 //! A window of `length` rows x `channels` goes through two strided convolutions to a code about six
 //! times smaller and back through two sub-pixel convolutions (Shi et al., CVPR 2016: convolve at
@@ -15,7 +15,7 @@
 //! # Ok::<(), tidewire_models::ModelError>(())
 //! ```
 
-mod adam;
+pub(crate) mod adam;
 mod layers;
 mod mixer;
 mod shape;
