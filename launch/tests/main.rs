@@ -6,4 +6,5 @@ mod common;
 mod first_sample;
 mod maintenance;
 mod on_a_bus;
+mod pretrained;
 mod up;

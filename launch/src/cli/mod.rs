@@ -118,9 +118,9 @@ pub enum Command {
     Export(export::Args),
     /// Replay a recording onto the bus
     Replay(replay::Args),
-    /// Train an anomaly model from a recording
+    /// Train an anomaly model, or fine-tune a forecaster, on a recording
     Train(train::Args),
-    /// Inspect model files, and swap them under running detectors
+    /// Inspect models, download pretrained ones, and swap them under running detectors
     #[command(subcommand)]
     Model(model::Command),
     /// Detect anomalies in a CSV file, on live topics or in a recording

@@ -3,6 +3,7 @@
 //! Each result has a trivial baseline beside it: a method that is no better has learned nothing.
 //! Labels are those of the data sets' authors.
 
+pub mod bolt;
 mod ett;
 mod nab;
 mod skab;

@@ -3,6 +3,7 @@
 pub mod alert;
 pub mod chart;
 pub mod detect;
+mod fine_tune;
 pub mod forecast;
 pub mod model;
 pub mod series;

@@ -1,4 +1,4 @@
-//! `tidewire model`: inspects model files, and swaps them under running detectors.
+//! `tidewire model`: inspects models, downloads pretrained ones, and swaps files under running detectors.
 
 use std::path::{Path, PathBuf};
 
@@ -6,19 +6,29 @@ use anyhow::Context;
 use clap::Subcommand;
 use serde_json::json;
 use tidewire_models::Model;
+use tidewire_models::bolt::{Bolt, Cache, Checkpoint, Description, Hub, Name};
 
-use crate::base::output;
+use crate::base::{Progress, Usage, output};
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire model show vibration.twm\n  \
-                  tidewire model swap vibration.twm new.twm\n  tidewire model back vibration.twm\n\n\
+                  tidewire model swap vibration.twm new.twm\n  tidewire model back vibration.twm\n  \
+                  tidewire model pull chronos-bolt-tiny\n\n\
                   A running detector switches to the new file between two samples.")]
 pub enum Command {
     /// Show the inputs of models, and what they were trained on
     Show {
-        /// Model files
+        /// Model files, or names or folders of pretrained forecasters
         #[arg(required = true, value_name = "MODEL")]
         models: Vec<PathBuf>,
+    },
+    /// Download a pretrained forecaster from huggingface.co into the user's cache
+    #[command(after_help = "Example:\n  tidewire model pull chronos-bolt-tiny\n\n\
+                      HF_ENDPOINT names a mirror, and HF_TOKEN gives access to a private model.")]
+    Pull {
+        /// chronos-bolt-tiny, -mini, -small or -base, or OWNER/NAME of another Chronos-Bolt model
+        #[arg(value_name = "NAME")]
+        name: String,
     },
     /// Replace a model that is in use; the old one is kept
     Swap {
@@ -40,6 +50,11 @@ pub enum Command {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Show { models } => show(models, json),
+        Command::Pull { name } => pull(name, json),
+        Command::Swap { model, .. } | Command::Back { model } if model.is_dir() => {
+            let what = "is a folder, and only .twm files are swapped: restart a forecaster to change its model";
+            Err(Usage(format!("{} {what}", model.display())).into())
+        }
         Command::Swap { model, new } => {
             let (old, next) = (Model::load(model)?, Model::load(new)?);
             let header = next.header();
@@ -73,6 +88,30 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     }
 }
 
+fn pull(given: &str, json: bool) -> anyhow::Result<()> {
+    let name = Name::parse(given).map_err(|error| Usage(error.to_string()))?;
+    let mut line = Progress::new(json);
+    let pulled = Hub::from_env().pull(&name, &Cache::of_user(), &mut |done, total| {
+        line.show(|| format!("{name}: {} of {}", output::bytes(done), output::bytes(total)));
+    });
+    line.clear();
+    let pulled = pulled?;
+    if json {
+        return output::json(&json!({
+            "name": name.to_string(),
+            "dir": pulled.dir.to_string_lossy(),
+            "bytes": pulled.bytes,
+            "sha256": pulled.sha256,
+            "downloaded": pulled.downloaded,
+        }));
+    }
+    let state = if pulled.downloaded { "downloaded to" } else { "up to date in" };
+    let (size, dir) = (output::bytes(pulled.bytes), pulled.dir.display());
+    output::say(&format!("{name} ({size}): {state} {dir}"));
+    output::note(&format!("use it with `tidewire forecast --model {given}`"));
+    Ok(())
+}
+
 /// The path of the previous model.
 fn previous(model: &Path) -> PathBuf {
     let mut name = model.as_os_str().to_owned();
@@ -90,13 +129,46 @@ fn print_active(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
 }
 
 fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
-    let models = files.iter().map(|file| Model::load(file)).collect::<Result<Vec<_>, _>>()?;
-    if json {
-        let all = files.iter().zip(&models);
-        let all = all.map(|(file, model)| json!({ "file": file, "model": model.header() }));
-        return output::json(&all.collect::<Vec<_>>());
+    let (mut detectors, mut forecasters, mut all) = (Vec::new(), Vec::new(), Vec::new());
+    for file in files {
+        if Checkpoint::is_meant_by(file) {
+            let checkpoint = Checkpoint::open(file)?;
+            // Checks every tensor.
+            Bolt::new(&checkpoint)?;
+            let (dir, about) = (checkpoint.dir().display().to_string(), checkpoint.describe());
+            all.push(json!({ "file": dir, "model": about }));
+            forecasters.push((dir, about));
+        } else {
+            let model = Model::load(file)?;
+            all.push(json!({ "file": file.to_string_lossy(), "model": model.header() }));
+            detectors.push((file.as_path(), model));
+        }
     }
-    let rows = files.iter().zip(&models).map(|(file, model)| {
+    if json {
+        return output::json(&all);
+    }
+    let tables = [
+        (!detectors.is_empty()).then(|| detector_table(&detectors)),
+        (!forecasters.is_empty()).then(|| forecaster_table(&forecasters)),
+    ];
+    output::print(&tables.into_iter().flatten().collect::<Vec<_>>().join("\n"));
+    Ok(())
+}
+
+fn forecaster_table(models: &[(String, Description)]) -> String {
+    let rows = models.iter().map(|(dir, about)| {
+        let from = about.fine_tuned.as_ref().and_then(|report| report["from"].as_str());
+        let [parameters, context, horizon] =
+            [about.parameters, about.context, about.horizon].map(|it| output::count(it as u64));
+        let from = from.unwrap_or("-").into();
+        vec![dir.clone(), about.id.clone(), parameters, context, horizon, from]
+    });
+    let headers = ["FOLDER", "MODEL", ">PARAMETERS", ">CONTEXT", ">HORIZON", "FINE-TUNED FROM"];
+    output::table(&headers, rows)
+}
+
+fn detector_table(models: &[(&Path, Model)]) -> String {
+    let rows = models.iter().map(|(file, model)| {
         let header = model.header();
         let training = &header.training;
         vec![
@@ -111,8 +183,7 @@ fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
         ]
     });
     let headers = ["FILE", "MODEL", "TOPIC", "FIELDS", "TRAINED FROM", "TO", ">ROWS", "POINTS"];
-    output::print(&output::table(&headers, rows));
-    Ok(())
+    output::table(&headers, rows)
 }
 
 /// The first of many names, and how many others there are.

@@ -1,20 +1,24 @@
-//! `tidewire train`: a model of normal operation from a recording.
+//! `tidewire train`: a model of normal operation from a recording, or a fine-tuned forecaster.
 
 use std::path::PathBuf;
 
 use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{TrainOptions, Trained};
+use tidewire_models::bolt::Checkpoint;
 
-use crate::base::time::instant;
+use crate::base::time::{instant, millis};
 use crate::base::{Progress, Usage, error, output};
 use crate::cli::recording::import_cache;
+
+const DEFAULT_KIND: &str = "autoencoder";
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire train -d run1 --topic vibration -o vibration.twm\n  \
                   tidewire train -d run1 --topic cpu --field usage_idle -o cpu.twm\n  \
-                  tidewire train -d run1 --topic current --kind pca --exclude-faults truth -o current.twm\n\n\
+                  tidewire train -d run1 --topic current --kind pca --exclude-faults truth -o current.twm\n  \
+                  tidewire train -d run1 --topic current --from chronos-bolt-tiny -o current-model\n\n\
                   The recording is assumed to show normal operation; --exclude-faults removes known faults."
 )]
 pub struct Args {
@@ -24,11 +28,11 @@ pub struct Args {
     /// Topic or table to learn
     #[arg(short, long)]
     pub topic: String,
-    /// Model file to write
+    /// Model file to write; a folder for a forecaster
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
     /// Main detector: autoencoder, pca, drift or shock; rules for stuck and silent sensors are added
-    #[arg(long, default_value = "autoencoder")]
+    #[arg(long, default_value = DEFAULT_KIND)]
     pub kind: String,
     /// Name that anomalies carry [default: <TOPIC>-<KIND>]
     #[arg(long)]
@@ -57,10 +61,14 @@ pub struct Args {
     /// Topic with the injected faults, to exclude them
     #[arg(long, value_name = "TOPIC")]
     pub exclude_faults: Option<String>,
-    /// Fine-tune this model of a similar machine, if that beats training from scratch
+    /// Fine-tune this model of a similar machine, if that beats training from scratch; or this pretrained forecaster (a name
+    /// or a folder), if that improves it
     #[arg(long, value_name = "MODEL")]
     pub from: Option<PathBuf>,
-    /// Passes over the windows, 0: about 1,500 steps in all
+    /// For a forecaster: average the rows over intervals of this length, as `forecast` does [default: 1s]
+    #[arg(long = "every", value_name = "TIME", value_parser = millis)]
+    pub every_ms: Option<i64>,
+    /// Passes over the windows, 0: about 1,500 steps in all, or 12 passes for a forecaster
     #[arg(long, default_value_t = 0)]
     pub epochs: usize,
     /// Seed of weights and shuffling
@@ -71,7 +79,29 @@ pub struct Args {
     pub types: Vec<PathBuf>,
 }
 
+impl Args {
+    /// The first option given that applies to anomaly models only.
+    pub(super) fn detector_option(&self) -> Option<&'static str> {
+        let options = [
+            ("--kind", self.kind != DEFAULT_KIND),
+            ("--id", self.id.is_some()),
+            ("--window", self.window > 0),
+            ("--hop", self.hop > 0),
+            ("--decimate", self.decimate > 0),
+            ("--exclude-faults", self.exclude_faults.is_some()),
+        ];
+        options.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
+    }
+}
+
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if let Some(from) = args.from.as_deref().filter(|from| Checkpoint::is_meant_by(from)) {
+        return super::fine_tune::run(args, from, json);
+    }
+    if args.every_ms.is_some() {
+        let what = "--every is for fine-tuning a forecaster with --from: for an anomaly model use --decimate";
+        return Err(Usage(what.into()).into());
+    }
     let mut options = TrainOptions {
         topic: args.topic.clone(),
         id: args.id.clone().unwrap_or_default(),

@@ -71,7 +71,7 @@ pub enum Name {
     Sites,
     /// The latency of the demo with and without the resource manager, alone and beside `stress-ng`
     Path,
-    /// `detect` and `forecast` on public data (NAB, SKAB, ETT), against trivial baselines
+    /// `detect` and `forecast` on public data (NAB, SKAB, Tennessee Eastman, UCR, ETT, ASD)
     Detect,
     /// HTTP writes and queries against VictoriaMetrics and InfluxDB (`apt-get install victoria-metrics influxdb`)
     Tsdb,
@@ -147,7 +147,13 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
         })?,
         Name::Sites => tidewire_bench::sites::run(&this, dir, runs, only, &mut progress)?,
         Name::Path => tidewire_bench::path::run(&this, dir, runs, only, &mut progress, &mut note)?,
-        Name::Detect => tidewire_bench::detect::run(&args.data, runs, only, &mut progress)?,
+        Name::Detect => {
+            use tidewire_bench::detect;
+            let mut figures = detect::run(&args.data, runs, only, &mut progress)?;
+            let python = crate::kinds::python::interpreter();
+            figures.extend(detect::bolt::run(&python, runs, only, &mut progress, &mut note)?);
+            figures
+        }
         Name::Tsdb => return tsdb::run(args, &this, json),
         Name::Sql => {
             let python = crate::kinds::python::interpreter();

@@ -1,0 +1,112 @@
+//! The time of one Chronos-Bolt forecast, beside its authors' code on PyTorch. Each has one thread.
+
+use std::ffi::OsStr;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Instant;
+
+use tidewire_forecast::Pretrained;
+use tidewire_models::bolt::{Bolt, Checkpoint};
+
+use super::fail;
+use crate::figure::{interleaved, median};
+use crate::{BenchError, Figure};
+
+const NAME: &str = "Chronos-Bolt: one forecast from 512 rows";
+pub(super) const MODEL: &str = "chronos-bolt-tiny";
+const ROWS: u32 = 512;
+const STEPS: usize = 64;
+
+/// A run is the median of this many forecasts.
+const FORECASTS: usize = 21;
+
+/// Measures, if the name contains `only` and the model has been pulled. Without the Python package `chronos-forecasting`, the
+/// peer is not measured. `note` is told what is missing.
+///
+/// # Errors
+/// The model is damaged, or the two forecasts differ.
+pub fn run(
+    python: &OsStr,
+    runs: usize,
+    only: &str,
+    progress: &mut dyn FnMut(&str),
+    note: &mut dyn FnMut(&str),
+) -> Result<Option<Figure>, BenchError> {
+    if !NAME.contains(only) {
+        return Ok(None);
+    }
+    let checkpoint = match Checkpoint::open(MODEL) {
+        Ok(checkpoint) => checkpoint,
+        Err(error) => {
+            note(&format!("Chronos-Bolt is not timed: {error}"));
+            return Ok(None);
+        }
+    };
+    progress("Chronos-Bolt");
+    let bolt = Bolt::new(&checkpoint).map_err(fail)?;
+    let value = |at: u32| (f64::from(at) / 4.0).sin() + f64::from(at * at % 17) / 17.0;
+    let history: Vec<f64> = (0..ROWS).map(value).collect();
+    let expected = bolt.predict(&[&history], STEPS).map_err(fail)?.remove(0).values;
+    let mut peer = Peer::start(python, checkpoint.dir());
+    match peer.as_mut().and_then(|peer| peer.forecast(&history)) {
+        Some((_, theirs)) if theirs.iter().zip(&expected).all(|(a, b)| (a - b).abs() < 1e-4) => {}
+        Some(_) => return Err(fail("PyTorch's forecast differs from ours")),
+        None => {
+            let python = python.display();
+            note(&format!(
+                "PyTorch is not timed: run `{python} -m pip install chronos-forecasting`"
+            ));
+            peer = None;
+        }
+    }
+    let mut times = [Vec::new(), Vec::new()];
+    for (_, side) in interleaved(runs) {
+        let once = |_| match side {
+            0 => {
+                let begun = Instant::now();
+                bolt.predict(&[&history], STEPS).ok()?;
+                Some(begun.elapsed().as_secs_f64() * 1e3)
+            }
+            _ => Some(peer.as_mut()?.forecast(&history)?.0),
+        };
+        let run: Option<Vec<f64>> = (0..FORECASTS).map(once).collect();
+        times[side].extend(run.map(|run| median(&run)));
+    }
+    Ok(Some(Figure::of_runs(NAME, "ms", &times[0], "PyTorch", &times[1])))
+}
+
+/// A running `python/bolt.py`.
+struct Peer {
+    child: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Peer {
+    fn start(python: &OsStr, model: &Path) -> Option<Self> {
+        let mut command = Command::new(python);
+        command
+            .args(["-c", include_str!("../python/bolt.py")])
+            .arg(model)
+            .env("HF_HUB_OFFLINE", "1");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut child = command.spawn().ok()?;
+        Some(Self { output: BufReader::new(child.stdout.take()?), child })
+    }
+
+    /// The time in ms, and the forecast.
+    fn forecast(&mut self, history: &[f64]) -> Option<(f64, Vec<f64>)> {
+        let request = format!("{history:?}\n");
+        self.child.stdin.as_mut()?.write_all(request.as_bytes()).ok()?;
+        let mut line = String::new();
+        self.output.read_line(&mut line).ok()?;
+        serde_json::from_str(&line).ok()
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        // This closes its input, which ends it.
+        let _ = self.child.wait();
+    }
+}
