@@ -6,7 +6,7 @@ use tidewire_bus::select::selects;
 use tidewire_bus::{Participant, RawReader, RawTopic};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::{History, Profile, Qos};
-use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Step};
+use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Incident, IncidentReview, Step};
 
 use crate::DetectError;
 
@@ -109,6 +109,8 @@ impl<'a> Discovery<'a> {
 pub(crate) fn is_data(type_name: &str) -> bool {
     let found_out = [
         Anomaly::TYPE_NAME,
+        Incident::TYPE_NAME,
+        IncidentReview::TYPE_NAME,
         Forecast::TYPE_NAME,
         FaultTruth::TYPE_NAME,
         Alert::TYPE_NAME,

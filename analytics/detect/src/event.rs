@@ -28,7 +28,7 @@
 //! assert_eq!((out[0].anomaly.start_ns, out[1].anomaly.end_ns), (1_000_000_000, 4_000_000_000));
 //! ```
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use tidewire_models::{Kind, Score};
@@ -36,6 +36,10 @@ use tidewire_stream::SeriesKey;
 use tidewire_types::event::Anomaly;
 
 use crate::EventOptions;
+use crate::incident::{Evidence, Excursions};
+
+/// Closed events per series whose details are kept: a burst may hold many unreported ones.
+pub(crate) const MAX_RECENT_EVENTS: usize = 64;
 
 /// Whether a detection opens or closes its event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +74,8 @@ pub struct Events {
 struct Point {
     series: HashMap<Arc<str>, Series>,
     open: Option<OpenEvent>,
+    /// Of the last closed events.
+    evidence: VecDeque<Evidence>,
 }
 
 #[derive(Debug, Default)]
@@ -91,6 +97,7 @@ struct OpenEvent {
     peak: Score,
     /// The highest score of each contributing field, relative to its threshold.
     fields: BTreeMap<String, f64>,
+    evidence: Evidence,
     reported: bool,
 }
 
@@ -144,8 +151,7 @@ impl Events {
         }
         if series.anomalous && ratio >= 1.0 {
             let since = series.since;
-            let fields = self.names(key, score);
-            self.note(key, (since, end), score, fields, now, out);
+            self.note(key, since, (start, end), score, now, out);
         }
         self.close_if_calm(&key.point, end, now, out);
     }
@@ -163,8 +169,7 @@ impl Events {
         let point = self.points.entry(key.point.clone()).or_default();
         let series = point.series.entry(key.group.clone()).or_default();
         (series.anomalous, series.silent) = (true, true);
-        let fields = self.names(key, score);
-        self.note(key, (start, end), score, fields, now, out);
+        self.note(key, start, (start, end), score, now, out);
     }
 
     /// Records that a stale series has resumed.
@@ -213,15 +218,34 @@ impl Events {
         self.points.get(point).is_some_and(|it| it.open.as_ref().is_some_and(|open| open.reported))
     }
 
+    /// The evidence of an open or just closed event.
+    pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
+        let point = self.points.get(anomaly.point.as_str())?;
+        let open = point.open.iter().map(|open| &open.evidence);
+        open.chain(point.evidence.iter().rev()).find(|it| it.belongs_to(anomaly))
+    }
+
+    /// Adds the excursions of a series to the evidence of its open event.
+    pub(crate) fn measure(&mut self, key: &SeriesKey, excursions: &Excursions) {
+        if let Some(open) = self.points.get_mut(&key.point).and_then(|it| it.open.as_mut()) {
+            for (field, excursion) in self.fields.iter().zip(excursions.iter()) {
+                open.evidence.measure(&field_name(key, field), excursion);
+            }
+        }
+    }
+
+    /// Takes the score of `start..=end` for a series that has been anomalous from `since`.
     fn note(
         &mut self,
         key: &SeriesKey,
+        since: i64,
         (start, end): (i64, i64),
         score: &Score,
-        fields: Vec<(String, f64)>,
         now: i64,
         out: &mut Vec<Detection>,
     ) {
+        let fields = self.names(key, score);
+        let start = if self.is_open(&key.point) { start } else { since };
         let Some(point) = self.points.get_mut(&key.point) else { return };
         let open = point.open.get_or_insert_with(|| OpenEvent {
             topic: key.topic.clone(),
@@ -229,10 +253,17 @@ impl Events {
             end,
             peak: score.clone(),
             fields: BTreeMap::new(),
+            evidence: Evidence::new(start, 0),
             reported: false,
         });
         open.end = open.end.max(end);
+        // The leading field gets the score of the window, and the others their part of it.
+        let highest = fields.iter().map(|(_, share)| *share).fold(f64::MIN_POSITIVE, f64::max);
         for (field, share) in fields {
+            open.evidence.observe(&field, (start, end), share / highest * score.ratio());
+            if share >= highest {
+                open.evidence.describe(&field, score.kind.name(), 0.0);
+            }
             let peak_share = open.fields.entry(field).or_insert(share);
             *peak_share = peak_share.max(share);
         }
@@ -250,33 +281,40 @@ impl Events {
     fn close_if_calm(&mut self, name: &Arc<str>, time: i64, now: i64, out: &mut Vec<Detection>) {
         let Some(point) = self.points.get_mut(name) else { return };
         let anomalous = point.series.values().any(|s| s.anomalous);
-        let cool_down = self.options.cool_down_ms * 1_000_000;
+        let cool_down = self.options.cool_down_ns();
         let over = |o: &mut OpenEvent| !anomalous && time.saturating_sub(o.end) >= cool_down;
         if let Some(open) = point.open.take_if(over) {
             out.extend(self.close(name, open, now));
         }
     }
 
-    fn close(&self, point: &str, open: OpenEvent, now: i64) -> Option<Detection> {
+    fn close(&mut self, point: &str, open: OpenEvent, now: i64) -> Option<Detection> {
         // An event too short to be reported as opened is not reported as closed either.
-        open.reported.then(|| Detection {
-            phase: Phase::Closed,
-            noticed: now,
-            anomaly: anomaly(&self.model, point, &open),
-        })
+        if !open.reported {
+            return None;
+        }
+        let anomaly = anomaly(&self.model, point, &open);
+        let evidence = &mut self.points.get_mut(point)?.evidence;
+        evidence.push_back(open.evidence);
+        evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
+        Some(Detection { phase: Phase::Closed, noticed: now, anomaly })
     }
 
     fn names(&self, key: &SeriesKey, score: &Score) -> Vec<(String, f64)> {
-        let name = |f: usize| match key.group.as_ref() {
-            "" => self.fields[f].clone(),
-            group => format!("{group}/{}", self.fields[f]),
-        };
+        let name = |f: usize| field_name(key, &self.fields[f]);
         // Staleness concerns all fields alike.
         if score.contributions.is_empty() {
             return (0..self.fields.len()).map(|f| (name(f), score.ratio())).collect();
         }
         let known = score.leading().into_iter().filter(|f| *f < self.fields.len());
         known.map(|f| (name(f), score.contributions[f])).collect()
+    }
+}
+
+fn field_name(key: &SeriesKey, field: &str) -> String {
+    match key.group.as_ref() {
+        "" => field.to_owned(),
+        group => format!("{group}/{field}"),
     }
 }
 

@@ -7,8 +7,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use tidewire_idl::TypeRegistry;
 use tidewire_replay::{Selection, Source, Timeline};
 
+use crate::arrivals::InputState;
 use crate::engine::Engine;
 use crate::event::Detection;
+use crate::incident::{Incidents, Notice};
 use crate::online::{Near, OnlineDetector};
 use crate::recording::Recording;
 use crate::{DetectError, DetectOptions, DetectStats};
@@ -48,6 +50,27 @@ pub fn scan_explained(
     (start, end): (Option<i64>, Option<i64>),
     stats: &Arc<DetectStats>,
     mut found: impl FnMut(Detection, Option<&Near>),
+) -> Result<(), DetectError> {
+    let incidents = &mut Incidents::default();
+    scan_incidents(dir, types, options, (start, end), stats, incidents, |notice| {
+        if let Notice::Anomaly { detection, near, .. } = notice {
+            found(detection, near.as_ref());
+        }
+    })
+}
+
+/// Like [`scan`], and adds the anomalies to `incidents`, whose notices go to `report`.
+///
+/// # Errors
+/// As [`scan`].
+pub fn scan_incidents(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: &DetectOptions,
+    (start, end): (Option<i64>, Option<i64>),
+    stats: &Arc<DetectStats>,
+    incidents: &mut Incidents,
+    mut report: impl FnMut(Notice),
 ) -> Result<(), DetectError> {
     let mut recording = Recording::open(dir, types)?;
     let find = |topic: &str, type_name: &str| recording.type_of(topic, type_name);
@@ -95,6 +118,8 @@ pub fn scan_explained(
         now = now.max(sample.info.source_time);
         if now.saturating_sub(ticked) >= STALENESS_CHECK_NS {
             engine.tick(now, &|_| true, &mut out)?;
+            engine.report(&mut out, incidents);
+            engine.advance(incidents, &|_| InputState::Complete);
             (ticked, gathered) = (now, 0);
         }
         match source.checked_sub(trained) {
@@ -108,24 +133,16 @@ pub fn scan_explained(
             engine.score(&|| now, &mut out)?;
             gathered = 0;
         }
-        emit(&engine, &mut out, &mut found);
+        engine.report(&mut out, incidents);
+        incidents.notices().for_each(&mut report);
     }
     if now > i64::MIN {
         engine.tick(now, &|_| true, &mut out)?;
         engine.finish(now, &mut out)?;
     }
-    emit(&engine, &mut out, &mut found);
+    engine.report(&mut out, incidents);
+    engine.advance(incidents, &|_| InputState::Gone);
+    incidents.notices().for_each(report);
     stats.damaged.store(recording.damage.count(), Relaxed);
     Ok(())
-}
-
-fn emit(
-    engine: &Engine,
-    out: &mut Vec<Detection>,
-    found: &mut impl FnMut(Detection, Option<&Near>),
-) {
-    for detection in out.drain(..) {
-        let near = engine.near(&detection.anomaly);
-        found(detection, near.as_ref());
-    }
 }

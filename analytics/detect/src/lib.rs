@@ -4,8 +4,8 @@
 //!
 //! This crate trains models from recordings ([`train()`]), runs them on the bus ([`run`]) or on a
 //! recording ([`scan`]) and publishes `Anomaly` samples. Topics without a model are compared with
-//! their own history ([`OnlineDetector`]); [`score`] matches anomalies with injected faults. Start reading
-//! at [`Engine`].
+//! their own history ([`OnlineDetector`]), and anomalies are grouped into [`incident`]s. [`score`] matches
+//! anomalies with injected faults. Start reading at [`Engine`].
 //!
 //! ```
 //! use tidewire_detect::{DetectError, DetectOptions, DetectStats, Engine};
@@ -16,31 +16,41 @@
 //! assert!(matches!(engine, Err(DetectError::NoModel)));
 //! ```
 
+mod arrivals;
 mod deprecated;
 mod discovery;
 mod engine;
 mod error;
 pub mod event;
 mod forecast;
+mod forecast_series;
 mod history;
+pub mod incident;
+mod lane;
 mod live;
 mod online;
 pub mod options;
 mod past;
 mod recording;
 pub mod score;
+mod state;
 pub mod stats;
 mod train;
 
 #[allow(deprecated)]
 pub use deprecated::*;
-pub use engine::{Engine, Lane};
+pub use engine::Engine;
 pub use error::DetectError;
 pub use event::{Detection, Events, Phase};
-pub use forecast::{ForecastNodeOptions, forecast, forecast_recorded};
-pub use history::{scan, scan_explained};
-pub use live::{run, run_explained};
-pub use online::{Near, OnlineDetector};
+pub use forecast::{
+    ForecastNodeOptions, ForecastSetup, GridSeries, forecast, forecast_recorded,
+    forecast_recorded_with, forecast_sample, forecast_with, recorded_series,
+};
+pub use history::{scan, scan_explained, scan_incidents};
+pub use lane::Lane;
+pub use live::{LiveOptions, run, run_explained, run_with};
+pub use online::{Near, OnlineDetector, RowFinding, RowScan, scan_rows};
 pub use options::{DetectOptions, EventOptions, ModelRef, TrainOptions};
-pub use stats::{DetectStats, StatsSnapshot};
+pub use state::{StateDir, StateError};
+pub use stats::{DetectStats, LiveSnapshot, StatsSnapshot};
 pub use train::{Trained, learn, train};

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_models::{FitOptions, Kind};
 
 /// The default number of false alarms a day.
-pub const FALSE_ALARMS: f64 = 0.3;
+pub const FALSE_ALARMS: f64 = tidewire_novelty::DEFAULT_SENSITIVITY;
 
 /// The node's parameters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -111,6 +111,12 @@ pub struct EventOptions {
     pub cool_down_ms: i64,
     /// Shorter events than this are not reported, ms of event time.
     pub min_duration_ms: i64,
+}
+
+impl EventOptions {
+    pub(crate) fn cool_down_ns(&self) -> i64 {
+        self.cool_down_ms.saturating_mul(1_000_000)
+    }
 }
 
 impl Default for EventOptions {

@@ -11,7 +11,7 @@
 //! assert!((80_000..150_000).contains(&p50), "{p50}");
 //! ```
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 
 use serde::Serialize;
 
@@ -30,6 +30,17 @@ pub struct DetectStats {
     pub(crate) damaged: AtomicU64,
     pub(crate) swapped: AtomicU64,
     pub(crate) unfit: AtomicU64,
+    pub(crate) published: AtomicU64,
+    pub(crate) incidents: AtomicU64,
+    pub(crate) unpublished_incidents: AtomicU64,
+    pub(crate) withheld: AtomicU64,
+    pub(crate) recovered: AtomicU64,
+    pub(crate) unwatched: AtomicU64,
+    pub(crate) unsaved: AtomicU64,
+    pub(crate) inputs: AtomicU64,
+    pub(crate) max_lag_ns: AtomicU64,
+    /// Until this time on the host's clock a live detector is not behind.
+    pub(crate) current_until: AtomicI64,
     buckets: [AtomicU64; BUCKETS],
 }
 
@@ -52,6 +63,16 @@ impl Default for DetectStats {
             damaged: zero(),
             swapped: zero(),
             unfit: zero(),
+            published: zero(),
+            incidents: zero(),
+            unpublished_incidents: zero(),
+            withheld: zero(),
+            recovered: zero(),
+            unwatched: zero(),
+            unsaved: zero(),
+            inputs: zero(),
+            max_lag_ns: zero(),
+            current_until: AtomicI64::new(i64::MAX),
             buckets: std::array::from_fn(|_| zero()),
         }
     }
@@ -75,7 +96,7 @@ pub struct StatsSnapshot {
     pub closed: u64,
     /// Anomaly samples that the bus refused.
     pub unpublished: u64,
-    /// Samples the readers lost.
+    /// Samples that were neither received nor read from the recording.
     pub lost: u64,
     /// Damaged parts of a recording that were left out.
     pub damaged: u64,
@@ -89,7 +110,48 @@ pub struct StatsSnapshot {
     pub latency_p99_ns: u64,
 }
 
+/// Further counters of a live detector, and its lag.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LiveSnapshot {
+    /// Readers of models and of topics without one.
+    pub inputs: u64,
+    /// Anomaly samples written.
+    pub published: u64,
+    /// Incident samples written, and refused by the bus.
+    pub incidents: u64,
+    pub unpublished_incidents: u64,
+    /// Anomalies not reported, since they are like an incident marked as normal.
+    pub withheld: u64,
+    /// Samples read from the recording.
+    pub recovered: u64,
+    /// Samples of series beyond the limit of fields.
+    pub unwatched: u64,
+    /// Failed writes of the state.
+    pub unsaved: u64,
+    /// For how long the oldest unprocessed sample may have waited, ns.
+    pub lag_ns: u64,
+    pub max_lag_ns: u64,
+}
+
 impl DetectStats {
+    /// As of `now` on the host's clock: the lag grows while the detector is held up.
+    pub fn live(&self, now: i64) -> LiveSnapshot {
+        let lag_ns = now.saturating_sub(self.current_until.load(Relaxed)).max(0) as u64;
+        LiveSnapshot {
+            published: self.published.load(Relaxed),
+            incidents: self.incidents.load(Relaxed),
+            unpublished_incidents: self.unpublished_incidents.load(Relaxed),
+            withheld: self.withheld.load(Relaxed),
+            recovered: self.recovered.load(Relaxed),
+            unwatched: self.unwatched.load(Relaxed),
+            unsaved: self.unsaved.load(Relaxed),
+            inputs: self.inputs.load(Relaxed),
+            lag_ns,
+            max_lag_ns: self.max_lag_ns.load(Relaxed).max(lag_ns),
+        }
+    }
+
     /// Counts one latency in ns; below zero (a source's clock ahead of ours) counts as zero.
     pub fn latency(&self, ns: i64) {
         let us = (ns.max(0) as f64 / 1e3).max(1.0);

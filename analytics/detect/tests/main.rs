@@ -1,7 +1,9 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod common;
+mod incidents;
 mod live;
 mod recording;
+mod restart;
 mod swap;
 mod tables;

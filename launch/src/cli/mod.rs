@@ -12,7 +12,7 @@ pub mod tools;
 use clap::{Parser, Subcommand};
 use tidewire_bus::{BACKEND_VARIABLE, Backend, BusError};
 
-use self::analytics::{alert, detect, forecast, model, train, view};
+use self::analytics::{alert, detect, forecast, incident, model, train, view};
 use self::bus::{bridge, idl, ingress, node, qos, sim, topic, why};
 use self::launch::{agent, check, demo, graph, latency, up};
 use self::query::{sql, stream};
@@ -125,6 +125,9 @@ pub enum Command {
     Model(model::Command),
     /// Detect anomalies in a CSV file, on live topics or in a recording
     Detect(detect::Args),
+    /// List a detector's incidents, acknowledge them, or mark them as normal
+    #[command(subcommand)]
+    Incident(incident::Command),
     /// Forecast the time series of a CSV file, of live topics or of a recording
     Forecast(forecast::Args),
     /// Evaluate alert rules over a recording and anomalies, and notify receivers
@@ -216,6 +219,7 @@ impl Cli {
             Command::Stream(args) => stream::run(&args, json),
             Command::Model(command) => model::run(&command, json),
             Command::Detect(args) => detect::run(&args, json),
+            Command::Incident(command) => incident::run(&command, json),
             Command::Forecast(args) => forecast::run(&args, json),
             Command::Alert(args) => alert::run(&args, json),
             Command::View(args) => view::run(&args, json),

@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
-use tidewire_bus::Participant;
+use serde_json::{Value, json};
+use tidewire_bus::{Participant, now_ns};
+use tidewire_detect::incident::{self, Notice};
 use tidewire_detect::options::FALSE_ALARMS;
-use tidewire_detect::{DetectOptions, DetectStats, Detection, Near};
+use tidewire_detect::{DetectOptions, DetectStats, LiveOptions, StateDir};
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 
-use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role};
+use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, Role};
 use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 
@@ -22,13 +23,13 @@ pub static KIND: Kind = Kind {
     params: Params::keys,
     takes_types: true,
     check,
-    run: |spec, stop, counts| run(spec, stop, counts, |_, _| {}),
+    run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
     stop_phase: Phase::Detector,
     resources: Profile::ANALYSIS,
     placement: Placement::AnyHost,
     reads: &[],
-    writes: &[TopicHint::ParamOr("output", "anomaly")],
-    hooks: Hooks { role: Role::WritesAnomalies, ..Hooks::NONE },
+    writes: &[TopicHint::ParamOr("output", "anomaly"), TopicHint::Named(incident::TOPIC)],
+    hooks: Hooks { defaults, role: Role::WritesAnomalies, ..Hooks::NONE },
 };
 
 params::declare! {
@@ -53,6 +54,14 @@ params::declare! {
         /// Topic for the anomalies
         #[arg(long, default_value = "anomaly")]
         pub output: String => optional(Text),
+        /// Recording to scan; with --live or --catch-up, to read missed samples from
+        #[arg(short, long, value_name = "DIR")]
+        pub dir: Option<PathBuf> => optional(Path)
+            .help("Recording to read missed samples from [default: the site's]"),
+        /// Folder that keeps incidents, their verdicts and what a live detector has learned
+        #[arg(long, value_name = "DIR")]
+        pub state: Option<PathBuf> => optional(Path)
+            .help("Folder that keeps incidents, their verdicts and what was learned [default: in the run's folder]"),
         /// History depth of the readers [default: 4096]
         #[arg(skip)]
         pub depth: Option<u32> => optional(Int),
@@ -62,8 +71,25 @@ params::declare! {
     }
 }
 
+/// From this lag on the node's note says that it is behind, ns.
+const NOTED_LAG_NS: u64 = 1_000_000_000;
+
+fn defaults(launch: &Launch, params: &mut ParamMap) {
+    let state = format!("{}.state", launch.node.participant_name().replace('/', "-"));
+    params.entry("state").or_insert(launch.output.join(state).display().to_string().into());
+    launch.default_dir(params);
+}
+
+/// Splits the parameters into the detector's options, `dir` and `state`.
+fn parse(params: &Value) -> Result<(DetectOptions, Option<PathBuf>, Option<PathBuf>), String> {
+    let mut params = if params.is_null() { ParamMap::new() } else { params::check(params)? };
+    let mut folder = |key| params::check(&params.remove(key).unwrap_or_default());
+    let (dir, state) = (folder("dir")?, folder("state")?);
+    Ok((params::check(&params.into())?, dir, state))
+}
+
 fn check(params: &Value) -> Result<(), String> {
-    let DetectOptions { models, topics, .. } = params::check(params)?;
+    let (DetectOptions { models, topics, .. }, ..) = parse(params)?;
     match models.is_empty() && topics.is_empty() {
         true => Err("it needs `models`, or `topics` to watch without any".into()),
         false => Ok(()),
@@ -76,14 +102,14 @@ fn alarms(text: &str) -> Result<f64, String> {
     number.ok_or_else(|| "write a number of false alarms a day, such as 1 or 0.1".to_owned())
 }
 
-/// Detects until stopped, and passes each detection to `emit`.
+/// Detects until stopped, and passes each anomaly and incident to `emit`.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-    emit: impl FnMut(&Detection, Option<&Near>),
+    emit: impl FnMut(&Notice),
 ) -> anyhow::Result<()> {
-    let mut options: DetectOptions = params::parse(spec)?;
+    let (mut options, dir, state) = params::validated(spec, parse(&spec.params))?;
     options.qos = spec.qos.clone().or(options.qos);
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
         *topic = spec.topic(topic);
@@ -92,16 +118,21 @@ pub fn run(
         check_model(&model.file)
             .remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")?;
     }
+    let incidents = spec.topic(incident::TOPIC);
+    let mut live =
+        LiveOptions::default().with_recording(dir).with_incident_topic(incidents.clone());
+    if let Some(state) = state {
+        live = live.with_state(StateDir::lock(&state)?)?;
+    }
     let types = bus::registry(&spec.types)?;
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
         let (participant, stats) = (participant.clone(), stats.clone());
-        let (output, models) = (options.output.clone(), options.models.len());
-        let topics = options.topics.clone();
-        move || report(&participant, &stats, &output, models, &topics)
+        let options = options.clone();
+        move || report(&participant, &stats, &options, &incidents)
     });
-    tidewire_detect::run_explained(&participant, &types, &options, stop.flag(), &stats, emit)?;
+    tidewire_detect::run_with(&participant, &types, &options, live, stop.flag(), &stats, emit)?;
     Ok(())
 }
 
@@ -116,23 +147,27 @@ fn check_model(file: &Path) -> anyhow::Result<()> {
 fn report(
     participant: &Participant,
     stats: &DetectStats,
-    output: &str,
-    models: usize,
-    topics: &[String],
+    options: &DetectOptions,
+    incidents: &str,
 ) -> Report {
-    let s = stats.snapshot();
-    // It writes each event when it opens and when it closes.
-    let written = (s.opened + s.closed).saturating_sub(s.unpublished);
-    let count = TopicReport { written, refused: s.unpublished, ..TopicReport::default() };
-    let own = participant.topics();
-    let readers = own.iter().flat_map(|t| &t.readers).filter(|r| r.own).count();
+    let (s, live) = (stats.snapshot(), stats.live(now_ns()));
+    let (models, topics) = (options.models.len() as u64, &options.topics);
     let mut notes = Vec::new();
-    if readers <= models && !topics.is_empty() {
+    if live.inputs <= models && !topics.is_empty() {
+        let own = participant.topics();
         let written = own.iter().filter(|topic| !topic.writers.is_empty()).map(|it| &*it.name);
         let near = topics.iter().find_map(|topic| nearest(topic, written.clone()));
         let near = near.filter(|near| topics.iter().all(|topic| topic != near));
         let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
         notes.push(format!("waiting for a writer of {}{near}", topics.join(", ")));
+    }
+    if live.lag_ns >= NOTED_LAG_NS {
+        notes.push(format!("{:.1} s behind", live.lag_ns as f64 / 1e9));
+    } else if live.max_lag_ns >= NOTED_LAG_NS {
+        notes.push(format!("was up to {:.1} s behind", live.max_lag_ns as f64 / 1e9));
+    }
+    if live.recovered > 0 {
+        notes.push(format!("{} read from the recording", output::number(live.recovered, "sample")));
     }
     if s.lost > 0 {
         notes.push(format!("{} samples lost on the way", s.lost));
@@ -149,10 +184,31 @@ fn report(
     if s.undecodable > 0 {
         notes.push(format!("{} not of the model's type", s.undecodable));
     }
+    if live.unwatched > 0 {
+        notes.push(format!("{} of series beyond the limit of fields", live.unwatched));
+    }
+    if live.withheld > 0 {
+        notes.push(format!("{} withheld as normal", live.withheld));
+    }
+    if live.unsaved > 0 {
+        notes.push(format!("{} of the state failed", output::number(live.unsaved, "write")));
+    }
+    let count = |written, refused| TopicReport { written, refused, ..TopicReport::default() };
     Report {
-        ready: readers >= models,
-        topics: [(output.to_owned(), count)].into(),
+        ready: live.inputs >= models,
+        topics: [
+            (options.output.clone(), count(live.published, s.unpublished)),
+            (incidents.to_owned(), count(live.incidents, live.unpublished_incidents)),
+        ]
+        .into(),
+        lag_ms: live.lag_ns as f64 / 1e6,
         note: notes.join(", "),
+        details: json!({
+            "lost": s.lost,
+            "recovered": live.recovered,
+            "withheld": live.withheld,
+            "max_lag_ms": live.max_lag_ns as f64 / 1e6,
+        }),
         ..Report::default()
     }
 }

@@ -138,7 +138,11 @@ fn states(nodes: &[Node]) -> String {
 
 fn anomalies(nodes: &[Node]) -> u64 {
     let detectors = nodes.iter().filter(|node| node.has_role(Role::WritesAnomalies));
-    detectors.map(|n| n.topics().map(|t| n.topic(t).written).max().unwrap_or(0)).sum()
+    let written = |n: &Node| {
+        let anomalies = n.topics().filter(|t| !t.ends_with(tidewire_detect::incident::TOPIC));
+        anomalies.map(|t| n.topic(t).written).max().unwrap_or(0)
+    };
+    detectors.map(written).sum()
 }
 
 fn lag_ms(nodes: &[Node]) -> f64 {

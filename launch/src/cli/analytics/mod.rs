@@ -5,6 +5,7 @@ pub mod chart;
 pub mod detect;
 mod fine_tune;
 pub mod forecast;
+pub mod incident;
 pub mod model;
 pub mod series;
 pub mod train;

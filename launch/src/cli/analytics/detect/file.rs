@@ -4,34 +4,38 @@ use std::path::Path;
 
 use anyhow::Context;
 use serde_json::{Value as Json, json};
-use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
+use tidewire_detect::incident::Incidents;
+use tidewire_detect::{DetectOptions, RowScan};
+use tidewire_novelty::{FieldOptions, Finding, Kind};
 
-use super::{Args, beside};
+use super::Args;
+use super::results::{self, MAX_SHOWN, like};
 use crate::base::Progress;
-use crate::base::output::{self, count, paint};
+use crate::base::output::{self, count};
 use crate::cli::analytics::chart::{Chart, Mark, Page, page, terminal};
+use crate::cli::analytics::incident::show::format_duration;
 use crate::cli::analytics::series::{self, Table};
-
-pub const MAX_SHOWN: usize = 20;
 
 const MAX_CHARTS: usize = 4;
 
 /// Rows around a finding that are drawn with it.
 const CONTEXT_ROWS: usize = 60;
 
-/// Rows that are scored in one call.
-const BATCH_ROWS: usize = 64;
+/// Rows between two updates of the progress line.
+const PROGRESS_ROWS: usize = 256;
 
-/// Scans one file and prints the findings: the most unusual, or all.
+/// Scans one file and prints the incidents: the most unusual, or all.
 pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     series::keep_apart(file, args.html.as_deref())?;
     let table = series::read(file, &args.reading, &args.params.fields, &args.params.points)?;
-    let mut found = scan(&table, args.params.false_alarms, json);
-    let all = found.len();
+    let RowScan { mut findings, incidents } = results::with_state(args, |known| {
+        known.set_origin(&file.file_name().unwrap_or_default().to_string_lossy());
+        Ok(scan(&table, args.params.false_alarms, known, json))
+    })?;
+    findings.sort_by_key(|it| (it.finding.start, it.finding.kind));
 
-    if !json || args.html.is_some() {
-        found.sort_by(|one, other| other.score.total_cmp(&one.score));
-    }
+    let mut found: Vec<Finding> = findings.iter().map(|it| it.finding.clone()).collect();
+    found.sort_by(|one, other| other.score.total_cmp(&one.score));
     if !args.all && !json {
         found.truncate(MAX_SHOWN);
     }
@@ -39,9 +43,12 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
         let written = std::fs::write(path, page(&report_page(file, &table, &found)));
         written.with_context(|| format!("cannot write {}", path.display()))?;
     }
+    if json && args.incidents {
+        return results::print_json(&incidents);
+    }
     if json {
-        found.sort_by_key(|it| (it.start, it.kind));
-        return output::json(&found.iter().map(|it| object(it, &table)).collect::<Vec<_>>());
+        let all = findings.iter().map(|it| object(&it.finding, &it.incident, &table));
+        return output::json(&all.collect::<Vec<_>>());
     }
     table.notes.iter().for_each(|note| output::note(note));
     if args.plot {
@@ -50,25 +57,9 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
             output::say(&terminal(&overview(&table, field, &found), width.min(160), 8));
         }
     }
-    found.sort_by_key(|it| (it.start, it.kind));
-    if !found.is_empty() {
-        let likes = found.iter().filter_map(|it| {
-            let field = names(it, &table).into_iter().next()?;
-            Some((it.start, field, it.like.as_ref()?))
-        });
-        let all = output::table(&HEADERS, found.iter().map(|it| row(it, &table)));
-        output::print(&format!("{all}{}", beside(likes)));
-    }
-    let looked = format!(
-        "{} of {}: {} found",
-        output::number(table.rows.len() as u64, "row"),
-        output::number(table.fields() as u64, "field"),
-        count(all as u64)
-    );
-    output::say(&paint("2", &looked));
-    if found.len() < all {
-        output::note(&format!("showing the {MAX_SHOWN} highest scores: --all shows all"));
-    }
+    let rows = output::number(table.rows.len() as u64, "row");
+    let fields = output::number(table.fields() as u64, "field");
+    results::print(&incidents, args.all, &format!("{rows} of {fields}"));
     if let Some(path) = &args.html {
         output::note(&format!("open {} in a browser", path.display()));
     }
@@ -81,33 +72,23 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn scan(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
-    let (columns, points) = table.size();
-    let watch =
-        Watch::new(columns, FieldOptions::default()).with_alarms(sensitivity / points as f64);
-    let mut watches = vec![watch; points];
-    let (mut found, mut progress) = (Vec::new(), Progress::new(quiet));
-    // Fields are numbered collection point by collection point.
-    let place = |point: usize, mut finding: Finding| {
-        finding.fields.iter_mut().for_each(|field| *field += point * columns);
-        finding
-    };
-    let (mut at, all) = (0, table.rows.len() as u64);
-    let runs = table.rows.chunk_by(|one, other| one.point == other.point);
-    for rows in runs.flat_map(|run| run.chunks(BATCH_ROWS)) {
-        let point = rows[0].point;
-        let values: Vec<(i64, &[f64])> = rows.iter().map(|row| (row.time, &*row.values)).collect();
-        watches[point].push_all(&values, |_, ended, _| {
-            found.extend(ended.into_iter().map(|finding| place(point, finding)));
-        });
-        at += rows.len() as u64;
-        progress.show(|| format!("row {} of {}", count(at), count(all)));
-    }
+fn scan(table: &Table, false_alarms: f64, incidents: &mut Incidents, quiet: bool) -> RowScan {
+    let (columns, points) = table.names();
+    let (mut progress, all) = (Progress::new(quiet), table.rows.len() as u64);
+    let rows = table.rows.iter().enumerate().map(|(at, row)| {
+        if at % PROGRESS_ROWS == 0 {
+            progress.show(|| format!("row {} of {}", count(at as u64), count(all)));
+        }
+        (row.point, row.time, &*row.values)
+    });
+    let options = DetectOptions { false_alarms, ..DetectOptions::default() };
+    let mut scan = tidewire_detect::scan_rows(points, columns, rows, &options, incidents);
     progress.clear();
-    for (point, watch) in watches.iter_mut().enumerate() {
-        found.extend(watch.end().into_iter().map(|finding| place(point, finding)));
+    // The table numbers its fields collection point by collection point.
+    for found in &mut scan.findings {
+        found.finding.fields.iter_mut().for_each(|field| *field += found.point * columns.len());
     }
-    found
+    scan
 }
 
 const HEADERS: [&str; 6] = ["START", ">LASTS", "WHAT", ">SCORE", "WORST AT", "FIELDS"];
@@ -127,19 +108,14 @@ fn names(it: &Finding, table: &Table) -> Vec<String> {
     it.fields.iter().map(|at| table.name(*at)).collect()
 }
 
-fn object(it: &Finding, table: &Table) -> Json {
+fn object(it: &Finding, incident: &str, table: &Table) -> Json {
     let fields = names(it, table);
     let like = it.like.as_ref().zip(fields.first()).map(|(it, field)| like(field, it));
     json!({
         "kind": word(it.kind), "start_ns": it.start, "end_ns": it.end, "peak_ns": it.peak,
         "score": it.score, "fields": fields, "like_ns": it.like.as_ref().map(|like| like.time),
-        "like": like,
+        "like": like, "incident": incident,
     })
-}
-
-/// The values of a field, and the most similar earlier ones, as JSON.
-pub fn like(field: &str, like: &Likeness) -> Json {
-    json!({"field": field, "now": like.now, "then": like.then, "end_ns": like.time})
 }
 
 /// Fields that something was found in, the most unusual first.
@@ -212,16 +188,6 @@ fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
             found.iter().map(|it| row(it, table)).collect(),
         ),
     }
-}
-
-pub fn format_duration(ns: i64) -> String {
-    let seconds = ns as f64 / 1e9;
-    let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];
-    let unit = units.iter().find(|(unit, _)| seconds >= 2.0 * unit);
-    unit.map_or_else(
-        || format!("{seconds:.1} s"),
-        |(unit, name)| format!("{:.1} {name}", seconds / unit),
-    )
 }
 
 fn word(kind: Kind) -> &'static str {

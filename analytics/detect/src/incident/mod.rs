@@ -1,0 +1,32 @@
+//! Incidents: the anomalies of one collection point that are close in time, and what operators
+//! have decided about them.
+//!
+//! [`Incidents`] groups the anomalies of files, recordings and live topics alike.
+
+mod evidence;
+mod excursion;
+mod record;
+mod tracker;
+
+use tidewire_qos::{Profile, Qos};
+
+pub(crate) use evidence::Evidence;
+pub use evidence::Field;
+pub(crate) use excursion::Excursions;
+pub use record::{Incident, Review, Similar, Verdict};
+pub use tracker::{Incidents, Notice};
+
+/// The default topic of `Incident` samples.
+pub const TOPIC: &str = "incident";
+
+/// The topic of the `IncidentReview` samples for the incidents on `topic`.
+pub fn review_topic(topic: &str) -> String {
+    format!("{topic}_review")
+}
+
+/// The QoS of both topics. Late joiners must get their samples, so only the partition follows the
+/// profile.
+pub fn qos(profile: Option<&Profile>, topic: &str) -> Qos {
+    let partition = profile.map(|it| it.writer_qos(topic).partition).unwrap_or_default();
+    Qos { partition, ..Qos::event() }
+}

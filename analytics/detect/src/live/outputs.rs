@@ -1,0 +1,65 @@
+//! The detector's writers, and its reader of reviews.
+//!
+//! A full writer must not block detection: samples that it refuses are only counted.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use tidewire_bus::{BusError, Participant, Reader, Writer};
+use tidewire_qos::{Profile, Qos};
+use tidewire_types::event::{self, Anomaly, IncidentReview};
+
+use crate::DetectStats;
+use crate::event::Detection;
+use crate::incident::{self, Incident};
+
+pub(super) struct Outputs {
+    anomalies: Writer<Anomaly>,
+    incidents: Option<Writer<event::Incident>>,
+    reviews: Option<Reader<IncidentReview>>,
+}
+
+impl Outputs {
+    pub fn new(
+        participant: &Participant,
+        anomalies: &str,
+        incidents: &str,
+        profile: Option<&Profile>,
+    ) -> Result<Self, BusError> {
+        let qos = profile.map_or_else(Qos::event, |profile| profile.writer_qos(anomalies));
+        let anomalies = participant.writer(anomalies, &qos)?;
+        // Permissions that allow only the topic of anomalies must not stop the detector.
+        let (qos, reviews) = (incident::qos(profile, incidents), incident::review_topic(incidents));
+        let incidents = participant.writer(incidents, &qos);
+        let incidents =
+            incidents.inspect_err(|error| tracing::warn!(%error, "incidents are not published"));
+        let reviews = participant.reader(&reviews, &qos);
+        let reviews = reviews
+            .inspect_err(|error| tracing::warn!(%error, "reviews are not read from the bus"));
+        Ok(Self { anomalies, incidents: incidents.ok(), reviews: reviews.ok() })
+    }
+
+    pub fn publish(&self, detection: &Detection, stats: &DetectStats) {
+        tracing::info!(phase = ?detection.phase, anomaly = ?detection.anomaly, "anomaly");
+        let written = self.anomalies.write(&detection.anomaly);
+        let written = written.inspect_err(|error| tracing::warn!(%error, "anomaly not published"));
+        if written.is_ok() { &stats.published } else { &stats.unpublished }.fetch_add(1, Relaxed);
+    }
+
+    pub fn publish_incident(&self, incident: &Incident, stats: &DetectStats) {
+        let is_written = self.incidents.as_ref().is_some_and(|writer| {
+            let written = writer.write(&incident.to_sample());
+            written.inspect_err(|error| tracing::warn!(%error, "incident not published")).is_ok()
+        });
+        let count = if is_written { &stats.incidents } else { &stats.unpublished_incidents };
+        count.fetch_add(1, Relaxed);
+    }
+
+    pub fn take_reviews(&self) -> Vec<IncidentReview> {
+        let Some(reader) = &self.reviews else { return Vec::new() };
+        let next = || {
+            let taken = reader.take().inspect_err(|error| tracing::warn!(%error, "review skipped"));
+            Some(taken.ok()??.data)
+        };
+        std::iter::from_fn(next).collect()
+    }
+}

@@ -1,0 +1,62 @@
+//! `tidewire detect -d`: anomaly detection in a recording.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context;
+use tidewire_detect::incident::Notice;
+use tidewire_detect::{DetectOptions, DetectStats, Phase};
+
+use super::{Args, results};
+use crate::base::error;
+use crate::base::output::{self, count};
+use crate::cli::analytics::series::is_table;
+use crate::cli::recording::import_cache;
+
+pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
+    let models = args.params.models.iter().filter(|path| !is_table(path));
+    let models: Vec<_> = models.cloned().map(Into::into).collect();
+    let without_model = models.is_empty();
+    let options = DetectOptions {
+        topics: match (&models[..], &args.topic[..]) {
+            ([], []) => vec!["*".into()],
+            (_, topics) => topics.to_vec(),
+        },
+        models,
+        fields: args.params.fields.clone(),
+        false_alarms: args.params.false_alarms,
+        points: args.params.points.clone(),
+        output: args.params.output.clone(),
+        ..DetectOptions::default()
+    };
+    let dir = &import_cache::folder(dir, json)?;
+    let types = args.bus.registry()?;
+    let stats = Arc::new(DetectStats::default());
+    let (mut anomalies, mut incidents) = (Vec::new(), BTreeMap::new());
+    let collect = |notice| match notice {
+        Notice::Anomaly { detection, near, incident } if detection.phase == Phase::Closed => {
+            anomalies.push((detection.anomaly, near, incident));
+        }
+        Notice::Anomaly { .. } => {}
+        Notice::Incident(incident) => drop(incidents.insert(incident.id.clone(), incident)),
+    };
+    results::with_state(args, |known| {
+        tidewire_detect::scan_incidents(dir, &types, &options, (None, None), &stats, known, collect)
+            .with_context(|| format!("cannot scan {}", dir.display()))
+    })?;
+    anomalies.sort_by_key(|(it, ..)| it.start_ns);
+    let mut incidents: Vec<_> = incidents.into_values().collect();
+    incidents.sort_by_key(|it| it.start_ns);
+    let s = stats.snapshot();
+    if !json {
+        let scanned = format!("{} samples, {} windows", count(s.samples), count(s.windows));
+        results::print(&incidents, args.all || !without_model, &scanned);
+    } else if args.incidents {
+        results::print_json(&incidents)?;
+    } else {
+        let all = anomalies.iter().map(|(it, near, id)| results::anomaly(it, near.as_ref(), id));
+        output::json(&all.collect::<Vec<_>>())?;
+    }
+    error::left_out(s.damaged, dir)
+}

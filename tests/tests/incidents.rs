@@ -1,0 +1,169 @@
+//! Live detection that is held up or restarted, and `tidewire incident`.
+
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidewire_bus::Writer;
+use tidewire_bus::testing::free_domain;
+use tidewire_qos::Qos;
+use tidewire_tests::{
+    Child, EPOCH, TIMEOUT, cli, participant, query, scratch, text, tidewire, until,
+};
+use tidewire_types::sensor::Temperature;
+
+const STEP: i64 = 60_000_000_000;
+
+/// A noisy wave, with an offset at each of the `faults` and the two rows after it.
+fn celsius(row: i64, faults: &[(i64, f64)]) -> f64 {
+    let hash = (row as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let noise =
+        ((hash ^ hash >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 40) as f64 / 16_777_216.0;
+    let fault = faults.iter().find(|(start, _)| (*start..start + 3).contains(&row));
+    20.0 + 3.0 * (row as f64 / 13.0).sin() + 0.2 * noise + fault.map_or(0.0, |(_, by)| *by)
+}
+
+fn write(writer: &Writer<Temperature>, rows: Range<i64>, faults: &[(i64, f64)]) {
+    for row in rows {
+        let sample = Temperature { point: "oven".into(), celsius: celsius(row, faults) };
+        writer.write_at(&sample, EPOCH + row * STEP).unwrap();
+        if row % 100 == 0 {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+}
+
+/// The rows of an anomaly.
+fn rows(found: &Value) -> Range<i64> {
+    let row = |key: &str| (found[key].as_i64().unwrap() - EPOCH) / STEP;
+    row("start_ns")..row("end_ns") + 1
+}
+
+/// The anomalies that a detector closes, up to the one that has this row.
+fn closed_until(detector: &Child, last: i64) -> Vec<Value> {
+    let mut all = Vec::new();
+    while all.last().is_none_or(|it| rows(it).end <= last) {
+        let line = detector.line_where(TIMEOUT, |line| line.contains(r#""phase":"ends""#));
+        let mut found: Value = serde_json::from_str(&line).unwrap();
+        found.as_object_mut().unwrap().shift_remove("phase");
+        all.push(found);
+    }
+    all
+}
+
+fn recorded(dir: &Path) -> Value {
+    cli(&["detect", "-d", text(dir), "--json"]).succeeds().json()
+}
+
+#[test]
+fn a_starved_detector_raises_only_the_alarms_of_the_recording() {
+    let (scratch, domain) = (scratch(), free_domain());
+    let (dir, number) = (scratch.path().join("run"), domain.to_string());
+    let start = |args: &[&str]| Child::spawn(tidewire(args).args(["--json", "--domain", &number]));
+    let mut recorder = start(&["record", "-o", text(&dir), "heat"]);
+    let mut with = start(&["detect", "--live", "heat", "-d", text(&dir)]);
+    let mut without = start(&["detect", "--live", "heat"]);
+    let plant = participant(domain, "plant");
+    let writer = plant.writer("heat", &Qos::reliable()).unwrap();
+    writer.wait_for_readers(3, TIMEOUT).unwrap();
+
+    let faults = [(700, 9.0), (2_000, -60.0), (7_300, 300.0)];
+    write(&writer, 0..1_000, &faults);
+    let mut found = [&with, &without].map(|detector| closed_until(detector, 700));
+    // More rows than a reader holds.
+    [&with, &without].iter().for_each(|detector| detector.signal(libc::SIGSTOP));
+    write(&writer, 1_000..7_000, &faults);
+    [&with, &without].iter().for_each(|detector| detector.signal(libc::SIGCONT));
+    write(&writer, 7_000..7_600, &faults);
+    found[0].extend(closed_until(&with, 7_300));
+    found[1].extend(closed_until(&without, 7_300));
+    for node in [&mut with, &mut without, &mut recorder] {
+        node.stop(libc::SIGINT);
+    }
+
+    assert_eq!(json!(found[0]), recorded(&dir));
+    let [all, fewer] = found.map(|found| found.iter().map(rows).collect::<Vec<_>>());
+    let has_lost_fault = |found: &[Range<i64>]| found.iter().any(|it| it.contains(&2_000));
+    assert!(has_lost_fault(&all) && !has_lost_fault(&fewer), "{all:?} {fewer:?}");
+    let is_recorded =
+        |it: &Range<i64>| all.iter().any(|own| own.start < it.end && it.start < own.end);
+    assert!(fewer.iter().all(is_recorded), "{all:?} {fewer:?}");
+}
+
+#[test]
+fn a_restarted_detector_catches_up_and_remembers_its_verdicts() {
+    let (scratch, domain) = (scratch(), free_domain());
+    let (dir, state) = (scratch.path().join("run"), scratch.path().join("state"));
+    let number = domain.to_string();
+    let bus = ["--json", "--domain", &number];
+    let start = |args: &[&str]| Child::spawn(tidewire(args).args(bus));
+    let incident = |args: &[&str]| cli(&[&["incident"], args, &bus].concat());
+    let detect = ["detect", "--live", "heat", "-d", text(&dir), "--state", text(&state)];
+    let (mut recorder, mut detector) = (start(&["record", "-o", text(&dir)]), start(&detect));
+    let plant = participant(domain, "plant");
+    let writer = plant.writer("heat", &Qos::reliable()).unwrap();
+    writer.wait_for_readers(2, TIMEOUT).unwrap();
+
+    let faults = [(700, 9.0), (1_050, -60.0)];
+    write(&writer, 0..1_000, &faults);
+    let first = closed_until(&detector, 700).pop().unwrap();
+    let id = first["incident"].as_str().unwrap();
+    let acknowledged = incident(&["ack", id, "--note", "door open"]).succeeds().json();
+    assert_eq!(acknowledged["verdict"], "acknowledged");
+    cli(&detect).fails_with(1, &["in use by process"]);
+    detector.stop(libc::SIGINT);
+
+    // This fault is too early for a new warm-up, and happens while no detector runs.
+    write(&writer, 1_000..1_300, &faults);
+    until("the recorder", || query(&dir, "SELECT count(*) AS n FROM heat")[0]["n"] == 1_300);
+    let mut detector = start(&detect);
+    let second = closed_until(&detector, 1_050);
+    let listed = incident(&["list"]).succeeds().json();
+    let known = listed.as_array().unwrap().iter().find(|it| it["id"] == id).unwrap();
+    assert_eq!((&known["verdict"], &known["note"]), (&json!("acknowledged"), &json!("door open")));
+    detector.stop(libc::SIGINT);
+    recorder.stop(libc::SIGINT);
+
+    let all = recorded(&dir);
+    let later: Vec<_> =
+        all.as_array().unwrap().iter().filter(|it| rows(it).start >= 1_000).collect();
+    assert_eq!(json!(second), json!(later));
+    let sql =
+        format!("SELECT DISTINCT first FROM incident WHERE id = '{id}' AND note = 'door open'");
+    assert_eq!(query(&dir, &sql), json!([{"first": "celsius"}]));
+}
+
+#[test]
+fn an_incident_of_one_file_that_is_marked_as_normal_is_withheld_in_the_next() {
+    let scratch = scratch();
+    let state = scratch.path().join("state");
+    let detect = |name: &str, fault: (i64, f64), options: &[&str]| {
+        let (file, mut rows) = (scratch.path().join(name), "time,celsius\n".to_owned());
+        for row in 0..1_000 {
+            writeln!(rows, "{},{}", 1_772_377_200 + 60 * row, celsius(row, &[fault])).unwrap();
+        }
+        std::fs::write(&file, rows).unwrap();
+        cli(&[&["detect", text(&file), "--state", text(&state)], options].concat()).succeeds()
+    };
+    let incident = |args: &[&str]| cli(&[&["incident"], args, &["--state", text(&state)]].concat());
+    incident(&["list"]).fails_with(1, &["holds no detector's state"]);
+
+    let found = detect("monday.csv", (700, 9.0), &["--json", "--incidents"]).json();
+    assert_eq!(
+        (found.as_array().unwrap().len(), &found[0]["first"]),
+        (1, &json!("celsius")),
+        "{found}"
+    );
+    let id = found[0]["id"].as_str().unwrap();
+    assert_eq!(detect("monday.csv", (700, 9.0), &["--json"]).json()[0]["incident"], id);
+    incident(&["normal", &id[1..]]).fails_with(1, &[&format!("did you mean {id}?")]);
+    incident(&["normal", id, "--note", "cleaning"]).succeeds();
+    assert!(incident(&["list"]).succeeds().out.contains("cleaning"));
+
+    let like = detect("tuesday.csv", (782, 9.0), &[]);
+    assert!(like.out.contains("0 incidents found, and 1 withheld as normal"), "{like}");
+    let stronger = detect("wednesday.csv", (782, 200.0), &["--json", "--incidents"]).json();
+    assert_eq!(stronger[0]["verdict"], "unreviewed", "{stronger}");
+}
