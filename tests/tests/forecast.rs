@@ -70,8 +70,9 @@ fn a_pretrained_model_gives_a_band_from_the_first_rows() {
         let args = [&["forecast", "--steps", "100", "--json"], input].concat();
         assert_eq!(cli(&args).succeeds().json()[0]["low"], serde_json::json!([]));
         let next = &cli(&[&args[..], &["--model", text(&model)]].concat()).succeeds().json()[0];
-        let [low, high] = ["low", "high"].map(|end| next[end][99].as_f64().unwrap());
+        let [low, high] = ["low", "high"].map(|end| next[end][0].as_f64().unwrap());
         assert!(490.0 < low && low < 501.0 && 501.0 < high && high < 512.0, "{next}");
+        assert_eq!(next["low"].as_array().unwrap().len(), 100);
         assert_eq!(next["method"], "chronos-bolt-tiny");
     }
     cli(&["forecast", text(&file), "--model", "nobody/nothing"])
