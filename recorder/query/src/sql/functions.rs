@@ -5,25 +5,23 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, Float64Array, ListBuilder, PrimitiveArray, TimestampNanosecondBuilder,
+    ArrayRef, AsArray, ListBuilder, PrimitiveArray, TimestampNanosecondBuilder,
 };
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{
-    DataType, Field as Column, FieldRef, Float64Type, Int64Type, TimestampNanosecondType,
-};
-use datafusion::common::{Result, plan_datafusion_err, plan_err};
+use datafusion::arrow::datatypes::{DataType, Field as Column, FieldRef, TimestampNanosecondType};
+use datafusion::common::{Result, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
-use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
+use datafusion::logical_expr::function::{
+    PartitionEvaluatorArgs, WindowFunctionSimplification, WindowUDFFieldArgs,
+};
 use datafusion::logical_expr::{
-    ColumnarValue, PartitionEvaluator, ScalarFunctionArgs, ScalarUDFImpl, Signature, TypeSignature,
+    ColumnarValue, Expr, PartitionEvaluator, ScalarFunctionArgs, ScalarUDFImpl, Signature,
     Volatility, WindowUDFImpl,
 };
 use datafusion::physical_expr::expressions::Literal;
-use tidewire_forecast::{ForecastOptions, Forecaster};
-use tidewire_novelty::{Field, FieldOptions};
 
 use crate::source::{TimeRange, time_type};
-use crate::sql::{asof, length, lists, robot, series};
+use crate::sql::{anomaly, asof, forecast, length, lists, robot, series};
 
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
@@ -35,27 +33,6 @@ pub(crate) const OVER: [&str; 5] =
 /// The most hopping windows that one time may be in.
 const MAX_HOP_WINDOWS: i64 = 1000;
 
-/// The forecast horizon in rows.
-const DEFAULT_HORIZON: i64 = 24;
-const MAX_HORIZON: i64 = 1000;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Output {
-    /// The anomaly score; 1 is the threshold.
-    Score,
-    /// The forecast.
-    Next,
-    /// The ends of the forecast's band.
-    Low,
-    High,
-}
-
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Function {
-    output: Output,
-    signature: Signature,
-}
-
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     series::register(registry)?;
     asof::register(registry)?;
@@ -65,14 +42,27 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let signature = Signature::any(3, Volatility::Immutable);
     registry.register_udf(Arc::new(Hop { signature }.into()))?;
     register_session(registry, None)?;
-    for output in [Output::Score, Output::Next, Output::Low, Output::High] {
-        let alone = TypeSignature::Exact(vec![DataType::Float64]);
-        let ahead = TypeSignature::Exact(vec![DataType::Float64, DataType::Int64]);
-        let forms = if output == Output::Score { vec![alone] } else { vec![alone, ahead] };
-        let signature = Signature::one_of(forms, Volatility::Immutable);
-        registry.register_udwf(Arc::new(Function { output, signature }.into()))?;
-    }
-    Ok(())
+    forecast::register(registry)?;
+    anomaly::register(registry)
+}
+
+pub(super) fn is_time(kind: &DataType) -> bool {
+    matches!(kind, DataType::Timestamp(..))
+}
+
+/// Passes the time that a window is ordered by as the second argument, unless there is a time.
+pub(super) fn pass_order_time() -> WindowFunctionSimplification {
+    Box::new(|mut call, context| {
+        let is_time = |expr: &Expr| context.get_data_type(expr).is_ok_and(|it| is_time(&it));
+        let params = &mut call.params;
+        if let Some(order) = params.order_by.first().filter(|it| it.asc && is_time(&it.expr))
+            && !params.args.is_empty()
+            && !params.args.iter().any(is_time)
+        {
+            params.args.insert(1, order.expr.clone());
+        }
+        Ok(Expr::from(call))
+    })
 }
 
 /// Registers `session`. `range` is that of a continuous query.
@@ -83,78 +73,6 @@ pub(super) fn register_session(
     let signature = Signature::any(2, Volatility::Immutable);
     let ends = range.map(|range| (range.from, range.until));
     registry.register_udwf(Arc::new(Session { signature, ends }.into())).map(drop)
-}
-
-impl WindowUDFImpl for Function {
-    fn name(&self) -> &str {
-        match self.output {
-            Output::Score => "anomaly_score",
-            Output::Next => "forecast",
-            Output::Low => "forecast_low",
-            Output::High => "forecast_high",
-        }
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn partition_evaluator(
-        &self,
-        _: PartitionEvaluatorArgs<'_>,
-    ) -> Result<Box<dyn PartitionEvaluator>> {
-        Ok(Box::new(Evaluator(self.output)))
-    }
-
-    fn field(&self, own: WindowUDFFieldArgs<'_>) -> Result<FieldRef> {
-        Ok(Column::new(own.name(), DataType::Float64, true).into())
-    }
-}
-
-#[derive(Debug)]
-struct Evaluator(Output);
-
-impl PartitionEvaluator for Evaluator {
-    fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-        let values = columns[0].as_primitive::<Float64Type>();
-        let values = values.iter().map(|value| value.unwrap_or(f64::NAN));
-        let found: Float64Array = match self.0 {
-            Output::Score => {
-                let mut field = Field::new(FieldOptions::default());
-                let limit = field.threshold();
-                values
-                    .map(|value| value.is_finite().then(|| field.push(value).score / limit))
-                    .collect()
-            }
-            output => {
-                let steps = columns.get(1).map(|steps| steps.as_primitive::<Int64Type>());
-                let steps = steps
-                    .filter(|steps| !steps.is_empty())
-                    .map_or(DEFAULT_HORIZON, |steps| steps.value(0));
-                let steps = (1..=MAX_HORIZON)
-                    .contains(&steps)
-                    .then_some(steps as usize)
-                    .ok_or_else(|| {
-                        plan_datafusion_err!(
-                            "forecast looks 1 to {MAX_HORIZON} rows ahead, not {steps}"
-                        )
-                    })?;
-                let mut forecaster =
-                    Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
-                let next = values.map(|value| {
-                    forecaster.push(value);
-                    let (value, width) = forecaster.farthest();
-                    match output {
-                        Output::Low => width.map(|width| value - width),
-                        Output::High => width.map(|width| value + width),
-                        _ => Some(value),
-                    }
-                });
-                next.collect()
-            }
-        };
-        Ok(Arc::new(found))
-    }
 }
 
 /// `hop(time, step, size)`: the starts of the hopping windows that contain a time.

@@ -1,8 +1,10 @@
 //! SQL on DataFusion: the table provider and its scan node, our functions and syntax, and the limits of a statement.
 
+mod anomaly;
 pub(crate) mod asof;
 mod buffer;
 mod error;
+mod forecast;
 mod functions;
 mod interval;
 mod labels;

@@ -30,13 +30,47 @@ fn query(engine: &Engine, sql: &str) -> Table {
 }
 
 #[test]
+fn anomaly_scores_are_those_of_the_detector_at_the_times_of_the_rows() {
+    use tidewire_novelty::{FieldOptions, Watch};
+
+    let (dir, _store) = tanks();
+    let engine = Engine::open(dir.path()).unwrap();
+    let value = |row: i64| (row * row * 7919 % 1009 + if row == 500 { 9000 } else { 0 }) as f64;
+    let sql = |call: &str| {
+        format!(
+            "SELECT {call} OVER (ORDER BY time) AS score FROM (SELECT to_timestamp(n * 60) AS time, \
+             n * n * 7919 % 1009 + CASE n WHEN 500 THEN 9000 ELSE 0 END AS x FROM numbers) ORDER BY time"
+        )
+        .replace("numbers", "(SELECT CAST(row_number() OVER () AS BIGINT) AS n FROM tank LIMIT 700)")
+    };
+    for (call, per_day) in [
+        ("anomaly_score(x)", 0.3),
+        ("anomaly_score(x, 0.001)", 0.001),
+        ("anomaly_score(x, time, 2)", 2.0),
+    ] {
+        let mut watch = Watch::new(1, FieldOptions::default()).with_alarms(per_day);
+        let expected = (1..=700).map(|row| {
+            watch.push(row * 60_000_000_000, &[value(row)]);
+            serde_json::json!({ "score": watch.scores()[0] })
+        });
+        let expected: serde_json::Value = expected.collect();
+        assert!(expected[499]["score"].as_f64().unwrap() > 1.0);
+        assert!(query(&engine, &sql(call)).to_json() == expected, "{call}");
+    }
+    for call in ["anomaly_score(x, 0)", "anomaly_score(x, x)", "anomaly_score(x, 'often')"] {
+        let error = engine.sql_blocking(&sql(call)).unwrap_err().to_string();
+        assert!(error.contains("false alarms a day"), "{call}: {error}");
+    }
+}
+
+#[test]
 fn anomaly_scores_and_forecasts_are_columns() {
     let (dir, _store) = tanks();
     let engine = Engine::open(dir.path()).unwrap();
     let found = query(
         &engine,
         "SELECT name, level FROM (SELECT *, anomaly_score(level) OVER (PARTITION BY name ORDER BY time) AS score FROM tank) \
-         WHERE score > 2 ORDER BY time LIMIT 1",
+         WHERE score >= 1 ORDER BY time LIMIT 1",
     );
     assert_eq!(found.to_json(), serde_json::json!([{ "name": "b", "level": 90.0 }]));
     // Row 799 has 7; 5 rows later it is 12.
@@ -56,4 +90,48 @@ fn anomaly_scores_and_forecasts_are_columns() {
     // At the end of all times there are no windows, and no endless search for them.
     let sql = "SELECT hop(to_timestamp_nanos(9223372036854775806), INTERVAL '1 day', INTERVAL '2 days') AS starts FROM tank LIMIT 1";
     assert_eq!(query(&engine, sql).len(), 1);
+}
+
+#[test]
+fn forecasts_follow_the_time_of_day_in_the_zone_of_the_window_order() {
+    const HOUR: i64 = 3600 * SECOND;
+    // 2024-03-31 01:00 UTC, when summer time begins in Berlin.
+    const CHANGE: i64 = 1_711_846_800 * SECOND;
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("plant"));
+    let series = rows.series([("name", "a")]);
+    let [hour, load] = ["hour", "load"].map(|name| rows.column(name, Value::Float(0.0).kind()));
+    // The load has no value at first, and there is a gap on the last day.
+    for at in (-240..=1_i64).filter(|at| !(-9..-2).contains(at)) {
+        rows.set(hour, Value::Float(at as f64));
+        if at >= -230 {
+            let local = (at + if at < 0 { 2 } else { 3 }).rem_euclid(24);
+            rows.set(load, Value::Float(if local == 8 { 100.0 } else { 20.0 }));
+        }
+        rows.end(series, CHANGE + at * HOUR);
+    }
+    store.write(batch).unwrap();
+    store.sync().unwrap();
+    let engine = Engine::open(dir.path()).unwrap();
+    let last = |call: &str| {
+        let sql = format!("SELECT {call} AS next FROM plant ORDER BY time DESC LIMIT 1");
+        query(&engine, &sql).to_json()[0]["next"].as_f64().unwrap().round()
+    };
+    // The last row is at 4:00 in Berlin. In UTC, the peak has been an hour later so far.
+    assert_eq!(last("forecast(load, 5) OVER (ORDER BY time)"), 100.0);
+    assert_eq!(last("forecast(load, 4) OVER (ORDER BY time)"), 20.0);
+    assert_eq!(last("forecast(load, 4) OVER (ORDER BY time AT TIME ZONE 'Europe/Berlin')"), 100.0);
+    assert_eq!(last("forecast(load, time AT TIME ZONE 'Europe/Berlin', 4) OVER ()"), 100.0);
+
+    for order in ["time", "hour"] {
+        let sql = format!(
+            "SELECT count(*) - count(next) AS missing FROM (SELECT forecast(load) OVER (ORDER BY {order}) AS next FROM plant)"
+        );
+        assert_eq!(query(&engine, &sql).to_json()[0]["missing"], 10);
+    }
+    let error = engine.sql_blocking("SELECT forecast(name) OVER (ORDER BY time) FROM plant");
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("such as forecast(celsius, 60)"), "{error}");
 }
