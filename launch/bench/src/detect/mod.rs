@@ -1,18 +1,21 @@
-//! Detection and forecasts on public data sets, beside a baseline that ignores the data.
+//! Detection and forecasts on public data sets, beside the best published result or a baseline.
 //!
-//! Each result has a trivial baseline beside it: a method that is no better has learned nothing.
 //! Labels are those of the data sets' authors.
 
+mod asd;
 pub mod bolt;
 mod ett;
+mod forecast;
 mod nab;
+mod scoring;
 mod skab;
+mod tep;
+mod ucr;
+mod vus;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
-
-use tidewire_novelty::{Field, FieldOptions};
 
 use crate::{BenchError, Figure};
 
@@ -23,7 +26,7 @@ fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "detect", what: what.to_string() }
 }
 
-/// Runs the measurements whose name contains `only`, on NAB, SKAB and ETT as found in a folder.
+/// Runs the measurements whose name contains `only`, on the data sets that a folder has.
 ///
 /// # Errors
 /// It has none of them, or a file is not in its published format.
@@ -36,7 +39,10 @@ pub fn run(
     let find = |name: &str| find(data, name, MAX_DEPTH);
     let labels = find("combined_windows.json").or_else(|| find("windows.json"));
     let (valves, loads) = (find("anomaly-free"), find("ETTh1.csv"));
-    if labels.is_none() && valves.is_none() && loads.is_none() {
+    let servers = asd::files(data, MAX_DEPTH);
+    let (plant, periodic) = (find("d00.dat"), find("ucr"));
+    let sets = [&labels, &valves, &loads, &plant, &periodic];
+    if sets.iter().all(|it| it.is_none()) && servers.is_empty() {
         let what = format!(
             "{} has none of the public data: get https://github.com/numenta/NAB, https://github.com/waico/SKAB or https://github.com/zhouhaoyi/ETDataset, and name the folder with --data",
             data.display()
@@ -44,20 +50,37 @@ pub fn run(
         return Err(fail(what));
     }
     let mut figures = Vec::new();
-    if let Some(labels) = labels {
+    // A filter that names one set skips the others.
+    let names = ["NAB", "SKAB", "Tennessee", "UCR", "ETT", "ASD", "Bolt", "one value"];
+    let wanted = |own: &str| names.iter().all(|name| *name == own || !only.contains(name));
+    if let Some(labels) = labels.filter(|_| wanted("NAB")) {
         progress("NAB");
         figures.extend(nab::run(data, &labels)?);
     }
-    if let Some(valves) = valves.as_deref().and_then(Path::parent) {
+    if let Some(valves) = valves.as_deref().and_then(Path::parent).filter(|_| wanted("SKAB")) {
         progress("SKAB");
         figures.extend(skab::run(valves)?);
     }
+    if let Some(plant) = plant.as_deref().and_then(Path::parent).filter(|_| wanted("Tennessee")) {
+        progress("Tennessee Eastman");
+        figures.extend(tep::run(plant)?);
+    }
+    if let Some(periodic) = periodic.filter(|_| wanted("UCR")) {
+        progress("UCR");
+        figures.extend(ucr::run(&periodic)?);
+    }
     if let Some(loads) = loads {
         progress("ETTh1");
-        figures.extend(ett::run(&loads)?);
+        figures.extend(ett::run(&loads, only)?);
     }
-    progress("speed");
-    figures.push(speed(runs));
+    if !servers.is_empty() {
+        progress("ASD");
+        figures.extend(asd::run(&servers, only)?);
+    }
+    if wanted("one value") {
+        progress("speed");
+        figures.push(speed(runs));
+    }
     figures.retain(|figure| figure.name.contains(only));
     Ok(figures)
 }
@@ -78,24 +101,58 @@ fn read(file: &Path) -> Result<String, BenchError> {
     fs::read_to_string(file).map_err(|error| fail(format!("{}: {error}", file.display())))
 }
 
+/// The files of a folder whose names end so, in order. A missing folder has none.
+fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
+    let all = fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    let mut files: Vec<PathBuf> = all.filter(|it| it.to_string_lossy().ends_with(end)).collect();
+    files.sort();
+    files
+}
+
+/// The lines of a file after its header, each with `width` numbers between commas or spaces.
+fn numbers(file: &Path, header: usize, width: usize) -> Result<Vec<Vec<f64>>, BenchError> {
+    let parse = |(at, line): (usize, &str)| {
+        let cells = line.split([',', ' ', '\t']).filter(|cell| !cell.is_empty());
+        let row: Option<Vec<f64>> = cells.map(|cell| cell.parse().ok()).collect();
+        let error = || fail(format!("{}:{}: expected {width} numbers", file.display(), at + 1));
+        row.filter(|row| row.len() == width).ok_or_else(error)
+    };
+    let text = read(file)?;
+    text.lines()
+        .enumerate()
+        .skip(header)
+        .filter(|(_, it)| !it.trim().is_empty())
+        .map(parse)
+        .collect()
+}
+
 /// Parses `2014-04-01 00:05:00` into seconds since 1970. A fraction after it is ignored.
 fn seconds(text: &str) -> Option<i64> {
     let time: jiff::civil::DateTime = text.get(..19)?.parse().ok()?;
     Some(jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_second())
 }
 
-/// The time per value of one field, beside the budget for 100 fields at 100 Hz: a tenth of a CPU.
+/// The time per value among 100 fields, beside their budget at 100 Hz: a tenth of a core.
 fn speed(runs: usize) -> Figure {
-    const VALUES: u64 = 50_000;
-    let once = || {
-        let (mut field, mut seed, mut value) = (Field::new(FieldOptions::default()), 1u64, 0.0);
-        let begun = Instant::now();
-        for _ in 0..VALUES {
+    const FIELDS: usize = 100;
+    // The first rows fill the history. The others are timed, in batches as a live detector's.
+    const ROWS: (usize, usize) = (4000, 2000);
+    const BATCH_ROWS: usize = 10;
+    let (mut seed, mut values) = (1u64, vec![0.0; FIELDS]);
+    let row = |row: usize| {
+        for value in &mut values {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            value = 0.95 * value + (seed >> 40) as f64 / f64::from(1 << 23) - 1.0;
-            field.push(value);
+            *value = 0.95 * *value + (seed >> 40) as f64 / f64::from(1 << 23) - 1.0;
         }
-        begun.elapsed().as_secs_f64() * 1e6 / VALUES as f64
+        (row as i64 * scoring::SECOND / 100, values.clone())
+    };
+    let rows: Vec<(i64, Vec<f64>)> = (0..ROWS.0 + ROWS.1).map(row).collect();
+    let mut warm = scoring::watch(FIELDS);
+    warm.push_all(&rows[..ROWS.0], |_, _, _| {});
+    let once = || {
+        let (mut watch, begun) = (warm.clone(), Instant::now());
+        rows[ROWS.0..].chunks(BATCH_ROWS).for_each(|rows| watch.push_all(rows, |_, _, _| {}));
+        begun.elapsed().as_secs_f64() * 1e6 / (ROWS.1 * FIELDS) as f64
     };
     let ours: Vec<f64> = (0..runs).map(|_| once()).collect();
     Figure::of_runs(

@@ -6,20 +6,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidewire_novelty::{Field, FieldOptions, Quota};
+use tidewire_novelty::Kind;
 
+use super::scoring::{SECOND, watch};
 use super::{fail, find, read, seconds};
 use crate::{BenchError, Figure};
 
-/// The costs of a false alarm and of a missed window.
-const PROFILES: [(&str, f64, f64); 3] =
-    [("standard", 0.11, 1.0), ("low false alarms", 0.22, 1.0), ("low misses", 0.11, 2.0)];
-
-/// The baseline raises an alarm once in this many rows.
-const BASELINE_INTERVAL: usize = 300;
-
-/// False alarms a day, the default of `tidewire detect`.
-const FALSE_ALARMS_PER_DAY: f64 = 0.3;
+/// The costs of a false alarm and of a missed window, and the best score on NAB's board.
+const PROFILES: [(&str, f64, f64, f64); 3] = [
+    ("standard", 0.11, 1.0, 74.9),
+    ("low false alarms", 0.22, 1.0, 65.1),
+    ("low misses", 0.11, 2.0, 80.4),
+];
+const PEER: &str = "ARTime, whole set";
 
 /// The probationary period, whose alarms do not count: its share of a series, and its maximum rows.
 const PROBATION: (f64, f64) = (0.15, 750.0);
@@ -40,34 +39,15 @@ pub fn run(data: &Path, labels: &Path) -> Result<Vec<Figure>, BenchError> {
         let Some(folder) = find(data, folder, super::MAX_DEPTH) else { continue };
         all.push(series(&folder.join(file), windows)?);
     }
-    let (ours, blind): (Vec<_>, Vec<_>) = all
-        .iter()
-        .map(|own| {
-            let blind = (0..own.rows.len())
-                .map(|row| row % BASELINE_INTERVAL == BASELINE_INTERVAL - 1)
-                .collect();
-            (alarms(&own.rows), blind)
-        })
-        .unzip();
-    let found = |alarms: &[Vec<bool>]| {
-        let windows = all.iter().zip(alarms).flat_map(|(own, alarms)| {
-            own.windows.iter().map(|(first, last)| alarms[*first..=*last].contains(&true))
-        });
-        windows.filter(|found| *found).count() as f64
-    };
-    let windows: usize = all.iter().map(|own| own.windows.len()).sum();
-    let name = format!("NAB, {} series: windows found of {windows}", all.len());
-    let mut figures = vec![Figure::of_runs(name, "", &[found(&ours)], "blind", &[found(&blind)])];
-    for (profile, vain, missed) in PROFILES {
-        let score = |alarms: &[Vec<bool>]| {
-            let own = all.iter().zip(alarms).map(|(own, alarms)| own.score(alarms, vain, missed));
-            let (none, best) = (-missed * windows as f64, windows as f64);
-            100.0 * (own.sum::<f64>() - none) / (best - none)
-        };
+    let alarms: Vec<Vec<bool>> = all.iter().map(|own| alarms(&own.rows)).collect();
+    let windows = all.iter().map(|own| own.windows.len()).sum::<usize>() as f64;
+    let figures = PROFILES.map(|(profile, vain, missed, peer)| {
+        let own = all.iter().zip(&alarms).map(|(own, alarms)| own.score(alarms, vain, missed));
+        let score = 100.0 * (own.sum::<f64>() + missed * windows) / (windows + missed * windows);
         let name = format!("NAB, {} series: score, {profile}", all.len());
-        figures.push(Figure::of_runs(name, "", &[score(&ours)], "blind", &[score(&blind)]));
-    }
-    Ok(figures)
+        Figure::of_runs(name, "", &[score], PEER, &[peer])
+    });
+    Ok(figures.into())
 }
 
 fn series(file: &Path, windows: &[(String, String)]) -> Result<Series, BenchError> {
@@ -90,16 +70,12 @@ fn series(file: &Path, windows: &[(String, String)]) -> Result<Series, BenchErro
     Ok(Series { rows, windows })
 }
 
-/// The rows at which `tidewire detect` would raise an alarm.
+/// The rows at which `tidewire detect` reports the beginning of a finding of any kind.
 fn alarms(rows: &[(i64, f64)]) -> Vec<bool> {
-    let options = FieldOptions::default();
-    let (mut field, mut quota) =
-        (Field::new(options), Quota::new(FALSE_ALARMS_PER_DAY, options.threshold));
+    let mut watch = watch(1);
     let alarms = rows.iter().map(|(time, value)| {
-        field.set_threshold(quota.limit());
-        let judged = field.push(*value);
-        quota.push(time * 1_000_000_000, judged.score);
-        judged.is_event
+        let ended = watch.push(time * SECOND, &[*value]);
+        watch.begun().next().is_some() || ended.iter().any(|it| it.kind == Kind::Silent)
     });
     alarms.collect()
 }
