@@ -102,6 +102,21 @@ fn a_late_row_before_the_first_one_is_emitted() {
 }
 
 #[test]
+fn closing_an_idle_window_does_not_shorten_the_allowed_lateness() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = tidewire_tests::Server::serve(dir.path());
+    let write =
+        |second: i64| server.write_lines(format!("level v={second} {}", START + second * SECOND));
+    write(125);
+    let sql =
+        "SELECT date_bin(INTERVAL '1 minute', time) AS time, max(v) AS v FROM level GROUP BY 1";
+    let stream = Child::spawn(&mut tidewire(&["stream", sql, "-d", text(dir.path()), "--json"]));
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":125"));
+    write(70);
+    stream.line_where(TIMEOUT, |line| line.contains("\"v\":70"));
+}
+
+#[test]
 fn rows_that_come_too_late_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let server = tidewire_tests::Server::serve(dir.path());

@@ -101,6 +101,14 @@ pub fn learn(
         );
     }
 
+    for (at, field) in fields.iter().enumerate().filter(|_| options.fields.is_empty()) {
+        if series.values().all(|own| own.only_rises(at)) {
+            tracing::warn!(
+                field,
+                "it only rises, so later values will be anomalies: leave it out with --field"
+            );
+        }
+    }
     let other = options.from.as_deref().map(Model::load).transpose()?;
     if let Some(other) = other.as_ref().filter(|_| options.kind != Kind::Autoencoder) {
         let (id, what) = (other.header().id.clone(), format!("a {} has no network", options.kind));
@@ -195,6 +203,11 @@ impl SeriesRows {
     fn finish(&mut self) {
         self.reorder.flush(&mut self.ready);
         self.keep();
+    }
+
+    fn only_rises(&self, field: usize) -> bool {
+        let values = || self.rows.iter().map(|row| row.values[field]);
+        values().is_sorted() && values().next() < values().next_back()
     }
 
     fn keep(&mut self) {

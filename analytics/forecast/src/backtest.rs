@@ -25,6 +25,8 @@ const MAX_STEEPNESS: f64 = 20.0;
 
 /// A pretrained model's expected error relative to the built-in methods': at first, and in the end.
 const MODEL_PRIOR: [f64; 2] = [0.95, 1.1];
+/// Only backtests can show that its error is less than this share of the naive forecast's.
+const MIN_MODEL_ERROR: f64 = 0.3;
 
 /// Forecasts from one origin. All values are changes from `from`, one for each tested horizon.
 #[derive(Clone, Debug, Default)]
@@ -156,13 +158,19 @@ impl Backtests {
         // The model is expected to lead at first, and to lose that lead as the others learn.
         let learned = trust(self.by_recency().map(|(.., evidence)| evidence).sum::<f64>() / 4.0);
         let prior = MODEL_PRIOR[0] + (MODEL_PRIOR[1] - MODEL_PRIOR[0]) * learned;
+        let least =
+            self.beside_last(weights, 0.0).map_or(0.0, |own| MIN_MODEL_ERROR / own.max(1e-6));
+        let prior = prior.max(least);
         1.0 / (1.0 + (comparison.steepness() * comparison.log_ratio(prior)).exp())
     }
 
     /// The error of the combined forecast relative to the naive one's, if that has any.
     pub fn beside_last(&self, weights: &Weights, pretrained_share: f32) -> Option<f64> {
         let mut comparison = Comparison::default();
-        for (test, recency, evidence) in self.by_recency() {
+        let tests = self.by_recency().zip(0..);
+        let tests =
+            tests.take_while(|((test, ..), age)| self.is_mature(test) || *age < MIN_BACKTESTS);
+        for ((test, recency, evidence), _) in tests {
             let mut combined = test.combined(weights);
             for (own, model) in combined.iter_mut().zip(&test.pretrained) {
                 *own += pretrained_share * (model - *own);
@@ -175,6 +183,11 @@ impl Backtests {
             );
         }
         (comparison.reference > 0.0).then(|| comparison.own / comparison.reference)
+    }
+
+    /// Whether it had at least half of today's history. Earlier ones overstate the error: they did not know the seasons.
+    fn is_mature(&self, test: &Backtest) -> bool {
+        self.all.back().is_some_and(|newest| 2 * test.origin >= newest.origin)
     }
 
     /// Whether its whole horizon has passed.
@@ -199,12 +212,13 @@ impl Backtests {
             return Vec::new();
         }
         let mut errors = vec![Vec::with_capacity(self.all.len()); count];
-        for test in &self.all {
+        for test in self.all.iter().rev() {
+            let is_mature = self.is_mature(test);
             for ((errors, own), actual) in
                 errors.iter_mut().zip(test.combined(weights)).zip(&test.actual)
             {
                 let error = (own - actual).abs();
-                if error.is_finite() {
+                if error.is_finite() && (is_mature || errors.len() < MIN_BACKTESTS) {
                     // The bits of positive numbers have their order, and compare faster.
                     errors.push(error.to_bits());
                 }

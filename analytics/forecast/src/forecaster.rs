@@ -329,7 +329,10 @@ impl Forecaster {
             test.changes(values.unwrap_or_default())
         });
         self.weights = self.backtests.weights();
-        self.widths = self.backtests.widths(&self.weights);
+        // After a gap, a method that lacks its inputs must not narrow the interval.
+        let applies = |at: usize| f64::from(u8::from(!test.forecasts[at].is_empty()));
+        self.widths =
+            self.backtests.widths(&std::array::from_fn(|at| applies(at) * self.weights[at]));
         test.issued = self.backtests.combine(&test, &self.weights);
         test.widths.clone_from(&self.widths);
         self.backtests.all.push_back(test);

@@ -69,6 +69,21 @@ pub fn forward_fill(values: &[f64]) -> Vec<f64> {
     filled.collect()
 }
 
+/// As [`forward_fill`], but with a straight line across each gap, which keeps a trend.
+pub(crate) fn interpolate(values: &[f64]) -> Vec<f64> {
+    let mut filled = forward_fill(values);
+    let values = &values[values.len() - filled.len()..];
+    let mut before = 0;
+    for (at, value) in values.iter().enumerate().filter(|(_, value)| value.is_finite()) {
+        for missing in before + 1..at {
+            let share = (missing - before) as f64 / (at - before) as f64;
+            filled[missing] = (1.0 - share) * values[before] + share * value;
+        }
+        before = at;
+    }
+    filled
+}
+
 /// How many values are not missing.
 pub(crate) fn count_known(values: &[f64]) -> usize {
     values.iter().filter(|value| value.is_finite()).count()

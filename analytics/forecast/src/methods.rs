@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::decomposition::{Decomposition, Period, Series};
-use crate::history::{count_known, forward_fill};
+use crate::history::{count_known, forward_fill, interpolate};
 use crate::ridge::Ridge;
 use crate::season::season;
 
@@ -145,7 +145,7 @@ impl Methods {
             return false;
         }
         self.fitted_values = known;
-        let values = forward_fill(values);
+        let values = interpolate(values);
         // Use fewer weights while there is little data to fit them.
         let inputs = self.max_inputs.min(known / 6);
         self.ridge = if inputs >= 4 { Ridge::learn(&values, inputs, self.steps) } else { None };
@@ -199,7 +199,7 @@ impl Methods {
                 if 4 * count_known(history.before(end, inputs)) < 3 * inputs {
                     return None;
                 }
-                ridge.at(&forward_fill(history.before(end, inputs + inputs / 4 + 1)), horizons)?
+                ridge.at(&interpolate(history.before(end, inputs + inputs / 4 + 1)), horizons)?
             }
             Candidate::LastSeason => {
                 let period = self.period.filter(|period| history.start() + period <= end)?;

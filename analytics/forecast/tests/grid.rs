@@ -68,6 +68,48 @@ fn minute_data_has_a_daily_season() {
 }
 
 #[test]
+fn errors_from_before_the_season_was_known_do_not_widen_the_interval() {
+    for steps in [24, 96] {
+        let next = forecast(&rows(15 * MINUTE, 10 * DAY, shift), steps);
+        let Prediction { low, high, .. } = &next.prediction;
+        let widest = high.iter().zip(low).map(|(high, low)| high - low).fold(0.0, f64::max);
+        assert!(widest > 0.0 && widest < 25.0, "{steps} steps: {widest}");
+    }
+}
+
+#[test]
+fn a_trend_continues_across_a_gap() {
+    let trend = |time| ((time - MONDAY) / MINUTE) as f64;
+    let kept = (0..3000).filter(|at| !(2200..2800).contains(at)).map(|at| MONDAY + at * MINUTE);
+    assert_follows(
+        &forecast(&kept.map(|time| (time, trend(time))).collect::<Rows>(), 24),
+        trend,
+        1.0,
+    );
+}
+
+#[test]
+fn a_model_without_backtests_does_not_displace_an_exact_season() {
+    #[derive(Debug)]
+    struct Flat;
+    impl Pretrained for Flat {
+        fn name(&self) -> &str {
+            "flat"
+        }
+
+        fn predict(&self, series: &[&[f64]], steps: usize) -> Result<Vec<Prediction>, String> {
+            let [low, values, high] = [0.0, 50.0, 100.0].map(|it| vec![it; steps]);
+            Ok(vec![Prediction { values, low, high }; series.len()])
+        }
+    }
+    for steps in [400, 1000] {
+        let mut own = forecaster(&rows(15 * MINUTE, 10 * DAY, shift), steps, Zone::default());
+        GridForecaster::run_model(&Flat, &mut [&mut own], GridForecaster::MODEL_BACKTESTS).unwrap();
+        assert_follows(&own.forecast().unwrap(), shift, 10.0);
+    }
+}
+
+#[test]
 fn gaps_do_not_shift_the_season() {
     let all = rows(5 * MINUTE, 25 * DAY + 6 * HOUR, shift);
     let end = all[all.len() - 1].0;

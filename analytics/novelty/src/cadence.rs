@@ -28,18 +28,21 @@ pub struct Interval {
     /// Its length in usual intervals; 1 if either is unknown or zero.
     pub length: f64,
     pub is_gap: bool,
+    /// The value has the time of the one before it.
+    pub is_zero: bool,
 }
 
 impl Cadence {
     /// Takes the time of a value.
     pub fn push(&mut self, time: i64) -> Interval {
-        let mut interval = Interval { length: 1.0, is_gap: false };
+        let mut interval =
+            Interval { length: 1.0, is_gap: false, is_zero: self.last == Some(time) };
         let Some(last) = self.last.replace(time) else { return interval };
         let mut pause = time.saturating_sub(last).max(0) as f64;
         if self.count >= MIN_INTERVALS && self.mean > 0.0 && pause > 0.0 {
             let limit = GAP.0 * self.mean + GAP.1 * self.deviation;
             let is_gap = pause > limit && self.gap_share <= MAX_GAP_SHARE;
-            interval = Interval { length: pause / self.mean, is_gap };
+            interval = Interval { length: pause / self.mean, is_gap, is_zero: false };
             self.gap_share += (f64::from(pause > limit) - self.gap_share) / f64::from(MEMORY);
             pause = pause.min(2.0 * limit);
         }

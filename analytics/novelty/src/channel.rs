@@ -96,6 +96,10 @@ impl Channel {
 
     fn signal(&mut self, time: i64, value: f64) -> Option<f64> {
         let interval = self.cadence.push(time);
+        // A repeated row is no standstill.
+        if interval.is_zero && self.counter.stands_at(value) {
+            return None;
+        }
         let signal = self.counter.push(value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE), interval.length);
         if interval.is_gap || signal.is_none() {
             self.views.splice();

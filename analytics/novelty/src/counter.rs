@@ -32,6 +32,11 @@ impl Counter {
         self.is_counter
     }
 
+    /// Whether it is a counter that already had this value.
+    pub fn stands_at(&self, value: f64) -> bool {
+        self.is_counter && self.last == Some(value)
+    }
+
     /// Records that values before the next one were lost.
     pub fn splice(&mut self) {
         self.last = None;

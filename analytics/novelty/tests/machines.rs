@@ -117,6 +117,11 @@ fn counters_are_judged_by_their_rates() {
 }
 
 #[test]
+fn a_repeated_row_is_no_standstill_of_a_counter() {
+    assert_eq!(scan(DEFAULT_SENSITIVITY, (0..1000).chain(999..2000), |row| [row as f64]), []);
+}
+
+#[test]
 fn a_flag_may_change_at_any_time_but_not_to_a_new_value() {
     let mut state = 0.0;
     let found = scan(DEFAULT_SENSITIVITY, 0..8000, |row| {

@@ -320,8 +320,10 @@ impl Runner {
         let is_idle = since.elapsed() >= IDLE_TIMEOUT;
         let end = newest.saturating_add(if is_idle { window } else { 0 }).saturating_add(1);
         let before = self.late.saturating_add(window);
+        // Lateness counts from the newest row, also if idle windows were closed beyond it.
+        let oldest_open = |done: i64| done.min(newest.saturating_add(1)).saturating_sub(before);
         let first = match (self.done, self.from) {
-            (Some(done), from) => done.saturating_sub(before).max(from.unwrap_or(i64::MIN)),
+            (Some(done), from) => oldest_open(done).max(from.unwrap_or(i64::MIN)),
             (None, Some(from)) => from,
             (None, None) => {
                 let first =
@@ -339,7 +341,7 @@ impl Runner {
             self.step /= 4;
             until = end.min(first.saturating_add(before).saturating_add(self.step));
         }
-        let closed = self.next_window(until.saturating_sub(before).max(first));
+        let closed = self.next_window(oldest_open(until).max(first));
         let count = |start, end| count_rows(&self.engine, &self.standing, start, end);
         self.closed.extend(closed, &count)?;
         let mut found = self.engine.run_continuous(&self.standing, first, until, HOUR)?;

@@ -99,7 +99,9 @@ fn check(params: &Value) -> Result<(), String> {
 /// Parses a number of false alarms per day.
 fn alarms(text: &str) -> Result<f64, String> {
     let number = text.parse().ok().filter(|alarms| (0.001..=10_000.0).contains(alarms));
-    number.ok_or_else(|| "write a number of false alarms a day, such as 1 or 0.1".to_owned())
+    number.ok_or_else(|| {
+        "write a number of false alarms a day, such as 1 or 0.1, from 0.001 to 10000".to_owned()
+    })
 }
 
 /// Detects until stopped, and passes each anomaly and incident to `emit`.

@@ -238,7 +238,11 @@ fn table_range(ranges: &HashMap<Guid, Range>, is_restart: bool) -> HashMap<Guid,
     let starts = ranges.values().map(|range| range.start);
     let start = if is_restart { starts.max() } else { starts.min() };
     let both = start.zip(ranges.values().map(|range| range.end).max());
-    let range = both.map(|(time, end)| Range::new(Cursor { time, ..Cursor::UNKNOWN }, end));
+    // The row at the start may itself have come from the recording.
+    let recorded = ranges.values().filter_map(|range| range.cursor.recorded_until).max();
+    let recorded_until = recorded.filter(|until| Some(*until) >= start);
+    let range =
+        both.map(|(time, end)| Range::new(Cursor { sequence: 0, time, recorded_until }, end));
     range.map(|range| (Guid::default(), range)).into_iter().collect()
 }
 
