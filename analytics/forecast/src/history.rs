@@ -75,9 +75,9 @@ pub(crate) fn interpolate(values: &[f64]) -> Vec<f64> {
     let values = &values[values.len() - filled.len()..];
     let mut before = 0;
     for (at, value) in values.iter().enumerate().filter(|(_, value)| value.is_finite()) {
-        for missing in before + 1..at {
-            let share = (missing - before) as f64 / (at - before) as f64;
-            filled[missing] = (1.0 - share) * values[before] + share * value;
+        for (step, missing) in filled[before..at].iter_mut().enumerate().skip(1) {
+            let share = step as f64 / (at - before) as f64;
+            *missing = (1.0 - share) * values[before] + share * value;
         }
         before = at;
     }
