@@ -286,7 +286,7 @@ fn the_tutorial_works_as_typed() {
     find("\\chart", r"([\x{2801}-\x{28ff}])");
     assert_eq!(find("curl", r#""pumps": *(\d+)"#), "3");
     find("--topic current", "(plant/pump2 .*stuck)");
-    find("vibration.twm", "(plant/pump1 +vibration)");
+    find("vibration.twm", r"(plant/pump1 .* vibration\.[xyz])");
     find("FROM truth", "(plant/pump1 +bearing)");
     let replayed = find("tidewire replay", r"(?m)^ *(\d+) *$");
     assert_eq!(replayed, recorded.replace(',', ""));
