@@ -71,12 +71,30 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
     let (plain, protobuf) = ("accept: */*", "content-type: application/x-protobuf");
-    let routes: [(Needs, &str, &str, &[u8]); 32] = [
+    let routes: [(Needs, &str, &str, &[u8]); 40] = [
         (Needs::Nothing, "GET /ping", plain, b""),
         (Needs::Nothing, "GET /health", plain, b""),
         (Needs::Read, "GET /metrics", plain, b""),
         (Needs::Read, "GET /api/v1/boards", plain, b""),
         (Needs::Read, "POST /api/v1/boards", plain, b"title: a"),
+        (Needs::Admin, "PUT /api/v1/boards?name=made", plain, b"charts: []"),
+        (Needs::Admin, "DELETE /api/v1/boards?name=kept", plain, b""),
+        (Needs::Read, "GET /api/v1/schema", plain, b""),
+        (Needs::Read, "GET /api/v1/schema/tags", plain, b""),
+        (Needs::Read, "GET /api/v1/graph", plain, b""),
+        (Needs::Read, "GET /api/v1/incidents", plain, b""),
+        (
+            Needs::Write,
+            "POST /api/v1/incidents/review",
+            JSON,
+            br#"{"id": "a", "verdict": "normal"}"#,
+        ),
+        (
+            Needs::Write,
+            "POST /api/v1/import?name=a.lp",
+            plain,
+            b"secret,more=tag new=1 1777636800\n",
+        ),
         (Needs::Read, "GET /api/v1/cluster", plain, b""),
         (Needs::Read, "GET /api/v1/recording.rrd", plain, b""),
         (Needs::Read, "GET /api/v1/subscribe?table=*", plain, b""),
@@ -129,11 +147,14 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
     all
 }
 
-/// Databases, retention, schemas, series and rows.
+/// Databases, retention, schemas, series, rows and boards.
 fn state(server: &Server) -> String {
     let queries = "SHOW+DATABASES%3BSHOW+RETENTION+POLICIES%3BSHOW+FIELD+KEYS%3BSHOW+TAG+KEYS%3BSHOW+SERIES%3BSELECT+*+FROM+/.*/";
     let of = |database| server.call(&format!("GET /query?db={database}&q={queries}"), &[], "").1;
-    of("tidewire") + &of("vault") + &server.sql("SHOW TABLES")
+    of("tidewire")
+        + &of("vault")
+        + &server.sql("SHOW TABLES")
+        + &server.call("GET /api/v1/boards", &[], "").1
 }
 
 #[test]
@@ -142,6 +163,11 @@ fn requests_outside_a_token_scope_change_and_reveal_nothing() {
     let server = Server::serve(dir.path());
     server.write_lines("cpu,host=a v=1 1\nsecret,host=hidden v=2 1");
     assert_eq!(server.call("POST /api/v2/write?bucket=vault", &[], "gold v=1 1").0, 204);
+    server.write_lines(
+        "incident,id=a,point=hidden ongoing=f,start_ns=1i,end_ns=2i,verdict=\"UNREVIEWED\" 1",
+    );
+    let board = "charts: [{table: secret, fields: v}]";
+    assert_eq!(server.call("PUT /api/v1/boards?name=kept", &[], board).0, 200);
     let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
     for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
         let add = ["token", "add", &format!("t{at}"), "-d", text(dir.path()), "--json"];

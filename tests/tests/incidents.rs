@@ -25,7 +25,7 @@ fn celsius(row: i64, faults: &[(i64, f64)]) -> f64 {
     20.0 + 3.0 * (row as f64 / 13.0).sin() + 0.2 * noise + fault.map_or(0.0, |(_, by)| *by)
 }
 
-fn write(writer: &Writer<Temperature>, rows: Range<i64>, faults: &[(i64, f64)]) {
+pub fn write(writer: &Writer<Temperature>, rows: Range<i64>, faults: &[(i64, f64)]) {
     for row in rows {
         let sample = Temperature { point: "oven".into(), celsius: celsius(row, faults) };
         writer.write_at(&sample, EPOCH + row * STEP).unwrap();

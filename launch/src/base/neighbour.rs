@@ -1,5 +1,7 @@
 //! The overview of all nodes that the launcher sends to a recorder for its dashboard and metrics.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Class;
 use tidewire_resources::Step;
@@ -36,6 +38,30 @@ pub struct Neighbour {
     pub cpu: f64,
     /// Memory usage, in bytes.
     pub memory: u64,
+    /// Samples written, by topic.
+    pub writes: BTreeMap<String, u64>,
+    /// Samples received, by topic, where it counts them.
+    pub reads: BTreeMap<String, Option<u64>>,
+    /// Set if it is a detector.
+    pub detector: Option<Detector>,
+}
+
+/// How well a detector keeps up with its topics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Detector {
+    pub lag_s: f64,
+    pub lost: u64,
+}
+
+impl Neighbour {
+    /// The name of its participant.
+    pub fn full_name(&self) -> String {
+        match self.site.is_empty() {
+            true => self.name.clone(),
+            false => format!("{}/{}", self.site, self.name),
+        }
+    }
 }
 
 /// The overview as metrics for `/metrics`.
@@ -92,6 +118,16 @@ fn of(node: &Neighbour) -> Vec<Metric> {
         let mut page = one("node_page", "1, with the URL of the node's dashboard as a label", 1.0);
         page.labels.push(("page".to_owned(), node.page.clone()));
         figures.push(page);
+    }
+    if let Some(Detector { lag_s, lost }) = node.detector {
+        let detector = [
+            one("detector_lag_seconds", "How far a detector is behind its topics", lag_s),
+            one("detector_lost_total", "Samples that a detector has missed", lost as f64),
+        ];
+        figures.extend(detector.map(|mut metric| {
+            metric.labels.retain(|(name, _)| name != "kind");
+            metric
+        }));
     }
     figures
 }

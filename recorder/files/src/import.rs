@@ -5,7 +5,7 @@ use std::path::Path;
 use tidewire_idl::TypeRegistry;
 use tidewire_store::Store;
 
-use crate::{FilesError, messages};
+use crate::{Access, FilesError, messages};
 
 #[derive(Clone, Debug, Default)]
 pub struct Import {
@@ -73,5 +73,19 @@ pub fn import_with(
     how: &Import,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
-    messages::import(path, store, how, progress)
+    import_as(path, store, how, &Access::default(), progress)
+}
+
+/// As [`import_with`], for a user with limited access.
+///
+/// # Errors
+/// As [`import_with`], or the file has a topic that the user may not write.
+pub fn import_as(
+    path: &Path,
+    store: &Store,
+    how: &Import,
+    access: &Access,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Imported, FilesError> {
+    messages::import(path, store, how, access, progress)
 }

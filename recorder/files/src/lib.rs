@@ -35,6 +35,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod access;
+mod any;
 mod deprecated;
 mod draft;
 mod import;
@@ -42,10 +44,12 @@ mod messages;
 mod panic;
 pub mod rows;
 
+pub use access::Access;
+pub use any::{Counted, FileImport, import_file};
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use draft::Draft;
-pub use import::{Import, Imported, LeftOut, TopicCount, import, import_with};
+pub use import::{Import, Imported, LeftOut, TopicCount, import, import_as, import_with};
 pub use messages::{Export, Exported, export, export_bag, is_bag};
 pub use panic::catch_panic;
 

@@ -61,11 +61,13 @@ pub use continuous::{ContinuousQuery, TimedRow};
 pub use deprecated::*;
 pub use distributed::{ClusterFeed, DataLocation, PeerListener, Peers};
 pub use engine::{Engine, Listing, Running, ShardWorker, TableHandle, check_influxql, check_sql};
+#[doc(hidden)]
+pub use engine::{FieldSchema, TableSchema, TagSearch, TagValue};
 pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
 pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
 #[doc(hidden)]
-pub use sql::{Shortcut, bind_parameters, parameter_names};
+pub use sql::{Shortcut, bind_parameters, parameter_names, spill_directory};
 
 /// The Arrow that [`Table::batches`] is made of.
 pub use datafusion::arrow;

@@ -13,7 +13,7 @@ use tidewire_table::{
 use crate::Rules;
 use crate::counters::{Count, Counters};
 use crate::rows::{Rows, RuleRef, renumber, type_name};
-use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, cast};
+use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, Target, cast};
 use crate::samples::TopicChecker;
 
 /// The table of rejected rows, in each database.
@@ -86,6 +86,33 @@ impl RuleEngine {
     /// The counters of each rule. The last is the implicit rule that fields keep their type.
     pub fn counts(&self) -> Vec<Count> {
         self.counters.counts()
+    }
+
+    /// The unit of a stored field: the `to` of its last `convert`, also across renames.
+    pub fn unit(&self, table: &TableName, field: &str) -> Option<String> {
+        // The names that the table and the field may have had, going back through the rules.
+        let (mut tables, mut fields) = (vec![table.clone()], vec![field.to_owned()]);
+        for rule in self.rules.iter().rev() {
+            let (Action::Other(step), Target::Tables(names)) = (&rule.action, &rule.of) else {
+                continue;
+            };
+            if step.renamed().is_some_and(|new| tables.iter().any(|it| it.name == new)) {
+                let prefix = format!("{}.", table.database);
+                tables.extend(names.0.iter().map(|name| {
+                    let name = name.strip_prefix(&prefix).unwrap_or(name);
+                    TableName::of(&table.database, &table.policy, name)
+                }));
+            }
+            if !tables.iter().any(|it| rule.of.matches_table(it)) {
+                continue;
+            }
+            if let Some(unit) = fields.iter().find_map(|it| step.unit(it)) {
+                return unit.map(str::to_owned);
+            }
+            let earlier: Vec<_> = fields.iter().flat_map(|it| step.earlier_names(it)).collect();
+            fields.extend(earlier);
+        }
+        None
     }
 
     /// A table registry for the batches of a dry run: nothing is stored.

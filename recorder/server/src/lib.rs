@@ -31,15 +31,19 @@
 mod admission;
 mod auth;
 mod boards;
+#[doc(hidden)]
+pub mod bus;
 mod connection;
 mod connection_limit;
 mod deprecated;
+mod embedding;
 mod error;
 mod foxglove;
 #[doc(hidden)]
 pub mod groups;
 mod grpc;
 mod idempotency;
+mod incidents;
 mod live;
 mod metrics;
 mod options;
@@ -55,6 +59,9 @@ mod tls;
 mod viewer;
 
 pub use auth::tokens;
+#[doc(hidden)]
+pub use boards::SavedBoards;
+pub use boards::check_board;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::ServerError;

@@ -87,7 +87,7 @@ impl Default for HttpMetrics {
 }
 
 /// The values of the label `path`. Unknown paths share one value, to bound the cardinality.
-const ROUTES: [&str; 21] = [
+const ROUTES: [&str; 27] = [
     "/ingest",
     "/write",
     "/query",
@@ -99,6 +99,12 @@ const ROUTES: [&str; 21] = [
     "/api/v1/subscribe",
     "/api/v1/foxglove",
     "/api/v1/boards",
+    "/api/v1/schema",
+    "/api/v1/schema/tags",
+    "/api/v1/incidents",
+    "/api/v1/incidents/review",
+    "/api/v1/graph",
+    "/api/v1/import",
     "/api/v1/recording.rrd",
     "/api/v1/collectd",
     "/api/v1/prom/write",

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
 use tidewire_query::influxql::DAMAGE;
-use tidewire_query::{QueryError, ReadScope, Running};
+use tidewire_query::{Encoder, Encoding, QueryError, ReadScope, Running};
 use tidewire_store::StoreError;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
@@ -71,6 +72,17 @@ impl Shared {
         Ok(Rows { running, deadline, _permit: permit })
     }
 
+    /// The rows of a query with a small result, as JSON objects.
+    pub async fn objects(&self, sql: &str, scope: &ReadScope) -> Result<Vec<Value>, ApiError> {
+        let mut rows = self.start(sql, scope).await?;
+        let (mut encoder, mut text) = (Encoder::new(Encoding::Json, rows.schema())?, Vec::new());
+        while let Some(batch) = rows.next().await? {
+            text.extend(encoder.put(&batch)?);
+        }
+        text.extend(encoder.end()?);
+        serde_json::from_slice(&text).map_err(|error| ApiError::new(500, error.to_string()))
+    }
+
     /// The names and types of a SQL query's parameters.
     pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, ApiError> {
         let _permit = self.queries.acquire().await?;
@@ -80,7 +92,7 @@ impl Shared {
     }
 
     /// SQL reads the recording's files. A cluster acknowledges rows before they are visible there.
-    async fn publish_writes(&self) -> Result<(), ApiError> {
+    pub async fn publish_writes(&self) -> Result<(), ApiError> {
         if self.store.is_replicated() {
             let store = self.store.clone();
             let shown = spawn_blocking(move || store.sync_for_readers()).await;
@@ -117,6 +129,16 @@ impl Rows {
             }
         }
     }
+}
+
+/// A table or column as SQL names it.
+pub fn quote_name(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// A string literal of SQL.
+pub fn quote_text(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
 }
 
 async fn with_deadline<T>(

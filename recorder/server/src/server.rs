@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tidewire_store::Store;
+use tidewire_store::{Store, TableName};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
 
+use crate::bus::Bus;
 use crate::connection_limit::Slots;
+use crate::embedding::Embedding;
 use crate::groups::GroupName;
-use crate::routes::App;
+use crate::routes::{App, MAX_UPLOADS};
 use crate::shutdown::{Shutdown, ShutdownTrigger};
 use crate::tls::Tls;
 use crate::{ServerError, ServerOptions, connection};
@@ -42,7 +44,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Listener {
     listener: TcpListener,
     address: SocketAddr,
-    group: Option<GroupName>,
+    embedding: Embedding,
 }
 
 impl Listener {
@@ -55,7 +57,7 @@ impl Listener {
         let listener = TcpListener::bind(http).map_err(&failed)?;
         listener.set_nonblocking(true).map_err(&failed)?;
         let address = listener.local_addr().map_err(&failed)?;
-        Ok(Self { listener, address, group: None })
+        Ok(Self { listener, address, embedding: Embedding::default() })
     }
 
     /// The bound address, with the actual port if port 0 was requested.
@@ -65,8 +67,26 @@ impl Listener {
 
     /// Names the store's replica group, for the time before its cluster has a shard map.
     #[doc(hidden)]
-    pub fn in_group(self, name: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
-        Self { group: Some(GroupName(Box::new(name))), ..self }
+    pub fn in_group(mut self, name: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
+        self.embedding.group = Some(GroupName(Box::new(name)));
+        self
+    }
+
+    /// Connects the server to a bus, for the graph of nodes and for reviews of incidents.
+    #[doc(hidden)]
+    pub fn on_bus(mut self, bus: Arc<dyn Bus>) -> Self {
+        self.embedding.bus = Some(bus);
+        self
+    }
+
+    /// Names the units of the fields of row tables, for `/api/v1/schema`.
+    #[doc(hidden)]
+    pub fn with_units(
+        mut self,
+        unit: impl Fn(&TableName, &str) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.embedding.units = Some(Box::new(unit));
+        self
     }
 
     /// Serves a store on this listener. The address in the options is ignored.
@@ -74,10 +94,11 @@ impl Listener {
     /// # Errors
     /// A thread cannot be spawned, or the certificate cannot be used.
     pub fn serve(self, store: Arc<Store>, options: ServerOptions) -> Result<Server, ServerError> {
-        let Self { listener, address, group } = self;
+        let Self { listener, address, embedding } = self;
         let failed = ServerError::new(address);
         let tls = options.tls.clone().map(Tls::new).transpose()?.map(Arc::new);
-        let threads = options.max_writes + options.max_queries + options.max_streams + 1;
+        let threads =
+            options.max_writes + options.max_queries + options.max_streams + MAX_UPLOADS + 1;
         let runtime = Builder::new_multi_thread()
             .worker_threads(IO_THREADS)
             .max_blocking_threads(threads)
@@ -89,7 +110,7 @@ impl Listener {
             .map_err(&failed)?;
         let (stop, shutdown) = ShutdownTrigger::new();
         let limit = options.max_connections;
-        let app = Arc::new(App::new(store, group, options, shutdown.clone())?);
+        let app = Arc::new(App::new(store, embedding, options, shutdown.clone())?);
         // A runtime cannot be dropped on a thread of another runtime.
         let run = move || serve(runtime, listener, limit, app, tls, shutdown);
         let thread = std::thread::Builder::new().name("http-main".into()).spawn(run);

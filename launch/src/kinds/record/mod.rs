@@ -1,5 +1,7 @@
 //! The `record` kind: records topics of the bus.
 
+mod dashboard;
+mod graph;
 pub mod snapshot;
 
 use std::path::PathBuf;
@@ -13,10 +15,12 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle};
 use tidewire_cluster::Cluster;
+use tidewire_detect::incident;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_server::{Metric, MetricSource};
 use tidewire_store::store::disk_bytes;
 
+use self::dashboard::RecorderBus;
 use self::snapshot::Snapshots;
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
 use super::params::{self, Declared};
@@ -56,7 +60,7 @@ params::declare! {
         /// Topic names or patterns (`*`, `?`, `[ab]`) [default: all but rq/* and rr/*]
         pub topics: Vec<String> => optional(List(&Text)),
         /// Folder of the recording
-        #[arg(short = 'o', long = "output", value_name = "DIR")]
+        #[arg(short, long, short_alias = 'o', alias = "output", value_name = "DIR")]
         pub dir: PathBuf => optional(Path)
             .help("Folder of the recording [default: in the run's folder]"),
         /// Topic names or patterns not to record
@@ -185,11 +189,21 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
             all
         })
     };
-    let server = listener.map(|listener| listener.open(&store, figures)).transpose()?;
-    let http = server.as_ref().map_or(Value::Null, HttpServer::details);
     // Sequence numbers differ between transports, and all members must see the same ones.
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };
     let participant = join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
+    let listener = listener.map(|listener| {
+        listener.on_bus(RecorderBus {
+            participant: participant.clone(),
+            name: spec.name.clone(),
+            counts: counts.clone(),
+            stats: known.clone(),
+            incident_qos: incident::qos(profile.as_ref(), incident::TOPIC),
+            ros: Default::default(),
+        })
+    });
+    let server = listener.map(|listener| listener.open(&store, figures)).transpose()?;
+    let http = server.as_ref().map_or(Value::Null, HttpServer::details);
     let capture = CaptureOptions {
         topics: params.topics,
         exclude: params.exclude,

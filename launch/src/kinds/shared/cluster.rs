@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_cluster::{
     Cluster, ClusterError, ClusterOptions, Extensions, Gossip, Status, View, is_group_name,
 };
+use tidewire_server::SavedBoards;
 use tidewire_server::tokens::Tokens;
 use tidewire_store::replication::shards::{HashFunction, Share};
 use tidewire_store::{Store, StoreOptions};
@@ -256,6 +257,8 @@ impl ClusterParams {
         (extensions.group, extensions.records) = (group, records);
         extensions.sharding = settings.sharding();
         extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
+        let boards = SharedBoards(SavedBoards::of(store.dir()));
+        extensions.gossip.insert("boards".into(), Arc::new(boards));
         extensions.gossip.extend(settings.gossip().map(|shared| ("settings".into(), shared)));
         Ok(Some(Cluster::start_with(store, options, extensions)?))
     }
@@ -270,6 +273,18 @@ impl Gossip for SharedTokens {
 
     fn merge(&self, other: &[u8]) -> Result<(), String> {
         self.0.merge(other).map_err(|error| error.to_string())
+    }
+}
+
+struct SharedBoards(SavedBoards);
+
+impl Gossip for SharedBoards {
+    fn state(&self) -> Result<Vec<u8>, String> {
+        self.0.export()
+    }
+
+    fn merge(&self, other: &[u8]) -> Result<(), String> {
+        self.0.merge(other)
     }
 }
 

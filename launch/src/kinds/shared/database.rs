@@ -74,6 +74,8 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
     let background =
         (settings.rollups.start(&store, keep)?, tier::start(policy.tier, &store)?, scrub, worker);
     let view = cluster.as_ref().map(Cluster::view);
-    let listener = listener.map(|listener| listener.within(spec.resources.memory).in_group(view));
+    let listener = listener.map(|listener| {
+        listener.within(spec.resources.memory).in_group(view).with_units(settings.rules.clone())
+    });
     Ok(Database { background, cluster, store, settings, listener })
 }

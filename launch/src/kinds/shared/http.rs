@@ -11,12 +11,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidewire_cluster::View;
+use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
 
 use super::memory_limit::part;
 use super::rerun::Rerun;
+use super::rules::RowRules;
 use crate::kinds::params;
 
 params::declare! {
@@ -113,6 +115,15 @@ impl HttpListener {
 
     pub fn in_group(self, view: Option<View>) -> Self {
         Self { listener: self.listener.in_group(move || view.as_ref()?.group()), ..self }
+    }
+
+    pub fn with_units(self, rules: RowRules) -> Self {
+        let listener = self.listener.with_units(move |table, field| rules.unit(table, field));
+        Self { listener, ..self }
+    }
+
+    pub fn on_bus(self, bus: impl Bus + 'static) -> Self {
+        Self { listener: self.listener.on_bus(Arc::new(bus)), ..self }
     }
 
     /// Where programs on this machine will reach it.

@@ -6,6 +6,7 @@ pub mod http;
 mod memory_limit;
 pub mod rerun;
 pub mod retention;
+pub mod review;
 pub mod rollup;
 pub mod rules;
 mod settings;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tidewire_graph::Problem;
 use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
 use tidewire_server::Metric;
-use tidewire_store::Store;
+use tidewire_store::{Store, TableName};
 
 use crate::kinds::kind::{Launch, ParamMap};
 
@@ -48,6 +48,11 @@ impl RowRules {
         if let Some(engine) = &self.0 {
             store.set_write_hook(engine.clone());
         }
+    }
+
+    /// The unit to which a rule converts a field.
+    pub fn unit(&self, table: &TableName, field: &str) -> Option<String> {
+        self.0.as_ref()?.unit(table, field)
     }
 
     fn counts(&self) -> Vec<Count> {

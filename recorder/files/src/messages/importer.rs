@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,13 +15,15 @@ use super::conversion::Conversion;
 use super::existing::{ExistingSamples, SequenceRuns};
 use super::export::{HASH, POINT, TOPIC, TYPE};
 use super::schema::Schema;
-use crate::{FilesError, Import, Imported, LeftOut, PROGRESS_INTERVAL, TopicCount};
+use crate::{Access, FilesError, Import, Imported, LeftOut, PROGRESS_INTERVAL, TopicCount};
 
 const TRANSFORMS: &str = "tf2_msgs::msg::dds_::TFMessage_";
 
 /// An import in progress.
 pub struct Importer<'a> {
     store: &'a Store,
+    path: PathBuf,
+    access: Access,
     load: Load<'a>,
     known: ExistingSamples,
     types: TypeRegistry,
@@ -76,6 +78,7 @@ impl<'a> Importer<'a> {
         path: &Path,
         store: &'a Store,
         how: &Import,
+        access: &Access,
         progress: &'a mut dyn FnMut(u64),
     ) -> Result<Self, FilesError> {
         let known = ExistingSamples::new(store)?;
@@ -88,7 +91,8 @@ impl<'a> Importer<'a> {
         let stem = name.split('.').next().unwrap_or_default();
         let point = how.point.as_deref().unwrap_or(stem).into();
         let (topics, all, load) = (BTreeMap::new(), Imported::default(), store.load()?);
-        Ok(Self { store, load, known, types, point, progress, read: 0, topics, all })
+        let (path, access) = (path.to_owned(), access.clone());
+        Ok(Self { store, path, access, load, known, types, point, progress, read: 0, topics, all })
     }
 
     pub fn recording(&self) -> &Path {
@@ -230,6 +234,8 @@ impl Importer<'_> {
                 None => (about.topic.to_owned(), about.type_name.to_owned()),
             },
         };
+        let refused = |what| FilesError::Unknown { path: self.path.clone(), what };
+        self.access.check_write(&topic).map_err(refused)?;
         let found = Conversion::find(about, type_name, &self.types, first);
         let type_name = found.type_name;
         let key = found.ty.as_ref().and_then(|ty| KeyReader::new(ty));

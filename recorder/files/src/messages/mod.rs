@@ -27,7 +27,7 @@ use tidewire_store::Store;
 pub use bag::is_bag;
 pub use export::{Export, Exported, export, export_bag};
 
-use crate::{FilesError, Import, Imported};
+use crate::{Access, FilesError, Import, Imported};
 use importer::Importer;
 
 /// First bytes of a zstd frame.
@@ -38,11 +38,12 @@ pub fn import(
     path: &Path,
     store: &Store,
     how: &Import,
+    access: &Access,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
     store.sync()?;
     let bag = bag::find(path)?;
-    let mut importer = Importer::new(path, store, how, progress)?;
+    let mut importer = Importer::new(path, store, how, access, progress)?;
     for file in &bag.files {
         match read(file, &mut importer) {
             // An error in one file of a bag does not affect the others.

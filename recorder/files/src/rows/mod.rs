@@ -45,6 +45,7 @@ pub use error::RowsError;
 pub use kind::Kind;
 pub use rejects::{Rejected, Rejects};
 
+use crate::Access;
 use error::Abort;
 use rejects::RejectLog;
 use sink::Sink;
@@ -98,6 +99,21 @@ pub fn import(
     rejects: Option<&mut Rejects>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, RowsError> {
+    import_as(path, store, options, &Access::default(), rejects, progress)
+}
+
+/// As [`import`], for a user with limited access.
+///
+/// # Errors
+/// As [`import`], or the file has rows of a table that the user may not write.
+pub fn import_as(
+    path: &Path,
+    store: &Store,
+    options: &Options,
+    access: &Access,
+    rejects: Option<&mut Rejects>,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Imported, RowsError> {
     let kind = Kind::of(path)?.ok_or_else(|| {
         RowsError::file(
             path,
@@ -112,8 +128,8 @@ pub fn import(
         Some(table) => table.clone(),
         None => stem(path),
     };
-    let mut sink =
-        Sink::new(path, store, TableName::new(table), RejectLog::new(path, rejects), progress);
+    let refuse = RejectLog::new(path, rejects);
+    let mut sink = Sink::new(path, store, access, TableName::new(table), refuse, progress);
     sink.replace = options.replace;
     let read = |sink: &mut Sink<'_>| match kind {
         Kind::Csv => csv::read(path, options, sink),

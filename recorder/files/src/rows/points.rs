@@ -62,7 +62,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     let format = if kind == Kind::Lines { Format::Lines } else { Format::Json };
     let target = Target { unit, now: i64::MIN, since: NO_TIME_LIMIT, ..Target::default() };
     let heads = Heads::default();
-    let mut reader = Reader::new(&format, &heads, sink.store.batch(), target);
+    let mut reader = Reader::new(&format, &heads, sink.new_batch(), target);
     while !is_last || at < bytes.len() {
         bytes.drain(..at);
         at = 0;
@@ -91,7 +91,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
             line += rest[..used].iter().filter(|byte| **byte == b'\n').count() as u64;
             (at, rows) = (at + used, rows + LINES_PER_READ);
             if reader.is_full() || rows > BATCH_ROWS {
-                sink.write(reader.take(sink.store.batch()))?;
+                sink.write(reader.take(sink.new_batch()))?;
                 sink.report(line);
                 rows = 0;
             } else if used == 0 {

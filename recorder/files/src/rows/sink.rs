@@ -13,7 +13,7 @@ use super::import_log::ImportLog;
 use super::rejects::RejectLog;
 use super::times::{TimeError, Times};
 use super::{Imported, RowsError, TableCount};
-use crate::PROGRESS_INTERVAL;
+use crate::{Access, PROGRESS_INTERVAL};
 
 const BATCH_CELLS: usize = 1 << 20;
 const BATCH_STRING_BYTES: usize = 16 << 20;
@@ -26,7 +26,8 @@ pub struct Column {
 
 pub struct Sink<'a> {
     path: &'a Path,
-    pub store: &'a Store,
+    store: &'a Store,
+    access: &'a Access,
     /// The table of rows that name none.
     pub table: TableName,
     /// The table that the file is named after.
@@ -87,6 +88,7 @@ impl<'a> Sink<'a> {
     pub fn new(
         path: &'a Path,
         store: &'a Store,
+        access: &'a Access,
         table: TableName,
         refuse: RejectLog<'a>,
         progress: &'a mut dyn FnMut(u64),
@@ -94,9 +96,10 @@ impl<'a> Sink<'a> {
         Self {
             path,
             store,
+            access,
             first: table.clone(),
             table,
-            batch: store.batch(),
+            batch: batch(store, access),
             indices: Vec::new(),
             cells: 0,
             bytes: 0,
@@ -113,9 +116,19 @@ impl<'a> Sink<'a> {
         }
     }
 
+    /// An empty batch for [`Self::write`].
+    pub fn new_batch(&self) -> Batch {
+        batch(self.store, self.access)
+    }
+
+    fn check_access(&self, table: &TableName) -> Result<(), RowsError> {
+        let allowed = self.access.check_write(&self.store.catalog().title(table));
+        allowed.map_err(|what| RowsError::file(self.path, what))
+    }
+
     /// Restarts the same file, for unordered times.
     pub fn restart(&mut self) {
-        (self.batch, self.times) = (self.store.batch(), Times::new(false));
+        (self.batch, self.times) = (self.new_batch(), Times::new(false));
         (self.cells, self.bytes, self.rows) = (0, 0, 0);
         self.indices.clear();
         for part in self.tables.values_mut() {
@@ -194,6 +207,7 @@ impl<'a> Sink<'a> {
         cells: &[Option<Value<'_>>],
     ) -> Result<(), Abort> {
         if self.indices.len() < columns.len() {
+            self.check_access(&self.table)?;
             self.check_roles(columns)?;
             self.indices.resize(columns.len(), [None; 5]);
         }
@@ -233,14 +247,16 @@ impl<'a> Sink<'a> {
     }
 
     fn flush(&mut self) -> Result<(), RowsError> {
-        let batch = std::mem::replace(&mut self.batch, self.store.batch());
+        let empty = self.new_batch();
+        let batch = std::mem::replace(&mut self.batch, empty);
         self.indices.clear();
         (self.cells, self.bytes) = (0, 0);
         self.write(batch)
     }
 
     /// Writes a batch with rows of any tables.
-    pub fn write(&mut self, batch: Batch) -> Result<(), RowsError> {
+    pub fn write(&mut self, mut batch: Batch) -> Result<(), RowsError> {
+        batch.take_refused().iter().try_for_each(|(table, _)| self.check_access(table))?;
         // Rules may put rows into other tables.
         let (mut batch, mut there) = (self.store.run_write_hook(batch)?, Vec::new());
         for rows in batch.tables() {
@@ -271,6 +287,11 @@ impl<'a> Sink<'a> {
             let Some(before) = &part.before else { continue };
             let (known, whole) = part.conflicts.look(rows, before, &(first..=last));
             part.known += known;
+            if let Some(what) = &mut part.conflicts.first
+                && !self.access.may_read(&self.store.catalog().title(name))
+            {
+                "they are not shown without read access".clone_into(what);
+            }
             // Existing rows are not written again: they may be in a tier. But they may undo an earlier row of the file.
             match whole == rows.places().len() as u64 && !(self.may_repeat && part.is_written) {
                 true => there.push(name.clone()),
@@ -364,6 +385,15 @@ impl<'a> Sink<'a> {
         }
         Ok(all)
     }
+}
+
+/// A batch that leaves the tables alone that the user may not write.
+fn batch(store: &Store, access: &Access) -> Batch {
+    if !access.is_limited() {
+        return store.batch();
+    }
+    let (access, catalog) = (access.clone(), store.catalog());
+    store.batch().restrict(move |table| access.check_write(&catalog.title(table)).is_ok())
 }
 
 /// Counts a table's rows in a time range. Rows of equal series and time count once.

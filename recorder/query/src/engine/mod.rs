@@ -6,7 +6,9 @@ mod handle;
 mod plan;
 mod running;
 mod runtime;
+mod schema;
 mod shared;
+mod tags;
 mod worker;
 
 use std::collections::HashMap;
@@ -27,7 +29,9 @@ pub use handle::TableHandle;
 use plan::Planned;
 pub use running::Running;
 use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
+pub use schema::{FieldSchema, TableSchema};
 use shared::Shared;
+pub use tags::{TagSearch, TagValue};
 pub use worker::ShardWorker;
 
 use crate::continuous::{ContinuousQuery, TimedRow};

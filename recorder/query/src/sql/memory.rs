@@ -99,7 +99,7 @@ fn begins(entry: &DirEntry, with: &str) -> bool {
 }
 
 /// `TMPDIR`, or else `/var/tmp`: `/tmp` is in memory on many systems.
-pub(crate) fn spill_directory() -> PathBuf {
+pub fn spill_directory() -> PathBuf {
     let large = PathBuf::from("/var/tmp");
     if std::env::var_os("TMPDIR").is_none() && large.is_dir() {
         large

@@ -29,6 +29,7 @@ pub(crate) use buffer::{batch_bytes, buffer_start};
 pub(crate) use functions::{HOP, SESSION, register as register_functions};
 pub(crate) use interval::{SECOND, interval, length, unit};
 pub(crate) use labels::column_names;
+pub use memory::spill_directory;
 pub(crate) use memory::{MemoryBudget, default_memory};
 pub(crate) use parameters::numbered;
 pub use parameters::{bind_parameters, parameter_names};

@@ -13,6 +13,7 @@ use crate::unit::{self, ConversionError, Linear};
 struct Convert {
     fields: Names,
     by: Linear,
+    to: Option<String>,
 }
 
 pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
@@ -52,7 +53,8 @@ pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Ac
             return None;
         }
     };
-    other(Convert { fields: given.fields.clone(), by })
+    let to = fields.get("to").and_then(|to| text(to, "`to`", problems));
+    other(Convert { fields: given.fields.clone(), by, to })
 }
 
 impl Step for Convert {
@@ -82,5 +84,9 @@ impl Step for Convert {
 
     fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
+    }
+
+    fn unit(&self, field: &str) -> Option<Option<&str>> {
+        self.fields.matches(field).then_some(self.to.as_deref())
     }
 }

@@ -96,6 +96,16 @@ pub(crate) trait Step: std::fmt::Debug + Send + Sync {
     fn renamed(&self) -> Option<&str> {
         None
     }
+
+    /// The names that a field may have had before this step, besides its own.
+    fn earlier_names(&self, _field: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// If it converts this field: the resulting unit, where that is known.
+    fn unit(&self, _field: &str) -> Option<Option<&str>> {
+        None
+    }
 }
 
 impl Clone for Box<dyn Step> {

@@ -74,6 +74,10 @@ impl Step for Rename {
     fn renamed(&self) -> Option<&str> {
         self.table.as_deref()
     }
+
+    fn earlier_names(&self, field: &str) -> Vec<String> {
+        self.fields.iter().filter(|(_, new)| new == field).map(|(old, _)| old.clone()).collect()
+    }
 }
 
 fn rename(tags: &mut Tags, names: &Names) -> Result<(), String> {

@@ -59,6 +59,10 @@ impl Caller {
         self.scope.may_read(table)
     }
 
+    pub fn may_write(&self, table: &str) -> bool {
+        self.scope.may_write(table)
+    }
+
     /// Whether it may read every topic and table.
     pub fn reads_all(&self) -> bool {
         self.scope.admin || self.scope.read.iter().any(|pattern| pattern == "*")

@@ -79,6 +79,7 @@ pub trait Requirement {
 pub struct Read;
 pub struct Write;
 pub struct ClusterAdmin;
+pub struct BoardAdmin;
 /// It depends on the request: the handler calls [`Caller::authorize`].
 pub struct PerRequest;
 
@@ -92,6 +93,10 @@ impl Requirement for Write {
 
 impl Requirement for ClusterAdmin {
     const PERMISSION: Option<Permission<'static>> = Some(Permission::Admin("change the cluster"));
+}
+
+impl Requirement for BoardAdmin {
+    const PERMISSION: Option<Permission<'static>> = Some(Permission::Admin("change boards"));
 }
 
 impl Requirement for PerRequest {

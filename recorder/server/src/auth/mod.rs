@@ -6,4 +6,6 @@ pub mod credential;
 pub mod tokens;
 
 pub use authentication::{Authenticator, Caller};
-pub use authorization::{Authorized, ClusterAdmin, PerRequest, Permission, Read, Write};
+pub use authorization::{
+    Authorized, BoardAdmin, ClusterAdmin, PerRequest, Permission, Read, Write,
+};

@@ -2,6 +2,11 @@
 
 use form_urlencoded::parse;
 
+use crate::response::ApiError;
+
+/// Leaves space for an extension within the 255 bytes of a file's name.
+const MAX_NAME_BYTES: usize = 200;
+
 /// Names and values. A form's come before the URL's, as in InfluxDB.
 #[derive(Clone, Debug, Default)]
 pub struct Parameters(Vec<(String, String)>);
@@ -29,6 +34,33 @@ impl Parameters {
 
     pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// The parameter `limit`: how many items to return.
+    pub fn limit(&self, default: usize, max: usize) -> Result<usize, ApiError> {
+        let Some(text) = self.get("limit") else { return Ok(default) };
+        text.parse().ok().filter(|limit| (1..=max).contains(limit)).ok_or_else(|| {
+            ApiError::new(400, format!("limit is {text:?}: write a number from 1 to {max}"))
+        })
+    }
+
+    /// The parameter `name`, which is safe as the name of a file in a folder.
+    pub fn file_name(&self, example: &str) -> Result<&str, ApiError> {
+        let missing = || ApiError::new(400, format!("the name is missing: add ?name={example}"));
+        let name = self.get("name").ok_or_else(missing)?;
+        let is_forbidden = |c: char| c.is_control() || c == '/' || c == '\\';
+        if name.len() > MAX_NAME_BYTES
+            || name.starts_with('.')
+            || name.trim().is_empty()
+            || name.contains(is_forbidden)
+        {
+            let text = format!(
+                "a name has at most {MAX_NAME_BYTES} bytes, no slash, backslash or control character, and no dot at its start: \
+                 write one such as {example}"
+            );
+            return Err(ApiError::new(400, text));
+        }
+        Ok(name)
     }
 
     /// Whether a boolean parameter is set.

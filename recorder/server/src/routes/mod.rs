@@ -35,7 +35,7 @@ use crate::admission::{Limiter, MemoryPool};
 use crate::auth::authorization::Authenticated;
 use crate::auth::{Authenticator, Caller};
 use crate::connection_limit::Busy;
-use crate::groups::GroupName;
+use crate::embedding::Embedding;
 use crate::grpc;
 use crate::idempotency::IdempotencyKeys;
 use crate::live::Hub;
@@ -47,11 +47,14 @@ use crate::shutdown::Shutdown;
 use crate::tokens::Tokens;
 use crate::{ServerError, ServerOptions, streaming};
 
+/// Files that may be uploaded or imported at once.
+pub const MAX_UPLOADS: usize = 4;
+
 /// State shared by all handlers.
 #[derive(Debug)]
 pub struct Shared {
     pub store: Arc<Store>,
-    pub group: Option<GroupName>,
+    pub embedding: Embedding,
     pub influx: Influx,
     pub engine: Engine,
     pub heads: Heads,
@@ -60,6 +63,9 @@ pub struct Shared {
     pub writes: Limiter,
     pub queries: Limiter,
     pub streams: Limiter,
+    pub uploads: Limiter,
+    /// Held during an import, which must see the rows of all earlier ones.
+    pub importing: parking_lot::Mutex<()>,
     pub hub: Hub,
     pub subscription_slots: Arc<Semaphore>,
     pub foxglove_slots: Arc<Semaphore>,
@@ -117,6 +123,17 @@ impl Shared {
         Err(ApiError::new(501, text).hint(instead))
     }
 
+    /// Returns when a streaming request must end.
+    fn stream_ended(&self, caller: &Caller) -> impl Future<Output = ApiError> + Send + use<> {
+        let (shutdown, caller) = (self.shutdown.clone(), caller.clone());
+        async move {
+            tokio::select! {
+                () = shutdown.begun() => ApiError::busy("the server is shutting down"),
+                problem = caller.revoked() => problem,
+            }
+        }
+    }
+
     /// Reads a request body, unless shutdown interrupts it.
     async fn receive(&self, request: Request) -> Result<RequestBody, ApiError> {
         let limit = self.options.max_request_bytes;
@@ -140,7 +157,7 @@ pub struct App {
 impl App {
     pub fn new(
         store: Arc<Store>,
-        group: Option<GroupName>,
+        embedding: Embedding,
         options: ServerOptions,
         shutdown: Shutdown,
     ) -> Result<Self, ServerError> {
@@ -156,11 +173,13 @@ impl App {
             counts: HttpMetrics::default(),
             hub: Hub::new(&store, options.max_live_rows),
             store,
-            group,
+            embedding,
             heads: Heads::default(),
             writes: Limiter::new(options.max_writes),
             queries: Limiter::new(options.max_queries),
             streams: Limiter::new(options.max_streams),
+            uploads: Limiter::new(MAX_UPLOADS),
+            importing: Default::default(),
             subscription_slots: Arc::new(Semaphore::new(options.max_streams)),
             foxglove_slots: Arc::new(Semaphore::new(api::foxglove::MAX_CLIENTS)),
             memory: MemoryPool::new(options.max_waiting_bytes),

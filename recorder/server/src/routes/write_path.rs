@@ -153,13 +153,7 @@ impl WriteContext {
     ) -> Result<Outcome, ApiError> {
         let (body, permit) = if self.is_stream {
             let permit = shared.streams.acquire().await?;
-            let (shutdown, caller) = (shared.shutdown.clone(), self.caller.clone());
-            let ended = async move {
-                tokio::select! {
-                    () = shutdown.begun() => ApiError::busy("the server is shutting down"),
-                    problem = caller.revoked() => problem,
-                }
-            };
+            let ended = shared.stream_ended(&self.caller);
             (
                 RequestBody::stream(
                     request,

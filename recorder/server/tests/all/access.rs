@@ -4,6 +4,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
+use crate::import::{CSV, mcap};
 use crate::support::{HttpResponse, TestServer, curl, run};
 use tidewire_server::tokens::{Scope, Tokens};
 use tidewire_server::{ServerOptions, TlsFiles};
@@ -110,6 +111,53 @@ fn a_token_sees_and_writes_its_tables_alone() {
     assert_eq!(change("DROP MEASUREMENT cpu"), 403);
     assert_eq!(change("CREATE DATABASE more"), 403);
     assert_eq!(change("CREATE DATABASE tidewire"), 200, "it is there, and programs ask for it");
+}
+
+#[test]
+fn the_routes_of_the_dashboard_keep_to_a_token() {
+    let db = TestServer::open();
+    let incident = crate::incidents::line("a", (2, 3), "UNREVIEWED", 1);
+    assert_eq!(db.write(incident + "cpu,host=a v=1 1\nsecret,host=hidden v=2 1").status, 204);
+    assert_eq!(db.post("/api/v1/import?name=tank.csv", CSV).status, 200);
+    let board = "variables: [{name: a, table: secret, tag: host, value: hidden}]
+charts: [{table: cpu, fields: v}, {title: hidden, table: secret, fields: v}, {sql: SELECT * FROM secret}]";
+    assert_eq!(db.put("/api/v1/boards?name=b", board).status, 200);
+    let plc = token(&db, "plc", &["cpu"], &["cpu", "tank"]);
+    let operator = token(&db, "operator", &[], &["incident_review"]);
+
+    for (path, own) in
+        [("schema", "cpu"), ("schema/tags", "cpu"), ("boards", "cpu"), ("incidents", "[]")]
+    {
+        let body = db.get(&format!("/api/v1/{path}?p={plc}")).body;
+        let is_leaked = ["secret", "hidden", "tank", "oven"].iter().any(|it| body.contains(it));
+        assert!(body.contains(own) && !is_leaked, "{path}: {body}");
+        db.get(&format!("/api/v1/{path}?p={operator}")).assert_error(403, "only write");
+    }
+    db.put(&format!("/api/v1/boards?name=b&p={plc}"), board).assert_error(403, "admin");
+    db.delete(&format!("/api/v1/boards?name=b&p={plc}")).assert_error(403, "admin");
+
+    let review = |token: &str| {
+        db.post(&format!("/api/v1/incidents/review?p={token}"), r#"{"id":"a","verdict":"normal"}"#)
+    };
+    review(&plc).assert_error(403, "--write incident_review");
+    let reviewed = review(&operator).json()["incident"].take();
+    assert_eq!(reviewed, serde_json::json!({"id": "a", "verdict": "normal", "note": ""}));
+
+    let import = |name: &str, content: &[u8]| {
+        db.post(&format!("/api/v1/import?name={name}&p={plc}"), content)
+    };
+    let before = db.get("/api/v1/schema").body;
+    import("secret.csv", CSV.as_bytes()).assert_error(403, "\"secret\"");
+    import("cpu.lp", b"cpu v=1 1777636800\nsecret w=1 1777636800\n")
+        .assert_error(403, "\"secret\"");
+    import("cpu.mcap", &mcap()).assert_error(403, "\"rt/arm\"");
+    let conflict = import("tank.csv", CSV.replace("77.25", "0.5").as_bytes());
+    assert!(conflict.status == 400 && !conflict.body.contains("77.25"), "{conflict:?}");
+    assert_eq!(db.get("/api/v1/schema").body, before);
+    assert_eq!(import("cpu.csv", CSV.as_bytes()).status, 200);
+
+    let metrics = db.get("/metrics").body;
+    assert!(!metrics.contains("path=\"other\""), "{metrics}");
 }
 
 #[test]

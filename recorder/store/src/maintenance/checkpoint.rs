@@ -32,11 +32,12 @@ use crate::journal::segment;
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
-const METADATA: [&str; 6] = [
+const METADATA: [&str; 7] = [
     volumes::FILE,
     "rollups.json",
     "shards.json",
     "tokens.json",
+    "boards.json",
     "imports.jsonl",
     "unfinished.txt",
 ];

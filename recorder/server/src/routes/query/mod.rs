@@ -217,5 +217,8 @@ pub fn content_type(headers: &HeaderMap) -> String {
 
 pub fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|way| way.trim().starts_with("gzip"))
+    let is_refused =
+        |way: &str| way.split_once("q=").is_some_and(|(_, q)| q.parse() == Ok(0.0_f32));
+    let mut ways = values.flat_map(|value| value.split(',')).map(str::trim);
+    ways.any(|way| way.starts_with("gzip") && !is_refused(way))
 }

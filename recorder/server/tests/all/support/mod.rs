@@ -40,6 +40,18 @@ impl TestServer {
         curl(&["--data-binary", "@-", &self.url(path)], body.as_ref())
     }
 
+    pub fn get(&self, path: &str) -> HttpResponse {
+        curl(&[&self.url(path)], b"")
+    }
+
+    pub fn put(&self, path: &str, body: impl AsRef<[u8]>) -> HttpResponse {
+        curl(&["-X", "PUT", "--data-binary", "@-", &self.url(path)], body.as_ref())
+    }
+
+    pub fn delete(&self, path: &str) -> HttpResponse {
+        curl(&["-X", "DELETE", &self.url(path)], b"")
+    }
+
     pub fn write(&self, lines: impl AsRef<[u8]>) -> HttpResponse {
         self.post("/write", lines)
     }

@@ -24,6 +24,9 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
             "tokens.json" => {
                 ("restore it from a backup, or remove it and add the tokens again", true)
             }
+            "boards.json" => {
+                ("restore it from a backup, or remove it and save the boards again", true)
+            }
             "imports.jsonl" | "unfinished.txt" => {
                 ("remove the damaged line: it only helps to recognise a repeated import", false)
             }

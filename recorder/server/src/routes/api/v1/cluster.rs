@@ -30,7 +30,7 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
             peers.members_with_damage().into_iter().map(Into::into).collect();
         let Placement { copies, after_s, volumes } = peers.shares();
         let mut all = json!({});
-        let mut group = shared.group.as_ref().and_then(|name| name.0());
+        let mut group = shared.embedding.group.as_ref().and_then(|name| name.0());
         if let Some(shards) = shared.store.shards() {
             // Polling may bring a newer map.
             let polled = shards.status();
