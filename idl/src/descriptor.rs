@@ -243,6 +243,17 @@ impl TypeDescriptor {
         self.name == other.name && self.types == other.types
     }
 
+    /// The description as one line of JSON, in which it is sent to other processes.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("names and numbers always serialise")
+    }
+
+    /// Reads what [`to_json`](Self::to_json) wrote; `None` unless samples can be decoded with it.
+    pub fn from_json(json: &[u8]) -> Option<Self> {
+        let ty: Self = serde_json::from_slice(json).ok()?;
+        crate::cdr::Codec::new(&ty).is_ok().then_some(ty)
+    }
+
     /// The definition of the topic type itself.
     pub fn root(&self) -> &Definition {
         &self.types[&self.name]

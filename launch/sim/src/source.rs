@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawTopic, RawWriter, WriteError, Writer, now_ns};
-use tidewire_idl::TypeSupport;
+use tidewire_idl::{KeyReader, TypeHandle, TypeSupport};
 use tidewire_qos::{Profile, Qos, Reliability, check};
 use tidewire_types::event::FaultTruth;
 
@@ -73,7 +73,23 @@ impl Wiring {
         Ok(Out { writer, count: stats.topic(&name), name })
     }
 
-    /// A writer of ready-made CDR on `topic`, counted in `stats`.
+    /// A writer of ready-made CDR on `topic`, counted in `stats`. It announces `ty`, so that readers need no IDL.
+    pub fn raw_writer_of(
+        &self,
+        participant: &Participant,
+        topic: &str,
+        ty: &TypeHandle,
+        stats: &Stats,
+    ) -> Result<(RawWriter, Arc<Count>), SimError> {
+        let name = self.name(topic);
+        let raw = RawTopic::new(&name, &ty.name, KeyReader::new(ty).is_some());
+        let writer = participant
+            .raw_writer_of(&raw, ty, &self.qos(&name, Qos::reliable()))
+            .map_err(|source| SimError::Bus { topic: name.clone(), source })?;
+        Ok((writer, stats.topic(&name)))
+    }
+
+    /// Like [`raw_writer_of`](Self::raw_writer_of), for a type of which only the name is known.
     pub fn raw_writer(
         &self,
         participant: &Participant,

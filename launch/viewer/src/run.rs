@@ -17,6 +17,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 /// Up to this many samples of a topic per poll are never downsampled.
 const MIN_SAMPLES_TO_THIN: usize = 4;
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a new topic waits for a type that its writer announces. All other topics wait too.
+const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What the node has done so far; readable while it runs.
 #[derive(Debug, Default)]
@@ -177,7 +179,8 @@ impl Site {
             }
             let is_durable =
                 |writer: &EndpointInfo| writer.qos.durability >= Durability::TransientLocal;
-            let feed = types.get(&topic.type_name).and_then(|ty| {
+            let ty = self.participant.topic_type(&topic, types, TYPE_LOOKUP_TIMEOUT);
+            let feed = ty.and_then(|ty| {
                 let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
                 let qos = match &self.profile {
                     Some(profile) => profile.reader_qos(&topic.name),

@@ -1,12 +1,13 @@
 //! A topic of other sites → bus.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
 use tidewire_bus::{RawWriter, WriteError};
-use tidewire_idl::InstanceState;
+use tidewire_idl::{InstanceState, TypeHandle};
 
 use crate::dedup::Seen;
 use crate::outlet::Outlet;
@@ -20,12 +21,14 @@ pub struct Arrival {
     pub payload: Bytes,
     /// Its source and its position there, if it was requested.
     pub position: Option<(u64, u64)>,
+    /// The topic's type at that site, with its first sample.
+    pub ty: Option<TypeHandle>,
 }
 
 impl Arrival {
     /// An unsolicited sample.
     pub fn new(site: &str, header: Header, payload: impl Into<Bytes>) -> Self {
-        Self { site: site.to_owned(), header, payload: payload.into(), position: None }
+        Self { site: site.to_owned(), header, payload: payload.into(), position: None, ty: None }
     }
 }
 
@@ -34,18 +37,24 @@ pub struct Inbound {
     topic: String,
     bus: Arc<Bus>,
     outlet: Option<Outlet>,
+    /// By site.
+    types: HashMap<String, TypeHandle>,
     seen: Seen,
 }
 
 impl Inbound {
     pub fn new(topic: &str, bus: &Arc<Bus>) -> Self {
-        Self { topic: topic.to_owned(), bus: bus.clone(), outlet: None, seen: Seen::default() }
+        let (topic, bus) = (topic.to_owned(), bus.clone());
+        Self { topic, bus, outlet: None, types: HashMap::new(), seen: Seen::default() }
     }
 
     /// Writes one sample, and waits for RELIABLE readers. An invalid one is counted and logged, and affects no other.
     pub fn write(&mut self, arrival: &Arrival, stats: &BridgeStats) {
         let Arrival { site, header, payload, .. } = arrival;
         let topic = &self.topic;
+        if let Some(ty) = &arrival.ty {
+            self.types.insert(site.clone(), ty.clone());
+        }
         if header.state() != InstanceState::Alive && payload.is_empty() {
             tracing::debug!(%topic, site, "a remote instance with an unknown key has ended");
             return;
@@ -60,7 +69,8 @@ impl Inbound {
             outlet.warn_of(site, header);
             return;
         }
-        let Some(writer) = outlet.writer(&self.bus, header, payload) else {
+        let ty = self.types.get(site).filter(|ty| ty.name == header.type_name);
+        let Some(writer) = outlet.writer(&self.bus, header, ty, payload) else {
             stats.refused.fetch_add(1, Ordering::Relaxed);
             return;
         };

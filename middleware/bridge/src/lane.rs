@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -14,7 +15,7 @@ use crate::inbound::{Arrival, Inbound};
 use crate::lanes::Shared;
 use crate::log::weight;
 use crate::source::{DueRequest, Source};
-use crate::wire::{Header, Position, feed_key};
+use crate::wire::{Header, Position, feed_key, type_in};
 
 /// Unsolicited samples beyond this are refused.
 const MAX_UNSOLICITED_BYTES: usize = 64 << 20;
@@ -182,6 +183,7 @@ impl Lane {
             lane: self.clone(),
             site,
             number: due_request.number,
+            is_first: due_request.request.after.is_none().into(),
             since: Instant::now(),
         };
         let request =
@@ -199,6 +201,8 @@ struct PendingRequest {
     lane: Arc<Lane>,
     site: String,
     number: u64,
+    /// Whether no sample of the source has come yet.
+    is_first: AtomicBool,
     since: Instant,
 }
 
@@ -216,11 +220,14 @@ impl PendingRequest {
         };
         let payload = sample.payload().to_bytes().into_owned();
         let size = weight(payload.len());
+        let is_first = self.is_first.swap(false, Ordering::Relaxed);
+        let ty = if is_first { type_in(&attachment).map(Arc::new) } else { None };
         let arrived = self.with_source(|queue, source| {
             let is_next = source.arrive(self.number, position, size);
             if is_next {
                 let position = Some((source.id, position.at));
-                queue.push_back(Arrival { position, ..Arrival::new(&self.site, header, payload) });
+                let arrival = Arrival::new(&self.site, header, payload);
+                queue.push_back(Arrival { position, ty, ..arrival });
             }
             is_next
         });

@@ -61,5 +61,5 @@ pub mod wire;
 
 pub use error::BridgeError;
 pub use options::{BridgeOptions, Mode};
-pub use run::{BridgeStats, run};
+pub use run::{BridgeStats, is_bridge, run};
 pub use tls::{Tls, TlsError};

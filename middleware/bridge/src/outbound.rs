@@ -14,7 +14,7 @@ use zenoh::liveliness::LivelinessToken;
 
 use crate::filter::Filter;
 use crate::log::{Budget, Kind, Log};
-use crate::run::{Bus, is_bridge};
+use crate::run::{Bus, TYPE_TIMEOUT, is_bridge};
 use crate::serve::FeedServer;
 use crate::wire::{feed_key, key_of};
 use crate::{BridgeError, BridgeOptions};
@@ -100,7 +100,7 @@ impl Outbound {
     }
 
     fn open(&self, topic: &TopicInfo) -> Result<Option<Feed>, BridgeError> {
-        let Bus { types, profile, .. } = &*self.bus;
+        let Bus { participant, types, profile } = &*self.bus;
         let Some(writer) = topic.writers.iter().find(|w| !is_bridge(&w.participant_name)) else {
             return Ok(None);
         };
@@ -115,7 +115,7 @@ impl Outbound {
         };
         let qos = profile.as_ref().map_or_else(as_offered, |p| p.reader_qos(&topic.name));
         let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
-        let ty = types.get(&topic.type_name);
+        let ty = participant.topic_type(topic, types, TYPE_TIMEOUT);
         let Some(reader) = self.bus.reader(&raw, ty.as_ref(), &qos) else { return Ok(None) };
         let depth = match writer.qos.history {
             History::KeepLast(depth) => depth.max(1),
@@ -123,6 +123,9 @@ impl Outbound {
         };
         let late = if durable { depth } else { 0 };
         let kind = Kind { type_name: topic.type_name.clone(), keyed: topic.keyed, reliable, late };
+        if let Some(ty) = ty {
+            self.server.set_type(&topic.name, ty);
+        }
         let log = self.server.open(&topic.name, kind, &self.budget);
         let key = feed_key(&self.site, &self.run, &topic.name);
         let token = self.session.liveliness().declare_token(key).wait()?;

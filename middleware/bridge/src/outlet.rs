@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::time::Instant;
 
 use tidewire_bus::{RawTopic, RawWriter, representation_of};
+use tidewire_idl::TypeHandle;
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_qos::{Durability, Duration, History, Qos, Reliability, ResourceLimits};
 
@@ -67,17 +68,25 @@ impl Outlet {
         );
     }
 
-    /// The writer for a payload like this one, made when first needed.
-    pub fn writer(&self, bus: &Bus, header: &Header, payload: &[u8]) -> Option<&RawWriter> {
+    /// The writer for a payload like this one, made when first needed. It announces `ty`, the type at the
+    /// sample's site, unless one of that name is known here.
+    pub fn writer(
+        &self,
+        bus: &Bus,
+        header: &Header,
+        ty: Option<&TypeHandle>,
+        payload: &[u8],
+    ) -> Option<&RawWriter> {
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);
         let at = usize::from(representation == DataRepresentation::Xcdr2);
-        self.writers[at].get_or_init(|| self.open(bus, header, representation)).as_ref()
+        self.writers[at].get_or_init(|| self.open(bus, header, ty, representation)).as_ref()
     }
 
     fn open(
         &self,
         bus: &Bus,
         header: &Header,
+        ty: Option<&TypeHandle>,
         representation: DataRepresentation,
     ) -> Option<RawWriter> {
         let topic = &self.raw.name;
@@ -96,7 +105,8 @@ impl Outlet {
             qos = profile.writer_qos(topic);
         }
         qos.data_representation = vec![representation];
-        let writer = bus.writer(&self.raw, bus.types.get(&self.raw.type_name).as_ref(), &qos);
+        let known = bus.types.get(&self.raw.type_name);
+        let writer = bus.writer(&self.raw, known.as_ref().or(ty), &qos);
         let what = "topic of another site cannot be written here";
         writer.inspect_err(|error| tracing::warn!(%topic, %error, "{what}")).ok()
     }

@@ -27,6 +27,9 @@ pub fn is_bridge(participant: &str) -> bool {
 /// How long shutdown waits for samples in flight, in both directions.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a new topic waits for the type that its writer announces.
+pub const TYPE_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// Topics are examined on each discovery event, and at this interval.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
+use tidewire_idl::TypeHandle;
 use zenoh::Wait;
 use zenoh::query::Query;
 
@@ -39,6 +40,8 @@ enum Sent {
 #[derive(Default)]
 pub struct FeedServer {
     logs: Mutex<HashMap<String, Arc<Mutex<Log>>>>,
+    /// By topic, where known.
+    types: Mutex<HashMap<String, TypeHandle>>,
     /// A thread per site.
     workers: Mutex<HashMap<String, Sender<OpenRequest>>>,
     /// Raised when samples or requests have come.
@@ -55,6 +58,8 @@ struct OpenRequest {
     log: Arc<Mutex<Log>>,
     request: Request,
     topic: String,
+    /// Still to be sent, with the first sample that the site gets.
+    ty: Option<TypeHandle>,
     credit: usize,
     since: Instant,
     /// When the first and the last sample were sent.
@@ -93,6 +98,11 @@ impl FeedServer {
         log
     }
 
+    /// Call it before the topic's log is opened.
+    pub fn set_type(&self, topic: &str, ty: TypeHandle) {
+        self.types.lock().insert(topic.to_owned(), ty);
+    }
+
     /// Counts samples that were appended to logs.
     pub fn count_appended(&self, samples: u64) {
         self.stats.taken.fetch_add(samples, Ordering::Relaxed);
@@ -109,7 +119,9 @@ impl FeedServer {
         };
         let (site, since) = (request.site.clone(), Instant::now());
         let credit = usize::try_from(request.room).unwrap_or(usize::MAX);
-        let open_request = OpenRequest { query, log, request, topic, credit, since, sent: None };
+        let ty = self.types.lock().get(&topic).filter(|_| request.after.is_none()).cloned();
+        let open_request =
+            OpenRequest { query, log, request, topic, ty, credit, since, sent: None };
         let mut workers = self.workers.lock();
         let worker = workers.entry(site.clone()).or_insert_with(|| self.worker(site));
         // Its thread ends with the bridge.
@@ -179,7 +191,8 @@ impl FeedServer {
             let weight = weight(outgoing.payload.len());
             open_request.credit = open_request.credit.saturating_sub(weight);
             turn = turn.saturating_sub(weight);
-            let attachment = outgoing.position.before(&outgoing.header);
+            let ty = open_request.ty.take();
+            let attachment = outgoing.position.before_typed(&outgoing.header, ty.as_deref());
             let key = open_request.query.key_expr();
             let reply = open_request.query.reply(key, outgoing.payload).attachment(attachment);
             if let Err(error) = reply.wait() {

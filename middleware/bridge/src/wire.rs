@@ -8,7 +8,8 @@
 //!
 //! RUN is new with each start of a bridge. A payload is the sample's CDR, untouched. Its attachment is a
 //! [`Header`] as JSON, a few hundred bytes; `v` guards against a layout that the other side does not
-//! know. In replies to a query a [`Position`] comes before the header.
+//! know. In replies to a query a [`Position`] comes before the header. The header of the first reply that a site
+//! gets has the topic's type as `descriptor`, if it is known; earlier releases ignore it.
 //!
 //! ```
 //! use tidewire_bridge::wire::{Header, topic_of, key_of};
@@ -19,7 +20,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{Guid, InstanceState, KeyHash, Sample};
+use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, TypeDescriptor};
 
 /// Version of the attachment's layout.
 pub const VERSION: u32 = 1;
@@ -148,7 +149,22 @@ pub struct Position {
 impl Position {
     /// The attachment of a reply.
     pub fn before(self, header: &Header) -> Vec<u8> {
-        let json = header.to_bytes();
+        self.before_typed(header, None)
+    }
+
+    /// The same with the description of the sample's type.
+    pub(crate) fn before_typed(self, header: &Header, ty: Option<&TypeDescriptor>) -> Vec<u8> {
+        #[derive(Serialize)]
+        struct Typed<'a> {
+            #[serde(flatten)]
+            header: &'a Header,
+            descriptor: &'a TypeDescriptor,
+        }
+        let json = match ty {
+            Some(descriptor) => serde_json::to_vec(&Typed { header, descriptor })
+                .expect("plain numbers and strings always serialise"),
+            None => header.to_bytes(),
+        };
         [&self.at.to_le_bytes(), &self.missed.to_le_bytes(), &json[..]].concat()
     }
 
@@ -164,6 +180,12 @@ impl Position {
         let position = Self { at: number(&numbers[..8]), missed: number(&numbers[8..]) };
         Ok((position, Header::parse(json)?))
     }
+}
+
+/// The type in the attachment of a reply, if it has a valid one.
+pub(crate) fn type_in(attachment: &[u8]) -> Option<TypeDescriptor> {
+    let json: serde_json::Value = serde_json::from_slice(attachment.get(16..)?).ok()?;
+    TypeDescriptor::from_json(json.get("descriptor")?.to_string().as_bytes())
 }
 
 /// The token of a bridge that is there.
@@ -289,6 +311,20 @@ mod tests {
         let header = crate::testing::header();
         assert_eq!(Position::parse(&position.before(&header)).unwrap(), (position, header));
         assert!(matches!(Position::parse(b"short"), Err(HeaderError::Place(5))));
+    }
+
+    #[test]
+    fn a_type_in_a_reply_does_not_disturb_its_header() {
+        let (position, header) = (Position { at: 1, missed: 0 }, crate::testing::header());
+        let mut types = tidewire_idl::TypeRegistry::new();
+        types.add_str("t.idl", "struct T { @key long id; };").unwrap();
+        let mut ty = (*types.get("T").unwrap()).clone();
+        let attachment = position.before_typed(&header, Some(&ty));
+        assert_eq!(Position::parse(&attachment).unwrap(), (position, header.clone()));
+        assert_eq!(type_in(&attachment), Some(ty.clone()));
+        assert_eq!(type_in(&position.before(&header)), None);
+        ty.types.clear();
+        assert_eq!(type_in(&position.before_typed(&header, Some(&ty))), None, "incomplete");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use iceoryx2::config::Config;
-use tidewire_idl::Guid;
+use tidewire_idl::{Guid, TypeDescriptor, TypeHandle};
 use tidewire_qos::{Mismatch, Qos};
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -178,6 +178,26 @@ impl ShmDomain {
             endpoints.collect::<Vec<_>>()
         };
         present.iter().flat_map(of).collect()
+    }
+
+    /// Tells the participants of this host the type of this one's writers of `topic`. Call it before
+    /// such a writer appears in any discovery, so that whoever sees the writer finds its type.
+    ///
+    /// # Errors
+    /// [`ShmError::NoMemory`] if `/dev/shm` is full.
+    pub fn announce_type(&self, topic: &str, ty: &TypeHandle) -> Result<(), ShmError> {
+        self.shared.own.announce_type(topic, ty)
+    }
+
+    /// The type of that name which a participant of this host has [announced](Self::announce_type) for `topic`.
+    pub fn announced_type(
+        &self,
+        prefix: &Prefix,
+        topic: &str,
+        type_name: &str,
+    ) -> Option<TypeDescriptor> {
+        let present = self.shared.peers.present();
+        present.iter().find(|peer| peer.prefix() == *prefix)?.announced_type(topic, type_name)
     }
 
     /// Asserts AUTOMATIC liveliness (DDS 1.4, 2.2.3.11). `now` is from

@@ -1,6 +1,6 @@
 //! Records one topic: its readers, its registration in the store, and its counters.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use tidewire_bus::latency::{Stage, Stopwatch};
@@ -19,6 +19,7 @@ use crate::qos_class::QosClass;
 use crate::rate::Throttle;
 use crate::ros::{Ros, SimClock};
 use crate::stats::TopicStats;
+use crate::types::has_other_members;
 
 /// Samples taken from one reader before the next reader is polled.
 const MAX_SAMPLES_PER_POLL: usize = 512;
@@ -54,6 +55,8 @@ pub(crate) struct TopicRecorder {
     slots: Vec<ClassReader>,
     /// Class of each writer discovered so far.
     writers: HashMap<Guid, QosClass>,
+    /// Writers whose type has the name of the topic's, and other members. Their samples are rejected.
+    mismatched: HashSet<Guid>,
     points: HashMap<KeyHash, Arc<str>>,
     latency: Histogram,
     /// For each batch: its journal sequence number, the samples up to it, and when its last one was received.
@@ -125,6 +128,7 @@ impl TopicRecorder {
             key,
             slots: Vec::new(),
             writers: HashMap::new(),
+            mismatched: HashSet::new(),
             points: HashMap::new(),
             latency: Histogram::default(),
             unacknowledged: VecDeque::new(),
@@ -149,8 +153,56 @@ impl TopicRecorder {
         let Some(meta) = &mut self.meta else { return Ok(()) };
         meta.descriptor = Some((*ty).clone());
         self.id = Some(store.register_topic(meta)?);
+        self.key = if self.raw.keyed { KeyReader::new(&ty) } else { None };
         (self.ty, self.stats.known_type, self.is_announced) = (Some(ty), true, false);
         Ok(())
+    }
+
+    /// Compares the types that new writers announce with the topic's, since one name may stand for several, as
+    /// `csv::Row` does. A writer that has the topic to itself sets its type. Returns a writer whose samples are
+    /// rejected instead. Call it before [`Self::follow`].
+    pub(crate) fn check_types<'a>(
+        &mut self,
+        writers: &'a [EndpointInfo],
+        participant: &Participant,
+        announced: impl Fn(&EndpointInfo) -> Option<TypeHandle>,
+        store: &Store,
+    ) -> Result<Option<&'a EndpointInfo>, CaptureError> {
+        // The lookup for its first writers has just failed.
+        if self.ty.is_none() && self.writers.is_empty() {
+            return Ok(None);
+        }
+        let (old, new): (Vec<_>, Vec<_>) =
+            writers.iter().filter(|it| self.has_type_of(it)).partition(|it| {
+                self.writers.contains_key(&it.guid) && !self.mismatched.contains(&it.guid)
+            });
+        if new.is_empty() {
+            return Ok(None);
+        }
+        // A filter is compiled for one type.
+        let mut is_free =
+            self.filter.is_none() && !old.iter().any(|it| participant.is_there(&it.guid));
+        let mut rejected = None;
+        for writer in new {
+            if !participant.is_there(&writer.guid)
+                || !is_free && self.mismatched.contains(&writer.guid)
+            {
+                continue;
+            }
+            let is_other = |ty: &TypeHandle| self.ty.as_ref().is_none_or(|own| !own.is_same(ty));
+            match announced(writer).filter(is_other) {
+                Some(ty) if is_free => self.set_type(ty, store)?,
+                Some(ty) if self.ty.as_ref().is_some_and(|own| has_other_members(own, &ty)) => {
+                    self.mismatched.insert(writer.guid);
+                    rejected = Some(writer);
+                    continue;
+                }
+                _ => {}
+            }
+            self.mismatched.remove(&writer.guid);
+            is_free = false;
+        }
+        Ok(rejected)
     }
 
     /// Stores the QoS of writers that are new. Call it before [`Self::follow`].
@@ -247,9 +299,13 @@ impl TopicRecorder {
                     taken -= 1;
                     continue;
                 }
-                if self.is_class_of(&sample.info.writer, index)
-                    && self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info))
-                {
+                if !self.is_class_of(&sample.info.writer, index) {
+                    continue;
+                }
+                if self.mismatched.contains(&sample.info.writer) {
+                    self.stats.received += 1;
+                    self.stats.rejected += 1;
+                } else if self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info)) {
                     self.waiting.1 += sample.payload.len();
                     self.waiting.0.push_back(sample);
                 }

@@ -1,17 +1,23 @@
-//! Resolves the types of topics, from the registry or from XTypes discovery.
+//! Resolves the types of topics, from the registry or as their writers announce them.
 
 use std::collections::HashMap;
+use std::mem::discriminant;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use std::time::Duration;
 
-use tidewire_bus::{Participant, TopicInfo};
-use tidewire_idl::{TypeHandle, TypeRegistry};
+use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
+use tidewire_idl::{
+    Definition, Extensibility, Member, TypeDescriptor, TypeHandle, TypeRef, TypeRegistry,
+};
 
 use crate::ros::Descriptions;
 
 /// How long a topic waits for the description of the type that a writer has announced. Its samples are not recorded
 /// meanwhile: a topic's type is fixed with its first sample.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same for a further writer of a topic. All topics wait meanwhile, but only for a type that is new to this process.
+const WRITER_LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The known types, and lookups of others where the DDS backend reads types from discovery.
 pub(crate) struct Types {
@@ -35,9 +41,9 @@ impl Types {
         topic: &TopicInfo,
         participant: &Participant,
     ) -> Option<Option<TypeHandle>> {
-        // The type is requested from its ROS 2 node instead, while the topic is recorded.
+        // That of a ROS 2 node is requested from the node instead, while the topic is recorded.
         if !participant.reads_types() || Descriptions::hash_of(topic).is_some() {
-            return Some(self.known.get(&topic.type_name));
+            return Some(participant.topic_type(topic, &self.known, Duration::ZERO));
         }
         let (name, participant) = (topic.name.clone(), participant.clone());
         self.look_up(topic, move || {
@@ -46,6 +52,20 @@ impl Types {
                 .inspect_err(|error| tracing::debug!(topic = name, %error, "its type is unknown"))
                 .ok()
         })
+    }
+
+    /// The type that one writer announces, unless a known type has that name.
+    pub fn of_writer(
+        &self,
+        topic: &str,
+        writer: &EndpointInfo,
+        participant: &Participant,
+    ) -> Option<TypeHandle> {
+        if self.known.get(&writer.type_name).is_some() {
+            return None;
+        }
+        let ty = participant.writer_type(topic, writer, WRITER_LOOKUP_TIMEOUT);
+        ty.filter(|ty| ty.name == writer.type_name)
     }
 
     /// As [`Types::of`], with a lookup function `fetch` that may block.
@@ -79,6 +99,26 @@ impl Types {
             Lookup::Done(ty) => Some(ty.clone()),
             Lookup::Pending(_) => None,
         }
+    }
+}
+
+/// Whether samples of `other` would get wrong columns as `recorded`. Only a final struct cannot evolve.
+pub(crate) fn has_other_members(recorded: &TypeDescriptor, other: &TypeDescriptor) -> bool {
+    match (recorded.root(), other.root()) {
+        (
+            Definition::Struct { extensibility: Extensibility::Final, members: ours, .. },
+            Definition::Struct { members: theirs, .. },
+        ) => {
+            let is_same = |one: &Member, two: &Member| {
+                one.name == two.name
+                    && match (&one.ty, &two.ty) {
+                        (TypeRef::Primitive(one), TypeRef::Primitive(two)) => one == two,
+                        (one, two) => discriminant(one) == discriminant(two),
+                    }
+            };
+            ours.len() != theirs.len() || !ours.iter().zip(theirs).all(|(a, b)| is_same(a, b))
+        }
+        _ => false,
     }
 }
 

@@ -3,7 +3,7 @@
 //! The IDL type of a row comes from the registry (`type: skab::Row`): columns and members are
 //! paired by name, ignoring case and punctuation ([`columns`]). Label columns (`anomaly`,
 //! `changepoint`) are not sensor values: they are published on `<topic>_label`. Without a type, one
-//! is derived from the header, and can be saved as IDL for readers of the recording.
+//! is derived from the header. The writer announces the type, so that its readers need no IDL.
 //!
 //! ```
 //! use tidewire_sim::csv::Table;

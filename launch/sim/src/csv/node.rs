@@ -2,7 +2,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, now_ns};
-use tidewire_idl::{Definition, Encoding, KeyReader, TypeRegistry, encode};
+use tidewire_idl::{Encoding, KeyReader, TypeRegistry, encode};
 use tidewire_qos::Qos;
 use tidewire_types::sensor::Reading;
 
@@ -30,9 +30,7 @@ pub fn run(
         tracing::warn!("{}: {guess}", options.file.display());
     }
     let desc = &feed.desc;
-    let keyed =
-        matches!(desc.root(), Definition::Struct { members, .. } if members.iter().any(|m| m.key));
-    let (rows, count) = wiring.raw_writer(participant, &options.topic, &desc.name, keyed, stats)?;
+    let (rows, count) = wiring.raw_writer_of(participant, &options.topic, desc, stats)?;
     let labels = if !feed.has_labels() {
         None
     } else {

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use tidewire_idl::Guid;
 use tidewire_idl::xtypes::TypeHash;
-use tidewire_idl::{Guid, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_shm::LocalEndpoint;
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
@@ -13,7 +12,6 @@ use tidewire_transport::{EndpointSpec, Prefix};
 
 use super::core::Core;
 use crate::durable;
-use crate::error::BusError;
 
 /// A reader or writer of a topic.
 #[derive(Clone, Debug, PartialEq)]
@@ -198,25 +196,6 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
         topic.readers.sort_by_key(|endpoint| endpoint.guid);
     }
     topics
-}
-
-/// The type of `topic` as other participants announce it. Writers are tried first.
-pub(crate) fn type_of(core: &Core, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
-    let deadline = Instant::now() + timeout;
-    let not_found = core.unmatched("other writer or reader", topic, timeout);
-    let Some(dds) = &core.dds else { return Err(not_found) };
-    let others: Vec<Guid> = dds.with_discovered(|known| {
-        let all = known.writers.values().chain(known.readers.values());
-        all.filter(|endpoint| endpoint.topic == topic).map(|endpoint| endpoint.guid).collect()
-    });
-    let mut failed = not_found;
-    for endpoint in others {
-        match dds.type_of(&endpoint, deadline.saturating_duration_since(Instant::now())) {
-            Ok(descriptor) => return Ok(Arc::new(descriptor)),
-            Err(error) => failed = error.into(),
-        }
-    }
-    Err(failed)
 }
 
 pub(crate) fn participants(core: &Core) -> Vec<ParticipantInfo> {

@@ -21,6 +21,7 @@ mod heartbeat;
 mod interfaces;
 mod points;
 mod thread_refs;
+mod types;
 mod wake;
 
 use std::sync::{Arc, Weak};
@@ -134,8 +135,8 @@ impl Participant {
         RawWriter::new(&self.core, topic, None, qos)
     }
 
-    /// Like [`raw_writer`](Self::raw_writer), for a known type. The Cyclone backend announces the
-    /// type.
+    /// Like [`raw_writer`](Self::raw_writer), for a known type, which is announced so that readers
+    /// need no IDL: see [`writer_type`](Self::writer_type).
     pub fn raw_writer_of(
         &self,
         topic: &RawTopic,
@@ -241,17 +242,6 @@ impl Participant {
         Ok(shm.segments(&spec)?)
     }
 
-    /// The type of `topic` as an endpoint of another participant announces it, for decoding unknown
-    /// topics. Waits up to `timeout` for the description. The RustDDS backend does not support
-    /// this.
-    ///
-    /// # Errors
-    /// [`BusError::Dds`] if no endpoint announces the type, or Tidewire cannot describe it;
-    /// [`BusError::NobodyThere`] if no other participant is on the topic.
-    pub fn discovered_type(&self, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
-        discovery::type_of(&self.core, topic, timeout)
-    }
-
     /// Asserts all MANUAL_BY_PARTICIPANT writers of this participant (DDS 1.4, 2.2.3.11). A write
     /// by any of them does the same.
     pub fn assert_liveliness(&self) {
@@ -260,7 +250,8 @@ impl Participant {
         self.core.assert_over_dds(now);
     }
 
-    /// Whether types are read from discovery, which depends on the DDS backend.
+    /// Whether types are read from DDS discovery, which depends on the backend. Those of Tidewire's writers
+    /// on this host are known either way.
     pub fn reads_types(&self) -> bool {
         self.core.dds.as_ref().is_some_and(crate::backend::DdsParticipant::reads_types)
     }

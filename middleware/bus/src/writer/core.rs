@@ -89,6 +89,9 @@ impl WriterCore {
     pub fn new(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
         support::check(&spec.topic, &spec.qos, Role::Writer, core.transports())?;
         durable::check(core, &spec, "a writer")?;
+        if let (Some(shm), Some(ty)) = (&core.shm, &spec.ty) {
+            shm.announce_type(&spec.topic, ty)?;
+        }
         let dds = match &core.dds {
             Some(dds) => Some(dds.writer(&spec)?),
             None => None,

@@ -16,7 +16,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_bus::{Participant, RawTopic};
 use tidewire_idl::cdr::{Codec, KeyReader};
-use tidewire_idl::{Encoding, Representation, TypeRegistry};
+use tidewire_idl::{Encoding, Representation, TypeHandle, TypeRegistry};
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_qos::{Profile, Qos};
 
@@ -57,6 +57,7 @@ struct Topic {
 }
 
 struct KnownType {
+    ty: TypeHandle,
     codec: Codec,
     keys: Option<KeyReader>,
 }
@@ -166,7 +167,7 @@ impl<'a> Publisher<'a> {
         }
         let known = self.types.get(frame.type_name).and_then(|ty| {
             // An unusable description counts as none.
-            Some(KnownType { codec: Codec::new(&ty).ok()?, keys: KeyReader::new(&ty) })
+            Some(KnownType { codec: Codec::new(&ty).ok()?, keys: KeyReader::new(&ty), ty })
         });
         let keyed = known.as_ref().map_or(frame.keyed, |known| known.keys.is_some());
         let entry = Arc::new(Topic {
@@ -210,10 +211,11 @@ impl<'a> Publisher<'a> {
         let mut qos = self.profile.map_or_else(Qos::reliable, |profile| profile.writer_qos(name));
         qos.data_representation =
             vec![if xcdr2 { DataRepresentation::Xcdr2 } else { DataRepresentation::Xcdr1 }];
-        let writer = self
-            .participant
-            .raw_writer(&entry.raw, &qos)
-            .map_err(|error| Reject::new(Reason::Bus, error.to_string()))?;
+        let writer = match &entry.known {
+            Some(known) => self.participant.raw_writer_of(&entry.raw, &known.ty, &qos),
+            None => self.participant.raw_writer(&entry.raw, &qos),
+        };
+        let writer = writer.map_err(|error| Reject::new(Reason::Bus, error.to_string()))?;
         let fields = Fields::of(&entry.raw.type_name);
         let port = Arc::new(Port::new(writer, fields, at, entry.count.clone()));
         self.fresh.lock().push(port.clone());

@@ -3,7 +3,7 @@
 //! The kernel releases the lock when a process dies, even by `kill -9`, so a participant is alive
 //! exactly while its file is locked. The file also holds the participant's futex and its endpoint
 //! slots, so a writer finds readers without a broker. Variable-length data is in an annex per slot.
-//! The file is sparse, so unused parts take no memory.
+//! The writers' types follow at the end. The file is sparse, so unused parts take no memory.
 
 mod annex;
 mod channel;
@@ -12,6 +12,7 @@ mod layout;
 mod own;
 mod peer;
 mod peers;
+mod types;
 
 pub(crate) use annex::Names;
 pub use annex::{ANNOUNCED_MAX, announced_len};

@@ -10,12 +10,14 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
+use tidewire_idl::TypeHandle;
 use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
 use super::annex::{Annex, Text};
 use super::layout::{Assertions, Entry, MAGIC, NAME_MAX, PresenceFile, SLOTS, Slot, VERSION};
 use super::peer::Peer;
+use super::types::AnnouncedTypes;
 use crate::backing::back_file;
 use crate::error::ShmError;
 use crate::map::Mapping;
@@ -26,6 +28,7 @@ pub(crate) struct OwnPresence {
     peer: Arc<Peer>,
     path: PathBuf,
     slots: Mutex<()>,
+    types: Mutex<AnnouncedTypes>,
     name: String,
     /// Holds the lock that marks the participant as alive.
     lock: File,
@@ -69,6 +72,7 @@ impl OwnPresence {
             peer: Arc::new(peer),
             path,
             slots: Mutex::new(()),
+            types: Mutex::default(),
             name: name.to_owned(),
             lock: file,
         })
@@ -112,6 +116,16 @@ impl OwnPresence {
 
     pub(crate) fn wake(&self) -> &WakeWords {
         &self.peer.file().wake
+    }
+
+    pub(crate) fn announce_type(&self, topic: &str, ty: &TypeHandle) -> Result<(), ShmError> {
+        let added = self.types.lock().add(&self.lock, topic, ty);
+        added.map_err(|error| match error.kind() {
+            std::io::ErrorKind::StorageFull => {
+                ShmError::NoMemory { topic: topic.to_owned(), bytes: ty.to_json().len() }
+            }
+            _ => ShmError::io("write a type to", &self.path, error),
+        })
     }
 
     /// Claims a slot for an endpoint. The caller then bumps the domain's generation.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rustix::fs::{FlockOperation, flock};
+use tidewire_idl::TypeDescriptor;
 use tidewire_transport::Prefix;
 
 use super::annex::Names;
@@ -89,6 +90,10 @@ impl Peer {
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (EndpointKind, Names, EndpointQos)> {
         let file = self.file();
         self.slots().iter().zip(&file.annexes).filter_map(|(slot, annex)| slot.describe(annex))
+    }
+
+    pub(crate) fn announced_type(&self, topic: &str, type_name: &str) -> Option<TypeDescriptor> {
+        super::types::find(&self.file, topic, type_name)
     }
 
     pub(crate) fn assertions(&self) -> &Assertions {

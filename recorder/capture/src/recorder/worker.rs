@@ -172,6 +172,20 @@ impl Worker {
                     if writer.guid.is_keyed() { " (keyed)" } else { " (unkeyed)" },
                 )
             });
+            let announced =
+                |writer: &_| self.types.of_writer(&info.name, writer, &self.participant);
+            let checked =
+                topic.check_types(&info.writers, &self.participant, announced, &self.store);
+            let mismatch = match checked {
+                Ok(writer) => writer.map(|writer| {
+                    format!(
+                        "topic \"{}\": {} writes {} with other members than the topic's first writer, \
+                         and is not recorded: give it a topic of its own",
+                        info.name, writer.participant_name, writer.type_name,
+                    )
+                }),
+                Err(error) => Some(format!("topic \"{}\": {error}", info.name)),
+            };
             let noted = topic.record_offers(&info.writers, &self.store);
             let failed = topic
                 .follow(&info.writers, &self.participant, self.profile.as_ref())
@@ -184,9 +198,8 @@ impl Worker {
                     .into_iter()
                     .for_each(|meta| cluster_feed.begin(meta));
             }
-            for problem in
-                [conflict, failed.map(|error| error.to_string()), undescribed].into_iter().flatten()
-            {
+            let failed = failed.map(|error| error.to_string());
+            for problem in [conflict, mismatch, failed, undescribed].into_iter().flatten() {
                 self.report(problem);
             }
         }

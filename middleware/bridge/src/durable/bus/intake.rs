@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use tidewire_bus::{RawReader, RawTopic, TopicInfo, now_ns};
@@ -16,13 +16,10 @@ use crate::durable::disk::feed::{Feed, FeedMeta, Writers};
 use crate::durable::disk::random;
 use crate::durable::shared::Shared;
 use crate::durable::{Error, Topic};
-use crate::run::{Bus, is_bridge};
+use crate::run::{Bus, TYPE_TIMEOUT, is_bridge};
 
 /// Samples of a topic that are read before it is another one's turn.
 const SAMPLES_PER_TURN: usize = 1024;
-
-/// How long to wait for a writer's type, where the bus supports type discovery.
-const TYPE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How far a sample's source time may lie before the last time that the bridge is known to have read the bus.
 const BACKFILL_MARGIN_NS: i64 = 60_000_000_000;
@@ -183,10 +180,8 @@ impl Source {
             profile.as_ref().map_or(qos.history, |profile| profile.writer_qos(name).history);
         let requested =
             profile.as_ref().map_or_else(|| request(&qos), |profile| profile.reader_qos(name));
-        let announced = || {
-            participant.reads_types().then(|| participant.discovered_type(name, TYPE_TIMEOUT).ok())
-        };
-        let ty: Option<TypeHandle> = types.get(type_name).or_else(|| announced().flatten());
+        let announced = || participant.discovered_type(name, TYPE_TIMEOUT).ok();
+        let ty: Option<TypeHandle> = types.get(type_name).or_else(announced);
         let reader =
             bus.reader(&RawTopic::new(name, type_name, info.keyed), ty.as_ref(), &requested)?;
         let (name, type_name, descriptor) =

@@ -1,0 +1,177 @@
+//! What Tidewire's own commands publish is recorded and read with its columns, without an IDL file.
+
+use std::io::Write;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Stdio};
+
+use serde_json::Value;
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Participant, TopicInfo};
+
+use crate::common::{command, exits_with, finish, interrupt, query, text, until};
+
+/// A folder and a domain, in which commands run on one DDS backend.
+struct Site {
+    dir: tempfile::TempDir,
+    backend: &'static str,
+    bus: Participant,
+}
+
+impl Site {
+    fn new(backend: &'static str) -> Self {
+        let bus = Participant::builder().domain(free_domain()).build().unwrap();
+        let site = Self { dir: tempfile::tempdir().unwrap(), backend, bus };
+        for (name, column) in [("tank.csv", "level"), ("oven.csv", "celsius")] {
+            let rows = "2026-02-03T04:05:06Z,7\n2026-02-03T04:05:07Z,8\n";
+            site.write(name, &format!("time,{column}\n{rows}"));
+        }
+        site
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.dir.path().join(name), text).unwrap();
+    }
+
+    /// A command that is `remote` shares no memory with the others.
+    fn spawn(&self, words: &str, remote: bool) -> Child {
+        let mut command = command(&words.split(' ').collect::<Vec<_>>());
+        command.current_dir(&self.dir).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.env("TIDEWIRE_DDS", self.backend);
+        command.env("TIDEWIRE_DOMAIN", self.bus.domain().to_string());
+        if remote {
+            command.env("TIDEWIRE_SHM_DIR", self.dir.path().join("shm"));
+        }
+        command.spawn().unwrap()
+    }
+
+    fn start(&self, words: &str) -> Child {
+        self.spawn(words, false)
+    }
+
+    fn run(&self, words: &str) -> String {
+        let output = finish(self.start(words));
+        exits_with(0, &output);
+        text(&output.stdout)
+    }
+
+    fn recorder(&self, dir: &str) -> Child {
+        let recorder = self.start(&format!("record -d {dir} --name {dir}"));
+        until("the recorder", || self.bus.participants().iter().any(|it| &*it.name == dir));
+        recorder
+    }
+
+    fn until_topic(&self, what: &str, done: impl Fn(&TopicInfo) -> bool) {
+        until(what, || self.bus.topics().iter().any(|it| it.name == "rows" && done(it)));
+    }
+
+    fn query(&self, dir: &str, sql: &str) -> String {
+        query(&self.dir.path().join(dir), sql)
+    }
+
+    fn until_recorded(&self, dir: &str, samples: u64) {
+        until("samples", || {
+            let reader = tidewire_store::StoreReader::open(self.dir.path().join(dir));
+            reader.is_ok_and(|it| it.topics().iter().map(|it| it.samples).sum::<u64>() >= samples)
+        });
+    }
+}
+
+fn readers_get_the_columns_of_a_csv_file(backend: &'static str, remote: bool) {
+    let site = Site::new(backend);
+    let early = site.recorder("early");
+    let player = site.spawn("sim csv tank.csv --rate 20 --loop", remote);
+    site.until_recorded("early", 2);
+    let late = site.recorder("late");
+    // These two open a reader only for a topic whose type they know.
+    let detector = site.start("detect --live rows --name detector");
+    let viewer = site.start("view --save rows.rrd --name viewer");
+    site.until_topic("the detector and the viewer", |topic| {
+        let reads = |name: &str| topic.readers.iter().any(|it| &*it.participant_name == name);
+        reads("detector") && reads("viewer")
+    });
+    let echoed: Value = serde_json::from_str(&site.run("topic echo rows --json -n 1")).unwrap();
+    assert!(echoed["value"]["level"].is_number(), "{echoed}");
+    site.until_recorded("late", 2);
+    for child in [player, detector, viewer, early, late] {
+        exits_with(0, &interrupt(child));
+    }
+    for dir in ["early", "late"] {
+        assert_eq!(site.query(dir, "SELECT min(level), max(level) FROM rows"), "7.0,8.0", "{dir}");
+    }
+}
+
+#[test]
+fn types_pass_through_shared_memory() {
+    // RustDDS announces no types.
+    readers_get_the_columns_of_a_csv_file("rustdds", false);
+}
+
+#[cfg(feature = "cyclone")]
+#[test]
+fn types_pass_over_cyclone_dds() {
+    readers_get_the_columns_of_a_csv_file("cyclone", true);
+}
+
+#[test]
+fn topic_pub_ingress_and_replay_announce_their_types() {
+    let site = Site::new("rustdds");
+    site.write("valve.idl", "struct Valve { double open; };");
+    let recorder = site.recorder("first");
+    site.run("topic pub published Valve {\"open\":1} --types valve.idl --once");
+    let socket = site.dir.path().join("in.sock");
+    let listen = format!("line+unix://{}", socket.display());
+    let ingress =
+        site.start(&format!("ingress --listen {listen} --map sent=Valve --types valve.idl"));
+    until("the ingress", || {
+        UnixStream::connect(&socket).is_ok_and(|mut it| it.write_all(b"sent open=2\n").is_ok())
+    });
+    site.until_recorded("first", 2);
+    for child in [ingress, recorder] {
+        exits_with(0, &interrupt(child));
+    }
+    let recorder = site.recorder("second");
+    site.run("replay -d first --rate inf --wait 30");
+    exits_with(0, &interrupt(recorder));
+    for dir in ["first", "second"] {
+        assert_eq!(site.query(dir, "SELECT a.open, b.open FROM published a, sent b"), "1.0,2.0");
+    }
+}
+
+#[test]
+fn files_with_other_columns_are_not_confused_on_one_topic() {
+    let site = Site::new("rustdds");
+    let recorder = site.recorder("run");
+    site.run("sim csv oven.csv --rate inf");
+    // It has the topic to itself, and sends its second row after the end of the test.
+    let tank = site.start("sim csv tank.csv --rate 0.001");
+    site.until_recorded("run", 3);
+    site.run("sim csv oven.csv --rate inf --name intruder");
+    let stderr = exits_with(0, &interrupt(recorder));
+    exits_with(0, &interrupt(tank));
+    assert!(stderr.contains("intruder writes csv::Row with other members"), "{stderr}");
+    let sql = "SELECT count(*), count(celsius), count(level) FROM rows";
+    assert_eq!(site.query("run", sql), "3,2,1");
+}
+
+#[test]
+fn the_recorders_of_a_launch_file_have_the_columns_at_both_ends_of_a_bridge() {
+    let site = Site::new("rustdds");
+    let (near, far, port) = (site.bus.domain(), free_domain(), tidewire_skip::free_port());
+    site.write(
+        "sites.yaml",
+        &format!(
+            "sites: {{near: {{domain: {near}}}, far: {{domain: {far}}}}}\nnodes:\n  \
+               here: {{kind: record, site: near}}\n  \
+               there: {{kind: record, site: far}}\n  \
+               out: {{kind: bridge, site: near, params: {{listen: 'tcp/127.0.0.1:{port}'}}}}\n  \
+               in: {{kind: bridge, site: far, needs: [out, there], params: {{connect: 'tcp/127.0.0.1:{port}'}}}}\n  \
+               tank: {{kind: csv, site: near, needs: here, params: {{file: tank.csv, speed: 20, loop: true}}}}\n"
+        ),
+    );
+    let launcher = site.start("up sites.yaml --for 0 --unmanaged -o run");
+    site.until_recorded("run/far", 2);
+    exits_with(0, &interrupt(launcher));
+    for dir in ["run/near", "run/far"] {
+        assert_eq!(site.query(dir, "SELECT max(level) FROM rows"), "8.0", "{dir}");
+    }
+}

@@ -1,0 +1,80 @@
+//! The types that other participants announce: on this host through shared memory, else through DDS-XTypes.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tidewire_idl::{Guid, TypeHandle, TypeRegistry};
+use tidewire_qos::names::is_ros;
+
+use super::{EndpointInfo, Participant, TopicInfo};
+use crate::error::BusError;
+
+impl Participant {
+    /// The type of a topic's samples: the one of that name in `known`, else the first that a
+    /// [writer announces](Self::writer_type) within `timeout`.
+    pub fn topic_type(
+        &self,
+        topic: &TopicInfo,
+        known: &TypeRegistry,
+        timeout: Duration,
+    ) -> Option<TypeHandle> {
+        let begun = Instant::now();
+        known.get(&topic.type_name).or_else(|| {
+            let mut writers = topic.writers.iter().filter(|it| it.type_name == topic.type_name);
+            writers.find_map(|writer| {
+                self.writer_type(&topic.name, writer, timeout.saturating_sub(begun.elapsed()))
+            })
+        })
+    }
+
+    /// The type that one writer of `topic` announces. That of a Tidewire writer on this host is known at
+    /// once. Others are asked for up to `timeout`, on Cyclone DDS only, unless they belong to ROS 2.
+    pub fn writer_type(
+        &self,
+        topic: &str,
+        writer: &EndpointInfo,
+        timeout: Duration,
+    ) -> Option<TypeHandle> {
+        self.local_type(topic, writer).or_else(|| {
+            // ROS 2 nodes do not respond.
+            let dds = self.core.dds.as_ref().filter(|_| !is_ros(topic, &writer.type_name))?;
+            dds.type_of(&writer.guid, timeout).ok().map(Arc::new)
+        })
+    }
+
+    /// The type of `topic` as any endpoint announces it, writers first, for decoding unknown topics.
+    /// Waits up to `timeout` for the description. The RustDDS backend knows only the types of Tidewire's
+    /// writers on this host.
+    ///
+    /// # Errors
+    /// [`BusError::Dds`] if no endpoint announces the type, or Tidewire cannot describe it;
+    /// [`BusError::NobodyThere`] if no other participant is on the topic.
+    pub fn discovered_type(&self, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
+        let deadline = Instant::now() + timeout;
+        let local = self.topics().into_iter().find(|it| it.name == topic).and_then(|info| {
+            let mut writers = info.writers.iter().filter(|it| it.type_name == info.type_name);
+            writers.find_map(|writer| self.local_type(topic, writer))
+        });
+        if let Some(ty) = local {
+            return Ok(ty);
+        }
+        let mut failed = self.core.unmatched("other writer or reader", topic, timeout);
+        let Some(dds) = &self.core.dds else { return Err(failed) };
+        let others: Vec<Guid> = dds.with_discovered(|known| {
+            let all = known.writers.values().chain(known.readers.values());
+            all.filter(|endpoint| endpoint.topic == topic).map(|endpoint| endpoint.guid).collect()
+        });
+        for endpoint in others {
+            match dds.type_of(&endpoint, deadline.saturating_duration_since(Instant::now())) {
+                Ok(descriptor) => return Ok(Arc::new(descriptor)),
+                Err(error) => failed = error.into(),
+            }
+        }
+        Err(failed)
+    }
+
+    fn local_type(&self, topic: &str, writer: &EndpointInfo) -> Option<TypeHandle> {
+        let shm = self.core.shm.as_ref()?;
+        shm.announced_type(&writer.guid.prefix(), topic, &writer.type_name).map(Arc::new)
+    }
+}
