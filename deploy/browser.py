@@ -1,6 +1,6 @@
 """Headless Chromium, for dashboard tests and screenshots.
 
-    python browser.py URL FILE.png [SECONDS]    waits, then takes a picture of 1200 x 900 points
+    python browser.py URL FILE.png [SECONDS]    waits, then takes a picture of 1440 x 900 points in the dark colour scheme
 """
 
 import asyncio
@@ -21,6 +21,7 @@ from websockets.asyncio.client import ClientConnection, connect
 
 TIMEOUT_SECONDS = 60
 """Timeout in seconds for anything that is awaited."""
+CLICK_ATTEMPTS = 10
 
 
 class Tab:
@@ -60,22 +61,80 @@ class Tab:
                 if value := await self.js(code):
                     return value
             if time.monotonic() > end:
-                text = await self.js("document.body?.innerText")
+                text = await self.js("document.querySelector('main')?.innerText")
                 raise TimeoutError(f"{code}\n{text}\n{self.errors}")
             await asyncio.sleep(0.05)
 
     async def press(self, key: str, code: int, modifiers: int = 0) -> None:
         """Presses a key; 2 stands for Ctrl."""
-        for kind in ("rawKeyDown", "keyUp"):
-            await self.call(
-                "Input.dispatchKeyEvent", type=kind, key=key, code=key, windowsVirtualKeyCode=code, modifiers=modifiers
+        text = {"text": "\r"} if key == "Enter" and not modifiers else {}
+        stroke = {"key": key, "code": key, "windowsVirtualKeyCode": code, "modifiers": modifiers}
+        await self.call("Input.dispatchKeyEvent", type="keyDown" if text else "rawKeyDown", **stroke, **text)
+        await self.call("Input.dispatchKeyEvent", type="keyUp", **stroke)
+
+    async def type(self, text: str) -> None:
+        """Types into the element that has the focus."""
+        await self.call("Input.insertText", text=text)
+
+    async def mouse(self, kind: str, x: float, y: float, is_down: bool = False) -> None:
+        """Sends `mouseMoved`, `mousePressed` or `mouseReleased`."""
+        button = "left" if is_down or kind != "mouseMoved" else "none"
+        await self.call("Input.dispatchMouseEvent", type=kind, x=x, y=y, button=button, buttons=int(is_down), clickCount=1)
+
+    async def place(self, element: str, share: float = 0.5) -> tuple[float, float]:
+        """Waits until the element of an expression is visible, and returns a point at a share of its width."""
+        x, y = await self.until(
+            f"""(it => {{
+              it.scrollIntoView({{block: 'center'}});
+              const box = it.getBoundingClientRect();
+              return box.width > 0 && [box.left + {share} * box.width, box.top + box.height / 2];
+            }})({element})"""
+        )
+        return x, y
+
+    async def click_on(self, element: str, share: float = 0.5) -> None:
+        """Clicks the element of an expression with the mouse. If the page moves meanwhile, the click is undone and repeated."""
+        for _ in range(CLICK_ATTEMPTS):
+            x, y = await self.place(element, share)
+            await self.js(
+                f"""window.missed = false; addEventListener('click', event => {{
+                  window.missed = !event.composedPath().includes({element});
+                  if (missed) {{ event.preventDefault(); event.stopPropagation() }}
+                }}, {{capture: true, once: true}})"""
             )
+            await self.mouse("mouseMoved", x, y)
+            await self.mouse("mousePressed", x, y, is_down=True)
+            await self.mouse("mouseReleased", x, y)
+            if not await self.js("window.missed"):
+                return
+        raise RuntimeError(f"another element covers {element}")
 
     async def click(self, text: str) -> None:
-        """Clicks the first link or button with this text."""
-        found = f"[...document.querySelectorAll('a, button, summary')].find(it => it.innerText.includes({json.dumps(text)}))"
-        await self.until(f"!!{found}")
-        await self.js(f"{found}.click()")
+        """Clicks the link or button with this label or text, or else the first that contains it. An open dialog hides the others."""
+        await self.click_on(
+            f"""((all, text) => all.find(it => (it.ariaLabel ?? it.innerText).trim() === text)
+                ?? all.find(it => (it.ariaLabel ?? it.innerText).includes(text)))(
+              [...(document.querySelector('dialog[open]') ?? document).querySelectorAll('a, button, summary')], {json.dumps(text)})"""
+        )
+
+    async def drag(self, start: tuple[float, float], right: float, down: float) -> None:
+        """Drags with the mouse."""
+        x, y = start
+        await self.mouse("mouseMoved", x, y)
+        await self.mouse("mousePressed", x, y, is_down=True)
+        for step in range(1, 11):
+            await self.mouse("mouseMoved", x + right * step / 10, y + down * step / 10, is_down=True)
+        await self.mouse("mouseReleased", x + right, y + down)
+
+    async def set_screen(self, width: int = 1440, height: int = 900, scheme: str = "light") -> None:
+        """Sets the window's size and colour scheme."""
+        await self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+        await self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+
+    async def screenshot(self, file: str) -> None:
+        """Saves what the window shows as PNG."""
+        shot = await self.call("Page.captureScreenshot", format="png")
+        pathlib.Path(file).write_bytes(base64.b64decode(shot["data"]))
 
 
 def new_tab(port: int, address: str) -> str:
@@ -90,6 +149,7 @@ async def tab(port: int, address: str) -> Tab:
     found = Tab(await connect(await asyncio.to_thread(new_tab, port, address), max_size=None))
     await found.call("Runtime.enable")
     await found.call("Log.enable")
+    await found.call("Emulation.setFocusEmulationEnabled", enabled=True)
     return found
 
 
@@ -130,12 +190,10 @@ def browser(program: str = "chromium") -> Iterator[int]:
 async def picture(port: int, address: str, file: str, seconds: float) -> None:
     """Takes a screenshot of a page, some time after it was opened."""
     here = await tab(port, "about:blank")
-    size = {"width": 1200, "height": 900, "deviceScaleFactor": 1, "mobile": False}
-    await here.call("Emulation.setDeviceMetricsOverride", **size)
+    await here.set_screen(scheme="dark")
     await here.call("Page.navigate", url=address)
     await asyncio.sleep(seconds)
-    shot = await here.call("Page.captureScreenshot", format="png")
-    pathlib.Path(file).write_bytes(base64.b64decode(shot["data"]))
+    await here.screenshot(file)
 
 
 if __name__ == "__main__":

@@ -49,7 +49,7 @@ install_packages() {
 }
 
 # Packages that tests use where the system has them.
-OPTIONAL=(libfastrtps-dev libfastcdr-dev cyclonedds-dev cyclonedds-tools influxdb-client chromium faketime)
+OPTIONAL=(libfastrtps-dev libfastcdr-dev cyclonedds-dev cyclonedds-tools influxdb-client chromium faketime fonts-inter)
 
 installed() {
   dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null | grep -qx installed

@@ -1,47 +1,86 @@
 /** The dashboard's entry point: routes by URL fragment. */
 
-import { chartsPage } from "./charts/page.js";
-import { showSnapshot } from "./charts/snapshot-page.js";
-import { embeddedSnapshot } from "./charts/snapshot.js";
-import { el } from "./dom.js";
+import { el } from "./base/dom.js";
+import { getJson, type RequestError, serverEvents, token } from "./base/server.js";
+import { currentZone, LOCAL_ZONE, setZone, zoneEvents } from "./base/time.js";
+import { setRecordingName, setTitle } from "./base/title.js";
+import { embeddedSnapshot, showSnapshot } from "./board/snapshot.js";
+import { forgetTables } from "./data/schema.js";
+import { explorePage } from "./explore/page.js";
+import { openMatch, searchBox } from "./explore/search.js";
+import { incidentsPage } from "./incidents/page.js";
+import { overviewPage } from "./overview/page.js";
 import { queryPage } from "./query/page.js";
-import { request, type RequestError, serverEvents, token } from "./server.js";
-import { statusPage } from "./status/page.js";
 
-const PAGES: Record<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void> = { now: statusPage, look: chartsPage, ask: queryPage };
+/** Each shows itself in `root` until `signal` aborts. The keys are part of users' links. */
+const PAGES = new Map<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void>([
+  ["now", overviewPage],
+  ["look", explorePage],
+  ["incidents", incidentsPage],
+  ["ask", queryPage],
+]);
+const ZONE_STORAGE_KEY = "tidewire-zone";
 
 const root = document.querySelector<HTMLElement>("#page") ?? document.body;
 const connectionStatus = document.querySelector<HTMLElement>("#link");
 let currentPage = new AbortController();
-let heading = "";
-/** The name of the server's recording. */
-let recording = "";
-
-function updateTitle(): void {
-  document.title = [heading, recording, "Tidewire"].filter(Boolean).join(" · ");
-}
 
 /** Fetches the name of the recording, which may require a token. */
 async function loadRecordingName(): Promise<void> {
-  const response = await request("health");
-  recording = ((await response.json()) as { recording?: string }).recording ?? "";
-  document.querySelector("h1")?.replaceChildren("Tidewire", ...(recording ? [" ", el("span", { class: "quiet" }, recording)] : []));
-  updateTitle();
+  const { recording = "" } = await getJson<{ recording?: string }>("health");
+  document.querySelector("#recording")?.replaceChildren(recording);
+  setRecordingName(recording);
+}
+
+function currentRoute(): [string, URLSearchParams] {
+  const [name = "", parameters = ""] = location.hash.replace(/^#\/?/, "").split(/\?(.*)/s);
+  return [PAGES.has(name) ? name : "now", new URLSearchParams(parameters)];
 }
 
 function route(): void {
-  const [name = "", parameters = ""] = location.hash.replace(/^#\/?/, "").split(/\?(.*)/s);
-  const page = PAGES[name] ?? statusPage;
+  const [name, parameters] = currentRoute();
   currentPage.abort();
   currentPage = new AbortController();
   for (const entry of document.querySelectorAll("nav a")) {
-    const isCurrent = entry.getAttribute("href") === `#/${PAGES[name] ? name : "now"}`;
-    entry.setAttribute("aria-current", isCurrent ? "page" : "false");
+    entry.setAttribute("aria-current", entry.getAttribute("href") === `#/${name}` ? "page" : "false");
   }
-  const all = new URLSearchParams(parameters);
-  heading = all.get("title") ?? document.querySelector("nav [aria-current=page]")?.textContent ?? "";
-  updateTitle();
-  page(root, all, currentPage.signal);
+  setTitle(document.querySelector("nav [aria-current=page]")?.textContent ?? "");
+  setZone(parameters.get("zone") ?? localStorage.getItem(ZONE_STORAGE_KEY) ?? LOCAL_ZONE);
+  PAGES.get(name)?.(root, parameters, currentPage.signal);
+}
+
+/** The choice of time zone. The browser remembers it, and a link or board may name another. */
+function zoneList(): HTMLElement {
+  const list = el("select", { "aria-label": "Time zone", title: "Time zone" });
+  const option = (zone: string): HTMLElement => el("option", { value: zone }, zone === LOCAL_ZONE ? "Browser time" : zone);
+  zoneEvents.addEventListener("change", () => {
+    const zone = currentZone();
+    if (list.value !== zone) {
+      list.replaceChildren(...[...new Set([LOCAL_ZONE, "UTC", zone, ...Intl.supportedValuesOf("timeZone")])].map(option));
+      list.value = zone;
+    }
+  });
+  list.addEventListener("change", () => {
+    const [name, parameters] = currentRoute();
+    localStorage.setItem(ZONE_STORAGE_KEY, list.value);
+    parameters.set("zone", list.value);
+    history.replaceState(null, "", `#/${name}?${parameters.toString()}`);
+    route();
+  });
+  return list;
+}
+
+function headerSearch(): HTMLElement {
+  const box = searchBox("Search tables, fields and tags", openMatch, new AbortController().signal);
+  addEventListener("keydown", (event) => {
+    const [target] = event.composedPath();
+    const isTyping = target instanceof HTMLElement && (target.isContentEditable || target.matches("input, textarea, select"));
+    if (event.key === "/" && !isTyping) {
+      event.preventDefault();
+      box.querySelector("input")?.focus();
+    }
+  });
+  return box;
 }
 
 /** Prompts for a token after a 401, or for one with more permissions after a 403. */
@@ -53,6 +92,7 @@ function promptForToken(error: RequestError): void {
   const submit = (event: Event): void => {
     event.preventDefault();
     token.set(input.value.trim());
+    forgetTables();
     route();
     void loadRecordingName().catch(() => undefined);
   };
@@ -60,14 +100,15 @@ function promptForToken(error: RequestError): void {
   const isForbidden = error.status === 403;
   const form = el(
     "form",
-    { class: "enter", onsubmit: submit },
+    { class: "enter card", onsubmit: submit },
     ...(token.get() || isForbidden ? [el("p", { role: "alert", class: "problem" }, error.message)] : []),
-    el("p", {}, "This server requires a token. Its administrator can create one: ", el("code", {}, "tidewire token add NAME -d FOLDER --read")),
+    el("p", {}, "This server requires a token. Its administrator can create one: ", el("code", {}, `tidewire token add NAME -d FOLDER ${isForbidden ? "--admin" : "--read"}`)),
     el("label", {}, "Token ", input),
     el("button", {}, "Continue"),
   );
   if (isForbidden) {
     root.prepend(form);
+    input.focus();
   } else {
     currentPage.abort();
     root.replaceChildren(form);
@@ -82,6 +123,7 @@ const embedded = embeddedSnapshot();
 if (embedded) {
   showSnapshot(root, embedded);
 } else {
+  document.querySelector("header")?.append(headerSearch(), zoneList());
   addEventListener("hashchange", route);
   route();
   void loadRecordingName().catch(() => undefined);

@@ -1,121 +1,78 @@
-/** Anomalies and alerts, to be marked on charts. */
+/** Marks on a chart: a shade behind the data, and a label that names the machine and the kind. */
 
-import { influx, RequestError, type Series, serverNow } from "../server.js";
-import { allFields, exists } from "./schema.js";
-import { type FieldRef, MAX_TIME, type Range } from "./view.js";
+import { el, patch } from "../base/dom.js";
+import { formatTime } from "../base/time.js";
+import type { SeriesId } from "../data/lines.js";
+import { concerns, type Mark, narrowed } from "../data/marks.js";
+import { color } from "./colors.js";
+import { swatch } from "./tooltip.js";
 
-export interface Mark {
-  kind: "anomaly" | "alert";
-  /** Identifies an alert. */
-  id: string;
-  /** Seconds since 1970. */
-  from: number;
-  to: number;
-  /** Whether it is an alert that is still firing. */
-  isFiring: boolean;
-  /** The topic or table that it was found in; empty if an alert names none. */
-  topic: string;
-  point: string;
-  /** Labels that may be tags of this topic or table. */
-  tags: Record<string, string>;
-  /** The contributing fields, strongest first. */
-  fields: string[];
-  /** An anomaly's score divided by its threshold. */
-  strength: number;
-  /** An alert's message. */
-  text: string;
+/** A mark with the colour of the series that it concerns. */
+export interface ShownMark {
+  mark: Mark;
+  color: string;
 }
 
-/** The newest marks of a range, newest first. */
-export async function queryMarks(range: Range | undefined, limit: number, signal: AbortSignal): Promise<Mark[]> {
-  const newest = `ORDER BY time DESC LIMIT ${String(limit)}`;
-  const query = async (kind: Mark["kind"]): Promise<Mark[]> => {
-    const all = `SELECT * FROM "${kind}"`;
-    const from = `${String(Math.floor(range?.from ?? 0))}u`;
-    // Events are published when they end, and alerts also when they start.
-    const statements = range
-      ? [
-          `${all} WHERE time >= ${from} AND start_ns <= ${String(Math.ceil(range.to))}000 ${newest}`,
-          ...(kind === "alert" ? [`${all} WHERE time < ${from} GROUP BY * ORDER BY time DESC LIMIT 1`] : []),
-        ]
-      : [`${all} ${newest}`];
-    try {
-      const results = await influx(statements.join("; "), signal);
-      return results.flat().flatMap(rows).map((row) => parseMark(kind, row));
-    } catch (error) {
-      // The topic does not exist before its first event.
-      if (error instanceof RequestError && error.status === 200) {
+interface Area {
+  ctx: CanvasRenderingContext2D;
+  width: number;
+  height: number;
+  x: (time: number) => number;
+}
+
+const MIN_MARK_PIXELS = 2;
+const SHADE_OPACITY = 0.13;
+/** An estimate of a label's width, for keeping labels apart. */
+const LABEL_PIXELS = { perCharacter: 6.3, fixed: 26, max: 260 };
+
+/** The marks that concern any of some series. */
+export function marksOf(marks: Mark[], series: SeriesId[], colors: string[]): ShownMark[] {
+  return marks.flatMap((mark) => {
+    const concerned = series.flatMap((it, at) => (concerns(mark, it) ? [{ it, color: mark.signals.length > 0 ? (colors[at] ?? "") : "warning" }] : []));
+    // The fields of one series share a mark.
+    const bySeries = Map.groupBy(concerned, ({ it }) => (mark.signals.length > 0 ? JSON.stringify([it.table, it.tags]) : ""));
+    return [...bySeries.values()].flatMap(([first]) => (first ? narrowed(mark, first.it).map((it) => ({ mark: it, color: first.color })) : []));
+  });
+}
+
+function span({ from, to, isActive }: Mark, { x, width }: Area): [number, number] {
+  return [Math.max(0, x(from)), isActive ? width : Math.min(width, Math.max(x(from) + MIN_MARK_PIXELS, x(to)))];
+}
+
+/** All marks are one shape, so that they get no darker where they overlap. */
+export function paintMarks(area: Area, marks: ShownMark[]): void {
+  const { ctx, height } = area;
+  const spans = marks.map(({ mark }) => span(mark, area)).filter(([left, right]) => left < right);
+  ctx.fillStyle = color("mark");
+  for (const [opacity, depth] of [[SHADE_OPACITY, height], [1, 2]] as const) {
+    ctx.globalAlpha = opacity;
+    ctx.beginPath();
+    spans.forEach(([left, right]) => { ctx.rect(left, 0, right - left, depth); });
+    ctx.fill();
+  }
+}
+
+export const markLabel = ({ machine, kind }: Mark): string => [machine, kind].filter(Boolean).join(" · ");
+
+export class MarkLabels {
+  readonly element = el("div", { class: "marks" });
+
+  /** `offset` is where the area begins. Where labels would overlap, the stronger mark gets one. */
+  show(marks: ShownMark[], area: Area, offset: number): void {
+    const taken: [number, number][] = [];
+    const labels = marks.toSorted((a, b) => b.mark.strength - a.mark.strength).flatMap(({ mark, color }) => {
+      const text = markLabel(mark);
+      const width = Math.min(LABEL_PIXELS.max, LABEL_PIXELS.fixed + LABEL_PIXELS.perCharacter * text.length);
+      const [from, to] = span(mark, area);
+      const left = Math.max(0, Math.min(from, area.width - width));
+      if (from >= to || taken.some(([first, last]) => left < last && left + width > first)) {
         return [];
       }
-      throw error;
-    }
-  };
-  const all = validMarks((await Promise.all([query("anomaly"), query("alert")])).flat());
-  const found = all.filter((mark) => !range || (mark.to >= range.from / 1e6 && mark.from <= range.to / 1e6));
-  if (found.some(({ topic, from }) => topic && exists(topic, from) === undefined)) {
-    await allFields(signal);
+      taken.push([left, left + width]);
+      const title = [text, mark.text, formatTime(mark.from)].filter(Boolean).join("\n");
+      const style = `left: ${(offset + left).toFixed(0)}px; max-width: ${String(LABEL_PIXELS.max)}px`;
+      return [el("a", { title, style, ...(mark.url ? { href: mark.url } : {}) }, swatch(color), text)];
+    });
+    patch(this.element, ...labels);
   }
-  return found.sort((a, b) => b.from - a.from).slice(0, limit);
-}
-
-/** Whether a mark belongs on a chart: any alert, or an anomaly of the chart's topic and collection point. */
-export function belongs(mark: Mark, picks: FieldRef[]): boolean {
-  const matches = ({ table, tags }: FieldRef): boolean => table === mark.topic && (tags["point"] ?? mark.point) === mark.point;
-  return mark.kind === "alert" || picks.some(matches);
-}
-
-/** Drops marks without a valid time, as from user tables named like these topics, and the firing events of resolved alerts. */
-export function validMarks(marks: Mark[]): Mark[] {
-  const key = ({ id, from }: Mark): string => `${id} ${String(from)}`;
-  const resolved = new Set(marks.filter((mark) => !mark.isFiring).map(key));
-  return marks.filter((mark) => mark.from > 0 && mark.from < MAX_TIME / 1e6 && !(mark.isFiring && resolved.has(key(mark))));
-}
-
-function rows(series: Series): Record<string, unknown>[] {
-  return series.values.map((row) => ({ ...series.tags, ...Object.fromEntries(series.columns.map((column, at) => [column, row[at]])) }));
-}
-
-/** A sample of `tidewire::event::Anomaly` or `Alert`. */
-export function parseMark(kind: Mark["kind"], row: Record<string, unknown>): Mark {
-  const text = (key: string): string => {
-    const value = row[key];
-    return typeof value === "string" || typeof value === "number" ? String(value) : "";
-  };
-  const isAlert = kind === "alert";
-  const labels = Object.fromEntries((list(row["labels"]) as Partial<Label>[]).map(({ name = "", value = "" }) => [name, value]));
-  const isFiring = isAlert && text("state") === "FIRING";
-  const begin = Number(row["start_ns"]) / 1e9;
-  const end = isFiring ? serverNow() / 1000 : Number(row["end_ns"]) / 1e9 || begin;
-  const strength = Number(row["score"]) / Number(row["threshold"]);
-  return {
-    kind,
-    id: isAlert ? [text("point"), text("rule"), text("id")].join(" ") : "",
-    from: begin,
-    to: end,
-    isFiring,
-    topic: isAlert ? (labels["topic"] ?? labels["table"] ?? "") : text("topic"),
-    point: text("point"),
-    tags: isAlert ? labels : text("point") ? { point: text("point") } : {},
-    fields: list(row["fields"]).map(String),
-    strength: Number.isFinite(strength) ? strength : 0,
-    text: isAlert ? `${text("rule")}: ${text("text")}` : "",
-  };
-}
-
-interface Label {
-  name: string;
-  value: string;
-}
-
-/** Accepts an array, or its JSON string. */
-function list(value: unknown): unknown[] {
-  let all = value;
-  if (typeof value === "string" && value.startsWith("[")) {
-    try {
-      all = JSON.parse(value);
-    } catch {
-      // An ordinary string that starts with a bracket.
-    }
-  }
-  return (Array.isArray(all) ? all : [all]).filter((it) => it !== null && it !== undefined && it !== "");
 }

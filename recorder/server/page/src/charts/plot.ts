@@ -1,131 +1,208 @@
-/** Lines over time, with marks behind them, as uPlot draws them. */
+/** Axes, zooming and the cursor around a canvas that a panel paints. */
 
 import uPlot from "uplot";
-import { el } from "../dom.js";
-import type { Line } from "./data.js";
-import { areFew, isolatedPoints, withGaps } from "./gaps.js";
-import type { Mark } from "./marks.js";
-import { formatLocalTime } from "./times.js";
-import type { Range } from "./view.js";
+import { el } from "../base/dom.js";
+import { type Range, SECOND } from "../base/time.js";
+import { type Axis, timeAxisOptions, valueAxisOptions, zoneDate } from "./axes.js";
+import { colorScheme } from "./colors.js";
+import { cursor } from "./cursor.js";
+import { MarkLabels, paintMarks, type ShownMark } from "./marks.js";
+import { hideTooltip, showTooltip } from "./tooltip.js";
 
-const COLORS = ["#0a7ea4", "#d1495b", "#3a7d44", "#8e5ea2", "#c77700", "#5b7083", "#b83b8f", "#6b8e00", "#2f5fd0", "#a0522d", "#00857c", "#7a6f00"];
-const HEIGHT = 220;
-const MIN_MARK_PIXELS = 2;
-/** Longer labels of discrete values are truncated. */
-const MAX_LABEL_CHARS = 12;
-/** Up to this many values are also drawn as points. */
-const MAX_DRAWN_POINTS = 40;
+/** The area inside the axes, in CSS pixels. */
+export interface Canvas {
+  ctx: CanvasRenderingContext2D;
+  width: number;
+  height: number;
+  x: (value: number) => number;
+  y: (value: number, side?: "left" | "right") => number;
+}
 
-const DATE = "\n{YYYY}-{MM}-{DD}";
-/** Each row: the minimum tick interval in seconds, the label, and what a new year, month, day, hour, minute or second adds. */
-const TIME_AXIS_FORMATS: uPlot.Axis.Values = [
-  [31_536_000, "{YYYY}", null, null, null, null, null, null, 1],
-  [2_419_200, "{YYYY}-{MM}", null, null, null, null, null, null, 1],
-  [86_400, "{MM}-{DD}", "\n{YYYY}", null, null, null, null, null, 1],
-  [60, "{HH}:{mm}", DATE, null, DATE, null, null, null, 1],
-  [1, "{HH}:{mm}:{ss}", DATE, null, DATE, null, null, null, 1],
-  [0.001, "{HH}:{mm}:{ss}.{fff}", DATE, null, DATE, null, null, null, 1],
-];
+export interface Scene {
+  x: Range | Axis;
+  left: Axis;
+  right?: Axis | undefined;
+  marks?: ShownMark[];
+  /** What it shows, for screen readers. */
+  description: string;
+  paint: (canvas: Canvas) => void;
+  /** The tooltip for a place, in the units of the axes. */
+  tooltip?: (x: number, y: number) => Node[];
+}
+
+/** What the user can do with a time axis. */
+export interface TimeActions {
+  zoom?: (range: Range) => void;
+  /** Moves playback to a time. */
+  seek?: (time: number) => void;
+}
+
+const MIN_DRAG_PIXELS = 4;
+/** The axis has no ticks finer than a millisecond. */
+export const MIN_SPAN = 2000;
+const MARK_LABEL_HEIGHT = 20;
+const LAST_LABEL_MARGIN = 26;
+
+const isTime = (x: Range | Axis): x is Range => "from" in x;
+const bounds = (x: Range | Axis): [number, number] => (isTime(x) ? [x.from, x.to] : [x.min, x.max]);
 
 export class Plot {
   readonly element = el("div", { class: "plot" });
+  private readonly cursorLine = el("div", { class: "cursor", hidden: true });
+  private readonly labels = new MarkLabels();
   private plot: uPlot | undefined;
-  /** The series and labels that the plot was built for. A change rebuilds it. */
-  private shape = "";
-  private marks: Mark[] = [];
+  private scene: Scene | undefined;
+  /** The pointer's last move, while it is over the plot. */
+  private pointer: PointerEvent | undefined;
 
-  /** `zoom` is called with the range that the user selects. */
-  constructor(private readonly zoom: (range: Range) => void) {}
+  constructor(
+    private readonly actions: TimeActions,
+    signal: AbortSignal,
+  ) {
+    const resized = new ResizeObserver(() => { this.redraw(); });
+    resized.observe(this.element);
+    colorScheme.addEventListener("change", () => { this.redraw(); }, { signal });
+    cursor.watch(() => { this.placeCursor(); }, signal);
+    signal.addEventListener("abort", () => {
+      resized.disconnect();
+      this.leave();
+      this.plot?.destroy();
+      this.scene = undefined;
+    });
+  }
 
-  /** `words` are the labels of a discrete field's values. */
-  show(lines: Line[], names: string[], words: string[] | undefined, range: Range, marks: Mark[], width: number): void {
-    this.marks = marks;
-    const values = (line: Line): number[] => {
-      const indexes = line.words?.map((word) => words?.indexOf(word) ?? 0);
-      return indexes ? line.values.map((value) => indexes[value] ?? 0) : line.values;
-    };
-    // Extend each gap to its neighbouring values, whatever timestamps other lines have in between.
-    const data = uPlot.join(
-      lines.length > 0 ? lines.map((line): uPlot.AlignedData => withGaps(line.times, values(line))) : [[[], []]],
-      lines.length > 0 ? lines.map(() => [2, 2]) : [[2, 2]],
-    );
-    const shape = JSON.stringify([names, words]);
-    if (!this.plot || this.shape !== shape) {
-      this.remove();
-      this.shape = shape;
-      this.plot = new uPlot(this.options(names, words, width), data, this.element);
-    } else {
-      this.plot.setData(data, false);
+  show(scene: Scene): void {
+    if (this.scene && isTime(this.scene.x) !== isTime(scene.x)) {
+      this.plot?.destroy();
+      this.plot = undefined;
     }
-    this.plot.setScale("x", { min: range.from / 1e6, max: range.to / 1e6 });
+    this.scene = scene;
+    this.redraw();
   }
 
-  resize(width: number): void {
-    if (this.plot && this.plot.width !== width) {
-      this.plot.setSize({ width, height: HEIGHT });
+  redraw(): void {
+    const { scene, element } = this;
+    const size = { width: element.clientWidth, height: element.clientHeight };
+    if (!scene || size.width === 0 || size.height === 0) {
+      return;
     }
+    // The data is only the corners, from which uPlot takes its scales.
+    const corners: uPlot.AlignedData = [bounds(scene.x).map((it) => (isTime(scene.x) ? it / SECOND : it)), bounds(scene.left), bounds(scene.right ?? scene.left)];
+    this.plot ??= this.create(scene, size, corners);
+    if (this.plot.width !== size.width || this.plot.height !== size.height) {
+      this.plot.setSize(size);
+    }
+    this.plot.setData(corners);
+    this.plot.ctx.canvas.setAttribute("aria-label", scene.description);
   }
 
-  remove(): void {
-    this.plot?.destroy();
-    this.plot = undefined;
+  private create(scene: Scene, size: { width: number; height: number }, corners: uPlot.AlignedData): uPlot {
+    const hasTime = isTime(scene.x);
+    const exact = { range: (_: uPlot, min: number, max: number): [number, number] => [min, max] };
+    const unseen = { paths: () => null, points: { show: false } };
+    const options: uPlot.Options = {
+      ...size,
+      padding: [() => (this.scene?.marks ? MARK_LABEL_HEIGHT : 8), () => (this.scene?.right ? 0 : LAST_LABEL_MARGIN), 0, 0],
+      legend: { show: false },
+      tzDate: zoneDate,
+      cursor: { x: false, y: false, points: { show: false }, drag: { x: hasTime && this.actions.zoom !== undefined, y: false, setScale: false }, bind: { dblclick: () => null } },
+      scales: { x: { time: hasTime, ...exact }, left: exact, right: exact },
+      series: [{}, { scale: "left", ...unseen }, { scale: "right", ...unseen }],
+      axes: [
+        hasTime ? timeAxisOptions() : valueAxisOptions(() => this.scene?.x as Axis | undefined, "bottom"),
+        valueAxisOptions(() => this.scene?.left, "left"),
+        valueAxisOptions(() => this.scene?.right, "right"),
+      ],
+      hooks: { draw: [(plot): void => { this.paint(plot); }], setSelect: [(plot): void => { this.zoomToSelection(plot); }] },
+    };
+    const plot = new uPlot(options, corners, this.element);
+    plot.ctx.canvas.setAttribute("role", "img");
+    plot.over.append(this.cursorLine);
+    this.element.append(this.labels.element);
+    plot.over.addEventListener("pointermove", (event) => {
+      this.pointer = event;
+      this.follow();
+    });
+    plot.over.addEventListener("pointerleave", () => { this.leave(); });
+    // uPlot stops the click that ends a drag.
+    plot.over.addEventListener("click", (event) => {
+      if (hasTime) {
+        this.actions.seek?.(this.valuesAt(plot, event)[0]);
+      }
+    });
+    return plot;
   }
 
-  private options(names: string[], words: string[] | undefined, width: number): uPlot.Options {
-    const color = (name: string) => (): string => getComputedStyle(this.element).getPropertyValue(name);
-    const axis: uPlot.Axis = { stroke: color("--text"), grid: { stroke: color("--line"), width: 1 }, ticks: { stroke: color("--line"), width: 1 } };
-    const values: uPlot.Axis = words
-      ? { size: 96, splits: () => words.map((_, at) => at), values: () => words.map((word) => (word.length > MAX_LABEL_CHARS ? `${word.slice(0, MAX_LABEL_CHARS)}…` : word)) }
-      : { size: 72, values: (_, values) => values.map((value) => String(Number(value.toPrecision(6)))) };
-    const steps = uPlot.paths.stepped?.({ align: 1, alignGaps: 1 });
-    const isFew = (plot: uPlot, series: number): boolean => {
-      const [first, last] = plot.series[0]?.idxs ?? [0, 0];
-      return areFew(plot.data[series] ?? [], MAX_DRAWN_POINTS, first, last);
+  private paint({ ctx, bbox }: uPlot): void {
+    const { scene } = this;
+    if (!scene) {
+      return;
+    }
+    const ratio = uPlot.pxRatio;
+    const [width, height] = [bbox.width / ratio, bbox.height / ratio];
+    const [from, to] = bounds(scene.x);
+    const y = (value: number, side: "left" | "right" = "left"): number => {
+      const { min, max } = scene[side] ?? scene.left;
+      return (height * (max - value)) / (max - min);
     };
-    const series: uPlot.Series = {
-      width: 1.5,
-      points: { size: 5, show: isFew, filter: (plot, series, show) => (show ? null : isolatedPoints(plot.data[series] ?? [])) },
-      ...(steps && words ? { paths: steps, value: (_, value) => words[value] ?? "" } : {}),
-    };
-    return {
-      width,
-      height: HEIGHT,
-      cursor: {
-        drag: { x: true, y: false, setScale: false },
-        // Synchronise the cursor across plots, but not the selection.
-        sync: { key: "time", filters: { pub: (type) => type === "mousemove" || type === "mouseleave" } },
-        bind: { dblclick: () => null },
-      },
-      scales: { x: { auto: false }, ...(words ? { y: { range: [-0.5, words.length - 0.5] } } : {}) },
-      axes: [{ ...axis, space: 90, values: TIME_AXIS_FORMATS }, { ...axis, ...values }],
-      series: [{ value: (_, time) => (time === null ? "" : formatLocalTime(time * 1000, 23)) }, ...names.map((label, at) => ({ ...series, label, stroke: COLORS[at % COLORS.length] ?? "" }))],
-      hooks: {
-        drawClear: [(plot): void => this.drawMarks(plot)],
-        setSelect: [
-          (plot): void => {
-            const { left, width } = plot.select;
-            if (width > 4) {
-              this.zoom({ from: plot.posToVal(left, "x") * 1e6, to: plot.posToVal(left + width, "x") * 1e6 });
-              plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
-            }
-          },
-        ],
-      },
-    };
-  }
-
-  private drawMarks(plot: uPlot): void {
-    const { left, top, width, height } = plot.bbox;
-    const { ctx } = plot;
+    const canvas: Canvas = { ctx, width, height, x: (value) => (width * (value - from)) / (to - from), y };
     ctx.save();
-    for (const mark of this.marks) {
-      const from = plot.valToPos(mark.from, "x", true);
-      const to = mark.isFiring ? left + width : Math.max(from + MIN_MARK_PIXELS, plot.valToPos(mark.to, "x", true));
-      if (to >= left && from <= left + width) {
-        ctx.fillStyle = mark.kind === "anomaly" ? "#d1495b44" : mark.isFiring ? "#c7770077" : "#c7770033";
-        ctx.fillRect(Math.max(left, from), top, Math.min(to, left + width) - Math.max(left, from), height);
+    ctx.setTransform(ratio, 0, 0, ratio, bbox.left, bbox.top);
+    ctx.beginPath();
+    ctx.rect(0, 0, width, height);
+    ctx.clip();
+    paintMarks(canvas, scene.marks ?? []);
+    scene.paint(canvas);
+    ctx.restore();
+    this.labels.show(scene.marks ?? [], canvas, bbox.left / ratio);
+    this.follow();
+    this.placeCursor();
+  }
+
+  private valuesAt({ over }: uPlot, { clientX, clientY }: MouseEvent): [number, number] {
+    const { left, bottom, width, height } = over.getBoundingClientRect();
+    const [[from, to], [min, max]] = this.scene ? [bounds(this.scene.x), bounds(this.scene.left)] : [[0, 0], [0, 0]];
+    return [from + ((to - from) * (clientX - left)) / width, min + ((max - min) * (bottom - clientY)) / height];
+  }
+
+  /** Moves the cursor and the tooltip to the pointer. */
+  private follow(): void {
+    const { plot, scene, pointer } = this;
+    if (plot && scene && pointer) {
+      const [x, y] = this.valuesAt(plot, pointer);
+      if (isTime(scene.x)) {
+        cursor.hover(x);
+      }
+      const content = scene.tooltip?.(x, y) ?? [];
+      if (content.length > 0) {
+        showTooltip(pointer, content);
+      } else {
+        hideTooltip();
       }
     }
-    ctx.restore();
+  }
+
+  private leave(): void {
+    if (this.pointer) {
+      this.pointer = undefined;
+      cursor.hover(undefined);
+      hideTooltip();
+    }
+  }
+
+  private placeCursor(): void {
+    const { x } = this.scene ?? {};
+    const share = x && isTime(x) && cursor.time !== undefined ? (cursor.time - x.from) / (x.to - x.from) : -1;
+    this.cursorLine.hidden = !(share >= 0 && share <= 1);
+    this.cursorLine.style.translate = `${String((share * (this.plot?.bbox.width ?? 0)) / uPlot.pxRatio)}px`;
+  }
+
+  private zoomToSelection(plot: uPlot): void {
+    const { left, width } = plot.select;
+    plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+    if (width > MIN_DRAG_PIXELS) {
+      const from = plot.posToVal(left, "x") * SECOND;
+      this.actions.zoom?.({ from, to: Math.max(from + MIN_SPAN, plot.posToVal(left + width, "x") * SECOND) });
+    }
   }
 }

@@ -1,121 +1,139 @@
-/** The query page: runs SQL or InfluxQL, and shows the result as a table or chart, or downloads it. */
+/** The Query page: runs SQL or InfluxQL, and shows the result as a table and chart, or downloads it. */
 
-import { download } from "../charts/share.js";
-import { el } from "../dom.js";
-import { request, RequestError } from "../server.js";
-import { autocomplete } from "./autocomplete.js";
-import { MAX_TABLE_ROWS, ResultView } from "./result.js";
-import { type Language, runQuery } from "./rows.js";
-import { savedQueries } from "./saved.js";
+import { button, download, el, select } from "../base/dom.js";
+import { childController } from "../base/poll.js";
+import { errorMessage, request, RequestError, serverEvents } from "../base/server.js";
+import { allTables, MAX_AGE_ON_MISS_MS, type Table } from "../data/schema.js";
+import { asLanguage, LANGUAGES, quoteName } from "./dialect.js";
+import { sqlEditor } from "./editor.js";
+import { exampleList, examples, newestRows } from "./examples.js";
+import { describeResult, resultView } from "./result.js";
+import { type Query, runQuery } from "./rows.js";
+import { StoredQueries } from "./stored.js";
+import { sqlName, tableNames } from "./table-names.js";
+import { tabs } from "./tabs.js";
+import { schemaTree } from "./tree.js";
 
-/** Rows that are fetched and charted. */
-const MAX_RESULT_ROWS = 20_000;
 /** The status of a query from the URL that would modify data. */
 const METHOD_NOT_ALLOWED = 405;
-const DOWNLOAD_FORMATS = ["csv", "parquet", "arrow"];
-
-export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal): void {
-  const language = el("select", {}, el("option", { value: "sql" }, "SQL"), el("option", { value: "influxql" }, "InfluxQL"));
-  language.value = parameters.get("in") === "influxql" ? "influxql" : "sql";
-  const editor = el("textarea", { rows: "5", spellcheck: false, autocapitalize: "off", "aria-label": "Query", "aria-describedby": "keys" });
-  editor.value = parameters.get("q") ?? "SHOW TABLES";
-  const errorBox = el("p", { role: "alert", class: "problem" });
-  const count = el("p", { role: "status", class: "quiet" });
-  const resultView = new ResultView();
-  const files = el("span", { class: "files" });
-  let running = new AbortController();
-  signal.addEventListener("abort", () => {
-    running.abort();
-    resultView.replace();
-  });
-
-  const run = async (isUserAction: boolean): Promise<void> => {
-    running.abort();
-    running = new AbortController();
-    const controller = running;
-    const query = editor.value.trim();
-    const queryLanguage = language.value as Language;
-    // Keep the query in the URL, so that it can be shared.
-    history.replaceState(null, "", `#/ask?${new URLSearchParams({ in: queryLanguage, q: query }).toString()}`);
-    errorBox.textContent = "";
-    count.textContent = "";
-    resultView.replace(el("p", { class: "quiet" }, "Running …"));
-    const startedAt = performance.now();
-    try {
-      const result = await runQuery(queryLanguage, query, MAX_RESULT_ROWS, isUserAction, controller.signal);
-      const rows = result.rows.length;
-      const more = rows > MAX_TABLE_ROWS ? `, the first ${String(MAX_TABLE_ROWS)} are shown` : "";
-      count.textContent = `${rows < MAX_RESULT_ROWS ? "" : "the first "}${String(rows)} rows in ${(performance.now() - startedAt).toFixed(0)} ms${more}`;
-      resultView.show(result);
-    } catch (error) {
-      if (!controller.signal.aborted) {
-        resultView.replace();
-        errorBox.textContent = describeError(error);
-        selectErrorPosition(editor, errorBox.textContent);
-      }
-    }
-    files.hidden = queryLanguage !== "sql";
-  };
-  const save = async (format: string): Promise<void> => {
-    try {
-      const response = await request(`api/v1/sql?format=${format}`, { q: editor.value }, signal);
-      download(`result.${format}`, await response.blob(), response.headers.get("content-type") ?? "");
-    } catch (error) {
-      errorBox.textContent = describeError(error);
-    }
-  };
-  files.append(
-    ...DOWNLOAD_FORMATS.map((format) => el("button", { type: "button", onclick: () => void save(format) }, format)),
-  );
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    void run(true);
-  };
-  editor.addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-      submit(event);
-    }
-  });
-  root.replaceChildren(
-    el(
-      "form",
-      { class: "ask", onsubmit: submit },
-      el("div", { class: "editor" }, editor, autocomplete(editor, signal)),
-      el("div", { class: "controls" }, el("label", {}, "Language ", language), el("button", {}, "Run"), files, savedQueries(editor, language)),
-      el("p", { id: "keys", class: "quiet" }, "Ctrl+Enter runs the query. Ctrl+Space completes names: arrow keys select one, Tab or Enter accepts it."),
-    ),
-    errorBox,
-    count,
-    resultView.element,
-  );
-  if (parameters.has("q")) {
-    void run(false);
-  }
-}
+const DOWNLOAD_FORMATS = { csv: "CSV", parquet: "Parquet", arrow: "Arrow" };
+const MAX_HISTORY = 100;
 
 function describeError(error: unknown): string {
   if (error instanceof RequestError && error.status === METHOD_NOT_ALLOWED) {
     return "This query modifies data. It runs only when you press Run.";
   }
-  return error instanceof RequestError ? error.message : String(error);
+  // The server aborts a response when a query fails after its first rows.
+  return error instanceof RequestError ? error.message : `The result is incomplete: ${errorMessage(error)}`;
 }
 
-/** Selects the position that an error names, such as `line 1, column 13`. */
-function selectErrorPosition(editor: HTMLTextAreaElement, error: string): void {
-  const result = /line (\d+), column (\d+)/i.exec(error);
-  const named = /no (?:column|table|topic) "([^"]+)"/.exec(error)?.[1];
-  let start = -1;
-  let length = 1;
-  if (result) {
-    const before = editor.value.split("\n").slice(0, Number(result[1]) - 1);
-    start = before.reduce((sum, line) => sum + line.length + 1, 0) + Number(result[2]) - 1;
-    length = Math.max(1, /^\w*/.exec(editor.value.slice(start))?.[0].length ?? 1);
-  } else if (named) {
-    start = editor.value.indexOf(named);
-    length = named.length;
-  }
-  if (start >= 0) {
+export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal): void {
+  const language = select(LANGUAGES, asLanguage(parameters.get("in")), () => { showLanguage(); }, { "aria-label": "Language" });
+  const editor = sqlEditor(parameters.get("q") ?? "SHOW TABLES", signal, { language: () => current().language, onRun: () => void run(true) });
+  const current = (): Query => ({ language: asLanguage(language.value), text: editor.text() });
+  const errorBox = el("p", { role: "alert", class: "problem" });
+  const status = el("span", { role: "status", class: "quiet" });
+  const panelLink = el("a", { hidden: true }, "Open as a panel");
+  const output = el("div", { class: "output" });
+  let running = childController(signal);
+
+  const cancel = button("Cancel", () => {
+    running.abort();
+    cancel.hidden = true;
+    status.textContent = "Cancelled";
     editor.focus();
-    editor.setSelectionRange(start, start + length);
+  }, { hidden: true });
+  const run = async (isUserAction: boolean): Promise<void> => {
+    const query = current();
+    if (query.text.trim() === "") {
+      return;
+    }
+    running.abort();
+    const { signal: own } = (running = childController(signal));
+    // Keep the query in the URL, so that it can be shared.
+    history.replaceState(null, "", `#/ask?${new URLSearchParams({ in: query.language, q: query.text }).toString()}`);
+    if (isUserAction) {
+      past.add(query);
+    }
+    [errorBox.textContent, status.textContent, cancel.hidden, panelLink.hidden] = ["", "Running …", false, true];
+    editor.showError("");
+    output.replaceChildren();
+    const startedAt = performance.now();
+    try {
+      const result = await runQuery(query, isUserAction, own);
+      own.throwIfAborted();
+      status.textContent = describeResult(result, (performance.now() - startedAt) / 1000);
+      const { content, panelUrl } = resultView(query, result, own);
+      output.replaceChildren(...content);
+      [panelLink.href, panelLink.hidden] = [panelUrl ?? "", panelUrl === undefined];
+    } catch (error) {
+      if (own.aborted) {
+        return;
+      }
+      [status.textContent, errorBox.textContent] = ["", describeError(error)];
+      editor.showError(editor.text() === query.text ? describeError(error) : "");
+    }
+    cancel.hidden = true;
+  };
+
+  const saveAs = async (format: string): Promise<void> => {
+    [downloads.open, errorBox.textContent] = [false, ""];
+    try {
+      const response = await request(`api/v1/sql?format=${format}`, { q: editor.text() }, signal);
+      download(`result.${format}`, await response.blob(), response.headers.get("content-type") ?? "");
+    } catch (error) {
+      errorBox.textContent = describeError(error);
+    }
+  };
+  const formats = Object.entries(DOWNLOAD_FORMATS).map(([format, title]) => button(title, () => void saveAs(format)));
+  const downloads = el("details", { class: "menu" }, el("summary", {}, "Download"), el("div", {}, ...formats));
+  const showLanguage = (): void => { downloads.hidden = language.value !== "sql"; };
+
+  /** An earlier query may modify data, so it does not run when it is chosen. */
+  const load = (query: Query): void => {
+    language.value = query.language;
+    showLanguage();
+    editor.setText(query.text);
+    editor.focus();
+  };
+  const loadAndRun = (query: Query): void => {
+    load(query);
+    void run(true);
+  };
+  const past = new StoredQueries("tidewire-history", MAX_HISTORY, "The queries that you run appear here.", load);
+  const saved = new StoredQueries("tidewire-questions", Infinity, "Save keeps a query in this browser.", load);
+  const [tree, exampleBox] = [el("div", { class: "schema" }), el("div", {})];
+  const side = tabs("Tables and queries", { Tables: tree, Examples: exampleBox, History: past.element, Saved: saved.element });
+  const save = (): void => {
+    errorBox.textContent = saved.add(current()) ? "" : "The browser's storage is full: remove some queries from History or Saved.";
+    side.select("Saved");
+  };
+  const showTables = async (tables: Table[]): Promise<void> => {
+    const names = { sql: sqlName, influxql: await tableNames(tables, "influxql") };
+    tree.replaceChildren(...schemaTree(tables, {
+      insertTable: (table) => { editor.insert(names[current().language](table)); },
+      insertColumn: (name) => { editor.insert(quoteName(name, current().language)); },
+      showRows: (table) => { loadAndRun(newestRows(table)); },
+    }));
+    const all = examples(tables, names.influxql);
+    exampleBox.replaceChildren(exampleList(all, loadAndRun));
+    output.querySelector(".start")?.replaceChildren(el("h2", {}, "Examples"), exampleList(all, loadAndRun));
+  };
+  const loadTables = (): void => {
+    allTables(MAX_AGE_ON_MISS_MS).then(showTables, (error: unknown) => { tree.replaceChildren(el("p", { class: "problem" }, errorMessage(error))); });
+  };
+
+  const runButton = button("Run", () => void run(true), { class: "primary", "aria-keyshortcuts": "Control+Enter" });
+  const keys = el("small", { class: "keys" }, "Ctrl+Enter runs, Ctrl+Space completes");
+  const controls = el("div", { class: "controls" }, runButton, cancel, language, keys, el("div", { class: "controls end" }, button("Save", save), downloads));
+  const work = el("div", { class: "work" }, el("div", { class: "card" }, editor.element, controls), errorBox, el("div", { class: "outcome" }, status, panelLink), output);
+  root.replaceChildren(el("div", { class: "query" }, work, el("section", { class: "card side", "aria-label": "Tables and queries" }, ...side.elements)));
+  showLanguage();
+  loadTables();
+  serverEvents.addEventListener("there", loadTables, { signal });
+  if (parameters.has("q")) {
+    void run(false);
+  } else {
+    output.append(el("section", { class: "start" }));
   }
 }

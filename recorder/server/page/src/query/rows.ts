@@ -1,31 +1,38 @@
-/** Runs a query in either language and returns its rows. */
+/** Runs a query in either language. */
 
-import { influxRows, sql } from "../server.js";
+import { influxRows, type Series, sql } from "../base/server.js";
+import { asColumns, type Rows } from "../data/sql.js";
+import type { Language } from "./dialect.js";
 
-export type Language = "sql" | "influxql";
-
-export interface Rows {
-  columns: string[];
-  rows: unknown[][];
+export interface Query {
+  language: Language;
+  text: string;
 }
+
+export interface Result extends Rows {
+  /** The server's warnings. */
+  notes: string[];
+}
+
+/** Rows that are fetched and charted. Downloads are not limited. */
+export const MAX_RESULT_ROWS = 20_000;
 
 /** The first rows of a result. Only a query that the user submits may modify data. */
-export async function runQuery(language: Language, q: string, maxRows: number, isUserAction: boolean, signal: AbortSignal): Promise<Rows> {
-  return language === "sql" ? sqlRows(await sql(q, signal, maxRows, isUserAction)) : influxTable(q, maxRows, isUserAction, signal);
-}
-
-function sqlRows(rows: Record<string, unknown>[]): Rows {
-  const columns = Object.keys(rows[0] ?? {});
-  return { columns, rows: rows.map((row) => columns.map((column) => row[column])) };
+export async function runQuery({ language, text }: Query, isUserAction: boolean, signal: AbortSignal): Promise<Result> {
+  const notes = new Set<string>();
+  const onNote = (note: string): void => { notes.add(note); };
+  const rows = language === "sql"
+    ? asColumns(await sql(text, signal, MAX_RESULT_ROWS, isUserAction, onNote))
+    : joined(await influxRows(text, MAX_RESULT_ROWS, isUserAction, signal, onNote));
+  return { ...rows, notes: [...notes] };
 }
 
 /** All series as one table, with their tags as columns. */
-async function influxTable(q: string, maxRows: number, isUserAction: boolean, signal: AbortSignal): Promise<Rows> {
-  const all = await influxRows(q, maxRows, isUserAction, signal);
+function joined(all: Series[]): Rows {
   const tags = [...new Set(all.flatMap((it) => Object.keys(it.tags ?? {})))];
   const columns = [...new Set(all.flatMap((it) => it.columns))];
   const rows = all.flatMap((it) =>
     it.values.map((row) => [...tags.map((tag) => it.tags?.[tag]), ...columns.map((column) => row[it.columns.indexOf(column)])]),
   );
-  return { columns: [...tags, ...columns], rows };
+  return { columns: [...tags, ...columns], rows: rows.slice(0, MAX_RESULT_ROWS) };
 }

@@ -1,0 +1,108 @@
+/** A table of series with their last, least and greatest values. */
+
+import { el, patch } from "../base/dom.js";
+import { formatValue } from "../base/format.js";
+import { icon } from "../base/icons.js";
+import { indexAt } from "../base/time.js";
+import { type Line, valueRange } from "../data/lines.js";
+import { reachedColor } from "./colors.js";
+import { cursor } from "./cursor.js";
+import { swatch } from "./tooltip.js";
+
+export interface LegendEntry {
+  line: Line;
+  label: string;
+  color: string;
+  isHidden: boolean;
+  isRight: boolean;
+  /** Whether the board can be narrowed to this series. */
+  canFilter: boolean;
+}
+
+/** A line's value at a time: of its bucket's two extremes, the one further from the line's middle. Without a time, its last value. */
+export function valueAt(line: Line, time: number | undefined): number | undefined {
+  if (time === undefined) {
+    return line.last;
+  }
+  const at = indexAt(line.times, time);
+  const [low, high] = [line.lows[at], line.highs[at]];
+  const before = ((line.lows[at - 1] ?? 0) + (line.highs[at - 1] ?? 0)) / 2;
+  return low !== undefined && high !== undefined && before - low > high - before ? low : high;
+}
+
+export class Legend {
+  private readonly head = el("th", { scope: "col", class: "number" }, "last");
+  private readonly body = el("tbody", { onclick: (event) => { this.click(event); } });
+  readonly element = el(
+    "div",
+    { class: "legend" },
+    el("table", {}, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, el("span", { class: "unseen" }, "series")), this.head, ...["min", "max"].map((name) => el("th", { scope: "col", class: "number" }, name)))), this.body),
+  );
+  private entries: (LegendEntry & { min: number; max: number })[] = [];
+  private thresholds: number[] = [];
+
+  /** `isolate` shows one line alone, or all again. `filter` narrows the board to a line's series. */
+  constructor(
+    private readonly actions: { isolate: (label: string) => void; filter: (line: Line) => void },
+    signal: AbortSignal,
+  ) {
+    cursor.watch(() => { this.showCurrent(); }, signal);
+  }
+
+  show(entries: LegendEntry[], thresholds: number[]): void {
+    this.thresholds = thresholds;
+    this.entries = entries.map((entry) => {
+      const [min, max] = valueRange([entry.line]);
+      return { ...entry, min, max };
+    });
+    const rows = this.entries.map(({ line, label, color, isHidden, isRight, canFilter, min, max }) =>
+      el(
+        "tr",
+        { class: isHidden ? "off" : "" },
+        el(
+          "th",
+          { scope: "row" },
+          el(
+            "div",
+            {},
+            el("button", { type: "button", class: "plain name", title: label }, swatch(color), el("span", {}, label)),
+            ...(isRight ? [el("small", {}, "right")] : []),
+            ...(canFilter ? [el("button", { type: "button", class: "plain filter", "aria-label": `Only ${label} in all panels`, title: "Only this series in all panels" }, icon("filter"))] : []),
+          ),
+        ),
+        el("td", { class: "number" }, ""),
+        ...[min, max].map((value) => el("td", { class: "number" }, formatValue(value, line.unit, max - min))),
+      ),
+    );
+    patch(this.body, ...rows);
+    this.showCurrent();
+  }
+
+  private showCurrent(): void {
+    setText(this.head, cursor.time === undefined ? "last" : "cursor");
+    this.entries.forEach(({ line, min, max }, at) => {
+      const cell = this.body.rows[at]?.cells[1];
+      const value = line.others === undefined ? valueAt(line, cursor.time) : undefined;
+      if (cell) {
+        setText(cell, formatValue(value, line.unit, max - min));
+        cell.className = `number ${reachedColor(value, this.thresholds) ?? ""}`;
+      }
+    });
+  }
+
+  private click({ target }: Event): void {
+    const pressed = target instanceof Element ? target.closest("button") : null;
+    const entry = this.entries[pressed?.closest("tr")?.sectionRowIndex ?? -1];
+    if (entry && pressed?.classList.contains("filter")) {
+      this.actions.filter(entry.line);
+    } else if (entry) {
+      this.actions.isolate(entry.label);
+    }
+  }
+}
+
+function setText(element: HTMLElement, text: string): void {
+  if (element.textContent !== text) {
+    element.textContent = text;
+  }
+}

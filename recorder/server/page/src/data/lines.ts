@@ -1,0 +1,186 @@
+/** Queries numeric series, downsampled to a chart's width so that every minimum and maximum is kept. */
+
+import { indexAt, type Range, SECOND } from "../base/time.js";
+import { type Column, type ColumnGroup, groupColumns } from "./fields.js";
+import { byTags, type Rank, type Ranking, rankSeries } from "./ranking.js";
+import { tableTitle } from "./schema.js";
+import { aligned, bucket, finite, groupBy, hasTags, micros, numberOf, queryRows, type Row, rowsOf, stepFor, tagColumns, type Tags, tagsOfRow } from "./sql.js";
+
+/** What a line or a lane of states shows. */
+export interface SeriesId {
+  table: string;
+  /** The table's name for users. */
+  title: string;
+  field: string;
+  /** All tags of the series. */
+  tags: Tags;
+}
+
+/** The minimum and maximum of each bucket that has values. */
+export interface Line extends SeriesId {
+  unit: string;
+  axis?: "left" | "right" | undefined;
+  times: number[];
+  lows: number[];
+  highs: number[];
+  last?: number | undefined;
+  /** If set, this is the band of so many series that have no line of their own. */
+  others?: number;
+}
+
+export interface Lines {
+  lines: Line[];
+  /** The number of series, and of those that have a line. */
+  total: number;
+  shown: number;
+  step: number;
+  /** What a live update continues from. */
+  state?: { rankings: Ranking[]; to: number; reloadAt: number };
+}
+
+export interface LineQuery {
+  range: Range;
+  /** The most buckets. */
+  buckets: number;
+  rank: Rank;
+  /** Take each bucket's last value in place of its minimum and maximum. */
+  isSampled?: boolean;
+  signal: AbortSignal;
+}
+
+/** More lines would be indistinguishable. */
+export const MAX_LINES = 12;
+/** The lines over a band. */
+const RANKED_LINES = 6;
+/** A live update reads this much again, for rows that arrive late. */
+const LIVE_OVERLAP = 3 * SECOND;
+/** A live chart ranks its series and reads its whole range again after this time, or after a multiple of the time that this took. */
+const RELOAD_INTERVAL_MS = 15_000;
+const RELOAD_PAUSE_FACTOR = 20;
+
+export const NO_LINES: Lines = { lines: [], total: 0, shown: 0, step: 1 };
+
+/** Queries some numeric columns. Given the `previous` result of a live chart, it reads only the newest rows. */
+export async function queryLines(columns: Column[], query: LineQuery, previous?: Lines): Promise<Lines> {
+  const step = stepFor(query.range, query.buckets);
+  const range = aligned(query.range, step);
+  const groups = groupColumns(columns);
+  const state = previous?.state;
+  if (state && previous.step === step && previous.lines.length > 0 && Date.now() < state.reloadAt && state.to > range.from) {
+    const from = Math.max(range.from, Math.floor((state.to - LIVE_OVERLAP) / step) * step);
+    const tail = await readGroups(groups, state.rankings, { ...query, range: { from, to: range.to } }, step, true);
+    const lines = previous.lines.map((line, at) => spliced(line, tail[at], range.from, from));
+    return { ...previous, lines, state: { ...state, to: query.range.to } };
+  }
+  const startedAt = Date.now();
+  const rankings = await Promise.all(groups.map((group) => choose(group, columns.length, { ...query, range })));
+  const lines = await readGroups(groups, rankings, { ...query, range }, step, false);
+  const sum = (of: (ranking: Ranking) => number): number => rankings.reduce((all, it) => all + of(it), 0);
+  const reloadAt = Date.now() + Math.max(RELOAD_INTERVAL_MS, RELOAD_PAUSE_FACTOR * (Date.now() - startedAt));
+  return { lines, step, total: sum((it) => it.total), shown: sum((it) => it.series.length), state: { rankings, to: query.range.to, reloadAt } };
+}
+
+/** All series of a group if they fit, else the first by rank. Each field nominates series in turn. */
+async function choose({ columns }: ColumnGroup, allColumns: number, { range, rank, signal }: LineQuery): Promise<Ranking> {
+  const [fit, ranked] = [MAX_LINES, RANKED_LINES].map((lines) => Math.max(1, Math.floor(lines / allColumns))) as [number, number];
+  const rankings = await Promise.all(columns.map((column) => rankSeries(column, range, rank, fit, false, signal)));
+  const inTurn = Array.from({ length: fit }, (_, at) => rankings.flatMap(({ series }) => series.slice(at, at + 1))).flat();
+  const series = [...new Map(inTurn.map((tags) => [JSON.stringify(tags), tags])).values()];
+  const total = Math.max(series.length, ...rankings.map((it) => it.total));
+  return { total, series: total > Math.max(fit, 1) ? series.slice(0, ranked) : series.sort(byTags) };
+}
+
+/** The lines of all groups, in an order that depends on the rankings alone. */
+async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: LineQuery, step: number, isTail: boolean): Promise<Line[]> {
+  const read = async (group: ColumnGroup, { series, total }: Ranking): Promise<Line[]> => {
+    if (series.length === 0) {
+      return [];
+    }
+    const chosen = `(${series.map((tags) => `(${hasTags(group.table, tags)})`).join(" OR ")})`;
+    const others = total - series.length;
+    const condition = others > 0 ? chosen : "true";
+    const hasLast = isTail || query.isSampled === true;
+    const [rows, lastRows, band] = await Promise.all([
+      readBuckets(group, query, step, condition, { bySeries: true, hasLast }),
+      // `last` would keep rollups and block statistics from serving the buckets.
+      hasLast ? [] : readLast(group, query, condition),
+      others > 0 && !query.isSampled ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
+    ]);
+    const bySeries = Map.groupBy([...rows, ...lastRows], (row) => JSON.stringify(tagsOfRow(group.table, row)));
+    return group.columns.flatMap((column, at) => [
+      ...series.map((tags) => toLine(column, at, tags, bySeries.get(JSON.stringify(tags)) ?? [], query.isSampled === true)),
+      ...(band ? [{ ...toLine(column, at, {}, band, false), others }] : []),
+    ]);
+  };
+  return (await Promise.all(groups.map((group, at) => read(group, rankings[at] ?? { series: [], total: 0 })))).flat();
+}
+
+async function readBuckets(group: ColumnGroup, query: LineQuery, step: number, condition: string, { bySeries, hasLast }: { bySeries: boolean; hasLast: boolean }): Promise<Row[]> {
+  const { table, tags, columns } = group;
+  const series = bySeries ? tagColumns(table) : { columns: [], keys: [] };
+  const read = (wrap: (sql: string) => string): Promise<Row[]> => {
+    const values = columns.flatMap(({ sql }, at) => ["min", "max", ...(hasLast ? ["last"] : [])].map((name) => `${name}(${wrap(sql)}) AS _${name}${String(at)}`));
+    const selected = [`${micros(bucket(step))} AS _time`, ...series.columns, ...values];
+    return queryRows(`SELECT ${selected.join(", ")} ${rowsOf(table, tags, query.range, condition)} ${groupBy([bucket(step), ...series.keys])} ORDER BY _time`, query.signal);
+  };
+  const rows = await read((sql) => sql);
+  // NaN or an infinity, null in JSON, hides a bucket's real minimum or maximum. Skipping them is slower.
+  const hidesValues = rows.some((row) => columns.some((_, at) => (row[`_min${String(at)}`] === null) !== (row[`_max${String(at)}`] === null)));
+  return hidesValues ? read(finite) : rows;
+}
+
+function readLast({ table, tags, columns }: ColumnGroup, { range, signal }: LineQuery, condition: string): Promise<Row[]> {
+  const series = tagColumns(table);
+  const values = columns.map(({ sql }, at) => `last(${sql}) AS _last${String(at)}`);
+  return queryRows(`SELECT ${[...series.columns, ...values].join(", ")} ${rowsOf(table, tags, range, condition)} ${groupBy(series.keys)}`, signal);
+}
+
+export function seriesId({ table, ref }: Column, tags: Tags): SeriesId {
+  return { table: table.name, title: tableTitle(table), field: ref.field, tags };
+}
+
+function toLine(column: Column, at: number, tags: Tags, rows: Row[], isSampled: boolean): Line {
+  const line: Line = { ...seriesId(column, tags), unit: column.unit, axis: column.ref.axis, times: [], lows: [], highs: [] };
+  const [min, max, last] = ["min", "max", "last"].map((name) => `_${name}${String(at)}`) as [string, string, string];
+  for (const row of rows) {
+    const [low, high] = [numberOf(row[isSampled ? last : min]), numberOf(row[isSampled ? last : max])];
+    if (low !== undefined && high !== undefined) {
+      line.times.push(Number(row["_time"]));
+      line.lows.push(low);
+      line.highs.push(high);
+    }
+    line.last = numberOf(row[last]) ?? line.last;
+  }
+  return line;
+}
+
+/** The buckets of `line` from `from` to `cut`, followed by those of `tail`. */
+function spliced(line: Line, tail: Line | undefined, from: number, cut: number): Line {
+  const [first, end] = [indexAt(line.times, from - 1) + 1, indexAt(line.times, cut - 1) + 1];
+  const join = (key: "times" | "lows" | "highs"): number[] => line[key].slice(first, end).concat(tail?.[key] ?? []);
+  const times = join("times");
+  return { ...line, times, lows: join("lows"), highs: join("highs"), last: times.length > 0 ? (tail?.last ?? line.last) : undefined };
+}
+
+/** The least and greatest value of some lines; infinite if they have none. */
+export function valueRange(lines: Line[]): [number, number] {
+  let [min, max] = [Infinity, -Infinity];
+  for (const { lows, highs } of lines) {
+    min = lows.reduce((a, b) => Math.min(a, b), min);
+    max = highs.reduce((a, b) => Math.max(a, b), max);
+  }
+  return [min, max];
+}
+
+/** The label of each series, without the parts that all share. */
+export function seriesLabels(all: (SeriesId & { others?: number })[]): string[] {
+  const own = all.filter(({ others }) => others === undefined);
+  const differs = (of: (it: SeriesId) => string | undefined): boolean => own.some((it) => of(it) !== of(own[0] ?? it));
+  const [tables, fields] = [differs((it) => it.table), differs((it) => it.field)];
+  const tags = [...new Set(own.flatMap((it) => Object.keys(it.tags)))].filter((tag) => new Set(own.map((it) => it.tags[tag]).filter((it) => it !== undefined)).size > 1);
+  const hasBand = own.length < all.length;
+  return all.map((it) => {
+    const series = it.others === undefined ? (hasBand && tags.length === 0 ? Object.values(it.tags) : tags.map((tag) => it.tags[tag] ?? "")) : [`${it.others.toLocaleString("en-US")} others`];
+    return [tables ? it.title : "", fields ? it.field : "", ...series].filter(Boolean).join(" ") || it.field;
+  });
+}

@@ -1,0 +1,73 @@
+/** Queries discrete values, such as strings and booleans, as the times at which they change. */
+
+import { formatCell } from "../base/format.js";
+import type { Range } from "../base/time.js";
+import type { Column } from "./fields.js";
+import { MAX_LINES, seriesId, type SeriesId } from "./lines.js";
+import { byTags } from "./ranking.js";
+import { aligned, bucket, groupBy, hasTags, micros, queryRows, rowsOf, stepFor, tagColumns, tagsOfRow } from "./sql.js";
+
+/** Each state holds from its time until the next. */
+export interface Lane extends SeriesId {
+  times: number[];
+  states: string[];
+}
+
+export interface Lanes {
+  lanes: Lane[];
+  /** The number of series. */
+  total: number;
+  /** Whether there are too many different values to draw them all. */
+  isTruncated: boolean;
+}
+
+const MAX_STATE_ROWS = 30_000;
+
+export const NO_LANES: Lanes = { lanes: [], total: 0, isTruncated: false };
+
+export async function queryLanes(columns: Column[], range: Range, buckets: number, signal: AbortSignal): Promise<Lanes> {
+  const limit = Math.max(1, Math.floor(MAX_LINES / columns.length));
+  const all = await Promise.all(columns.map((column) => queryColumn(column, range, stepFor(range, buckets), limit, signal)));
+  return { lanes: all.flatMap((it) => it.lanes), total: all.reduce((sum, it) => sum + it.total, 0), isTruncated: all.some((it) => it.isTruncated) };
+}
+
+async function queryColumn(column: Column, shown: Range, step: number, limit: number, signal: AbortSignal): Promise<Lanes> {
+  const { table, ref, sql } = column;
+  const range = aligned(shown, step);
+  const { columns, aliases, keys } = tagColumns(table);
+  const hasValue = `${sql} IS NOT NULL`;
+  const series = (value: string, within: Range, rest: string, ...conditions: string[]): string =>
+    `SELECT ${[...columns, value].join(", ")} ${rowsOf(table, ref.tags, within, hasValue, ...conditions)} ${rest}`;
+  // Those with the most states come first. A series that has not changed in the range still has a state.
+  const first = (within: Range): string =>
+    `SELECT *, count(*) OVER () AS _total FROM (${series(`count(DISTINCT ${sql}) AS _count`, within, groupBy(keys))}) ORDER BY ${["_count DESC", ...aliases].join(", ")} LIMIT ${String(limit)}`;
+  const earlier = { from: range.from - 10 * (range.to - range.from), to: range.from };
+  let ranked = await queryRows(first(range), signal);
+  if (!ranked.some((row) => row["_count"])) {
+    ranked = (await queryRows(first(earlier), signal)).filter((row) => row["_count"]);
+  }
+  if (ranked.length === 0) {
+    return NO_LANES;
+  }
+  const chosen = ranked.map((row) => tagsOfRow(table, row)).sort(byTags);
+  const condition = `(${chosen.map((tags) => `(${hasTags(table, tags)})`).join(" OR ")})`;
+  // The first and last time of each value in each bucket, so that a short state is kept.
+  const times = `${sql} AS _state, ${micros("min(time)")} AS _first, ${micros("max(time)")} AS _last`;
+  const [rows, before] = await Promise.all([
+    queryRows(series(times, range, `${groupBy([bucket(step), ...keys, sql])} ORDER BY _last DESC LIMIT ${String(MAX_STATE_ROWS)}`, condition), signal),
+    queryRows(series(`last(${sql}) AS _state`, { from: -Infinity, to: range.from }, groupBy(keys), condition), signal),
+  ]);
+  const isTruncated = rows.length >= MAX_STATE_ROWS;
+  const bySeries = Map.groupBy([...(isTruncated ? [] : before.filter((row) => row["_state"] !== null)), ...rows], (row) => JSON.stringify(tagsOfRow(table, row)));
+  const lanes = chosen.map((tags) => {
+    const events = (bySeries.get(JSON.stringify(tags)) ?? []).flatMap((row) => ["_first", "_last"].map((key): [number, string] => [Number(row[key] ?? range.from), formatCell(row["_state"])]));
+    return toLane(seriesId(column, tags), events);
+  });
+  return { lanes, total: Number(ranked[0]?.["_total"]), isTruncated };
+}
+
+/** A lane from times with their states, in any order. */
+export function toLane(id: SeriesId, events: [number, string][]): Lane {
+  const changes = events.sort(([a], [b]) => a - b).filter(([, state], at) => state !== events[at - 1]?.[1]);
+  return { ...id, times: changes.map(([time]) => time), states: changes.map(([, state]) => state) };
+}

@@ -1,0 +1,26 @@
+/** Line and state panels. Numbers and states share no scale, so each kind has its own chart. */
+
+import { el } from "../base/dom.js";
+import { LaneChart } from "../charts/lanes.js";
+import { LineChart } from "../charts/lines.js";
+import type { PanelKind } from "./kind.js";
+import { loadSeries, type SeriesData } from "./series.js";
+
+export const line: PanelKind<SeriesData> = {
+  height: 5,
+  load: loadSeries,
+  render(spec, actions, signal) {
+    const [lines, lanes] = [new LineChart(actions, signal), new LaneChart(actions, signal)];
+    return {
+      element: el("div", { class: "stack" }, lines.element, lanes.element),
+      draw({ numbers, states }, range, marks) {
+        lanes.element.hidden = states.lanes.length === 0;
+        lines.element.hidden = !lanes.element.hidden && numbers.lines.length === 0;
+        lines.show(numbers.lines, range, marks, spec.thresholds);
+        lanes.show(states.lanes, range, marks);
+      },
+    };
+  },
+};
+
+export const state: PanelKind<SeriesData> = { ...line, height: 3 };

@@ -1,0 +1,36 @@
+//! The dashboard in Chromium. Each test runs one of the scripts in `tests/dashboard`.
+
+use tidewire_tests::{Peer, binary};
+
+fn run(script: &str) {
+    if Peer::program("chromium").is_some() {
+        let mut python = Peer::python(&format!("../dashboard/{script}.py"));
+        let output = python.env("TIDEWIRE", binary()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
+fn overview() {
+    run("overview");
+}
+
+#[test]
+fn explore() {
+    run("explore");
+}
+
+#[test]
+fn boards() {
+    run("boards");
+}
+
+#[test]
+fn incidents() {
+    run("incidents");
+}
+
+#[test]
+fn query() {
+    run("query");
+}
