@@ -22,7 +22,7 @@ fail() {
   exit 1
 }
 build() { cargo build --locked --profile demo -p tidewire "$@"; }
-demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false); }
+demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false </dev/null); }
 # Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
 # Sets $ready to TIDEWIRE_BINARY, or to a binary built now.

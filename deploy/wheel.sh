@@ -19,13 +19,13 @@ test)
   trap 'rm -rf "$work"; "$tools/uv" cache clean --quiet tidewire' EXIT
   cd "$work"
   export UV_PYTHON=$tools/python
-  "$tools/uvx" --quiet --from "$wheel" tidewire demo --for 2s -o demo view:=false
+  "$tools/uvx" --quiet --from "$wheel" tidewire demo --for 2s -o demo view:=false </dev/null
   "$tools/uv" venv --quiet env
   install() { "$tools/uv" pip install --quiet --python env "$@"; }
   # With only its declared dependencies.
   install "$wheel"
   "$here/deploy/isolate.sh" env/bin/python "$here/examples/record/record.py" run1
-  env/bin/tidewire verify run1
+  env/bin/tidewire verify -d run1
   install -r "$here/tests/python/requirements.txt"
   cd "$here/tests/python"
   TIDEWIRE_WHEEL=$wheel TIDEWIRE_BUILT=${CARGO_TARGET_DIR:-$here/target}/demo \

@@ -96,7 +96,7 @@ fn readers_get_the_columns_of_a_csv_file(backend: &'static str, remote: bool) {
         exits_with(0, &interrupt(child));
     }
     for dir in ["early", "late"] {
-        assert_eq!(site.query(dir, "SELECT min(level), max(level) FROM rows"), "7.0,8.0", "{dir}");
+        assert_eq!(site.query(dir, "SELECT min(level), max(level) FROM rows"), "7,8", "{dir}");
     }
 }
 
@@ -133,7 +133,7 @@ fn topic_pub_ingress_and_replay_announce_their_types() {
     site.run("replay -d first --rate inf --wait 30");
     exits_with(0, &interrupt(recorder));
     for dir in ["first", "second"] {
-        assert_eq!(site.query(dir, "SELECT a.open, b.open FROM published a, sent b"), "1.0,2.0");
+        assert_eq!(site.query(dir, "SELECT a.open, b.open FROM published a, sent b"), "1,2");
     }
 }
 
@@ -172,6 +172,6 @@ fn the_recorders_of_a_launch_file_have_the_columns_at_both_ends_of_a_bridge() {
     site.until_recorded("run/far", 2);
     exits_with(0, &interrupt(launcher));
     for dir in ["run/near", "run/far"] {
-        assert_eq!(site.query(dir, "SELECT max(level) FROM rows"), "8.0", "{dir}");
+        assert_eq!(site.query(dir, "SELECT max(level) FROM rows"), "8", "{dir}");
     }
 }

@@ -8,7 +8,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
-    command.args(args);
+    // Messages that tests search are not wrapped.
+    command.args(args).env("COLUMNS", "10000");
     command
 }
 
@@ -59,4 +60,12 @@ pub fn exits_with(code: i32, output: &Output) -> String {
     let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(code), "{stderr}");
     stderr
+}
+
+/// The last row of a query's result, as CSV.
+#[track_caller]
+pub fn query(dir: &std::path::Path, sql: &str) -> String {
+    let output = tidewire(&["query", "-d", dir.to_str().unwrap(), "--format", "csv", sql]);
+    exits_with(0, &output);
+    text(&output.stdout).lines().last().unwrap_or_default().to_owned()
 }

@@ -1,9 +1,11 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod announced_types;
 mod bench_cluster;
 mod command_line;
 mod common;
 mod first_sample;
+mod init;
 mod maintenance;
 mod on_a_bus;
 mod pretrained;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::common::{command, until};
+use crate::common::{command, exits_with, text, until};
 use serde_json::Value;
 
 fn launch_file(dir: &Path, domain: u16) -> String {
@@ -142,7 +142,7 @@ fn an_anomaly_has_what_came_before_it_recorded() {
 
     // A parameter that is wrong is reported with its location.
     std::fs::write(&file, text.replace("2s", "soon")).unwrap();
-    let check = Command::new(env!("CARGO_BIN_EXE_tidewire")).arg("check").arg(&file).output();
+    let check = command(&["check"]).arg(&file).output();
     let check = check.unwrap();
     let printed = [check.stdout, check.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);
@@ -257,7 +257,55 @@ fn a_node_that_keeps_failing_fails_the_run() {
         up(&file.display().to_string(), &out, &["--for", "2s"]).wait_with_output().unwrap();
     let printed = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert_eq!(summary(&output)["ok"], false);
     assert!(printed.contains("logger failed: ") && printed.contains("no log.py"), "{printed}");
+}
+
+/// Runs a pump beside a program that fails on its first start, and ends the run from its second.
+fn run_with_a_restart(options: &[&str]) -> Output {
+    let dir = tempfile::tempdir().unwrap();
+    let script =
+        "[ -e failed ] || { touch failed; exit 3; }; sleep 0.5; touch back; exec sleep 600";
+    let file = format!(
+        "domain: {}\nnodes:\n  recorder: {{kind: record}}\n  pump: {{kind: pump, needs: recorder}}\n  \
+           flaky: {{run: [sh, -c, '{script}'], needs: pump, respawn: {{backoff: 10ms}}}}\n",
+        tidewire_bus::testing::free_domain()
+    );
+    std::fs::write(dir.path().join("a.yaml"), file).unwrap();
+    let mut up = command(&["up", "a.yaml", "--for", "1h", "-o", "run"]);
+    up.args(options).current_dir(&dir).env("COLUMNS", "80");
+    let child = up.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    until("the restart", || dir.path().join("back").exists());
+    crate::common::interrupt(child)
+}
+
+#[test]
+fn the_last_line_and_the_json_name_a_node_that_was_restarted() {
+    let failed = run_with_a_restart(&["--latency"]);
+    let (stderr, stdout) = (exits_with(0, &failed), text(&failed.stdout));
+    assert!(stderr.contains("stops after 1h or on Ctrl-C"), "{stderr}");
+    assert!(stdout.ends_with("\nWarning: flaky failed and restarted.\n"), "{stdout}");
+    assert!(stdout.contains("balanced") && stdout.contains("flaky failed 1 time"), "{stdout}");
+    assert!(stdout.lines().all(|line| line.chars().count() <= 80), "{stdout}");
+
+    let json = run_with_a_restart(&["--json"]);
+    exits_with(0, &json);
+    let failure = serde_json::json!(
+        {"node": "flaky", "times": 1, "reason": "exit status: 3", "restarted": true, "forced": false}
+    );
+    let summary = summary(&json);
+    assert_eq!((&summary["ok"], &summary["failures"][0]), (&true.into(), &failure));
+}
+
+#[test]
+fn the_last_line_names_a_source_that_failed_before_it_wrote() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = "nodes:\n  bad: {run: [sh, -c, 'sleep 1; exit 3'], respawn: never}\n";
+    std::fs::write(dir.path().join("a.yaml"), file).unwrap();
+    let output = command(&["up", "a.yaml", "--for", "0"]).current_dir(&dir).output().unwrap();
+    let (stderr, stdout) = (exits_with(1, &output), text(&output.stdout));
+    assert!(stderr.contains("stops when its sources end or on Ctrl-C"), "{stderr}");
+    assert!(stdout.ends_with("\nThe run failed: bad failed.\n"), "{stdout}");
 }
 
 /// A program on `tidewire-bus` may have been built without Cyclone DDS.
@@ -272,8 +320,8 @@ fn programs_keep_their_own_dds_unless_the_user_names_one() {
     );
     std::fs::write(&file, text).unwrap();
     for (options, expected) in [(&[][..], "x\n"), (&["--dds", "cyclone"], "xcyclone\n")] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
-        command.arg("up").arg(&file).arg("-o").arg(dir.path().join(expected.trim()));
+        let mut command = command(&["up"]);
+        command.arg(&file).arg("-o").arg(dir.path().join(expected.trim()));
         let mut run =
             command.args(["--for", "0"]).args(options).env_remove("TIDEWIRE_DDS").spawn().unwrap();
         let read = || std::fs::read_to_string(&seen).unwrap_or_default();

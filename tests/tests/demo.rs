@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, Namespace, Peer, binary, cli, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, Namespace, Peer, binary, cli, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
@@ -197,6 +197,29 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     assert!(browser.wait().unwrap().success());
     demo.signal(libc::SIGINT);
     demo.rest(Duration::from_secs(60));
+}
+
+#[test]
+fn in_a_terminal_the_link_comes_first_and_the_page_stays_until_ctrl_c() {
+    let _lock = lock_demo();
+    let scratch = tempfile::tempdir().unwrap();
+    let port = tidewire_skip::free_port();
+    let link = format!("http://127.0.0.1:{port}/");
+    // Ctrl-C is typed once a client has got the boards after the end of the run.
+    let script = format!(
+        "(until [ -e run/latency.html ] && curl -fs {link}api/v1/boards | grep -q Pumps; do sleep 0.1; done; echo served) & \
+         exec \"$0\" demo --for 1s -o run view:=false page:={port}"
+    );
+    let steps = json!([["The sample counts match", ""], ["served", "\u{3}"]]);
+    let mut terminal = Peer::python("terminal.py");
+    terminal.arg(steps.to_string()).args(["sh", "-c", &script]).arg(binary());
+    terminal.current_dir(&scratch).env("TERMINAL_COLUMNS", "80");
+    let shown = CommandOutput::of(&mut terminal).succeeds().out;
+    let shown = regex::Regex::new(r"\x1b\[\d*[A-Za-z]").unwrap().replace_all(&shown, "");
+    assert!(shown.starts_with(&format!("dashboard: {link}")), "{shown}");
+    assert!(shown.contains("stops after 1s") && !shown.contains("resource manager"), "{shown}");
+    let is_wide = |line: &&str| line.chars().count() > 80 && !line.trim().starts_with("tidewire ");
+    assert_eq!(shown.lines().find(is_wide), None);
 }
 
 #[test]

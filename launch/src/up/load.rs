@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use tidewire_graph::{Command, Deployment, GraphError, LOCAL, Options, Problem, Reach};
+use tidewire_graph::{Command, Deployment, Graph, GraphError, LOCAL, Options, Problem, Reach};
 use tidewire_resources::host::{Abilities, Finding};
 
 use super::{demand, host_supervisor, plan};
+use crate::base::output::number;
 use crate::kinds;
 use crate::kinds::kind::Launch;
 
@@ -58,6 +59,15 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
         }
     }
     if problems.is_empty() { Ok(all) } else { Err(GraphError::Invalid { problems }) }
+}
+
+/// `13 nodes at 2 sites`, or `3 nodes`.
+pub fn size(graph: &Graph) -> String {
+    let nodes = number(graph.nodes.len() as u64, "node");
+    match graph.sites.len() {
+        0 | 1 => nodes,
+        sites => format!("{nodes} at {sites} sites"),
+    }
 }
 
 /// Requested resources that this host cannot provide. Other hosts are checked when the file is run.

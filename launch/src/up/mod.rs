@@ -7,6 +7,7 @@
 mod audit;
 pub mod controller_process;
 pub mod demand;
+pub mod failure;
 pub mod file_staging;
 pub mod host_supervisor;
 mod link;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidewire_graph::{
-    Command, Deployment, Graph, Host, LOCAL, Node, Readiness, Resources, Respawn,
+    Command, Deployment, Graph, Host, LOCAL, Node, Readiness, Resources, Respawn, RespawnPolicy,
 };
 use tidewire_resources::Demand;
 
@@ -84,6 +84,30 @@ impl Plan {
             hosts: all.hosts.clone(),
             folders,
         }
+    }
+
+    /// Whether the run ends by itself once its sources have: it has some, and none of them is endless.
+    pub fn has_finite_sources(&self) -> bool {
+        let mut sources = self.nodes.iter().filter(|node| node.phase == Phase::Source).peekable();
+        sources.peek().is_some() && sources.all(NodePlan::may_end)
+    }
+}
+
+impl NodePlan {
+    fn may_end(&self) -> bool {
+        let has_end = match (&self.program, self.kind) {
+            // The kinds that have an end are those that can start over there.
+            (Program::Builtin(spec), Some(kind)) => {
+                kind.keys().iter().any(|key| key.spec.name == "loop") && spec.params["loop"] != true
+            }
+            _ => true,
+        };
+        has_end && self.respawn.policy != RespawnPolicy::Always
+    }
+
+    /// Whether its launch file gives it an HTTP server.
+    pub fn has_http(&self) -> bool {
+        matches!(&self.program, Program::Builtin(spec) if !spec.params["http"].is_null())
     }
 }
 
@@ -261,6 +285,22 @@ mod tests {
         let hosts: Vec<String> =
             all.graph.nodes.iter().map(|node| hosts(&all, node).join(" ")).collect();
         assert_eq!(hosts, ["local", "edge", "edge", "local edge", "local edge"]);
+    }
+
+    #[test]
+    fn a_run_ends_with_its_sources_only_if_all_of_them_can_end() {
+        let ends = |nodes: &str| {
+            let text = format!("nodes: {{rec: {{kind: record}}, {nodes}}}");
+            let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
+            let all = Deployment::parse("a.yaml", &text, &options).unwrap();
+            Plan::new(&all, Folders::default(), &[], Management::Off).has_finite_sources()
+        };
+        assert!(ends("a: {kind: csv, params: {file: a.csv}}, b: {run: [sleep, '1']}"));
+        assert!(ends("a: {kind: replay, params: {dir: a}}"));
+        assert!(!ends("a: {kind: csv, params: {file: a.csv, loop: true}}"));
+        assert!(!ends("a: {run: [sleep, '1'], respawn: always}"));
+        assert!(!ends("a: {run: [sleep, '1']}, b: {kind: pump}"));
+        assert!(!ends("db: {kind: serve}"));
     }
 
     #[test]

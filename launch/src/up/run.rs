@@ -10,31 +10,53 @@ use tidewire_resources::host::Means;
 use tidewire_resources::report::Report as Latencies;
 
 use super::audit::{Audit, total};
-use super::plan::Plan;
+use super::failure::{self, Failure};
+use super::plan::{Plan, Program};
 use super::protocol::Management;
 use super::status_table::StatusTable;
 use super::summary::{self, Summary, TopicCounts};
 use super::supervisor::{Node, Supervisor};
 use crate::base::output::{self, plain};
+use crate::base::{Activity, NodeSpec};
 use crate::kinds::kind::{Phase, Role};
 
 pub struct Outcome {
     /// The sample counts and the detectors' score.
     pub summary: Summary,
     pub gaps: Vec<Gap>,
-    /// Nodes that failed permanently, or kept failing until the end.
-    pub failures: Vec<String>,
+    pub failures: Vec<Failure>,
     pub problems: Vec<String>,
     /// Site and folder of every recording on this host.
     pub recordings: Vec<(String, PathBuf)>,
     /// What the database servers hold, and where other hosts have their recordings.
     pub served: Vec<String>,
-    /// Nodes that were killed, and samples that Python functions have missed: a line each.
+    /// Samples that Python functions have missed, and the recorders' last problems: a line each.
     pub warnings: Vec<String>,
     pub nodes: Vec<NodeLocation>,
     /// Steps of the resource manager after each node's first one.
     pub changes: u64,
     pub latencies: Latencies,
+    /// Those on this host.
+    pub dashboards: Vec<Dashboard>,
+}
+
+/// The dashboard that a node has served.
+pub struct Dashboard {
+    pub spec: NodeSpec,
+    /// Where it listened.
+    pub address: String,
+    pub url: String,
+}
+
+/// What a run prints while it lasts.
+#[derive(Clone, Copy, Debug)]
+pub struct Display {
+    /// Only warnings and addresses, on standard error.
+    pub quiet: bool,
+    /// Nothing comes before the links to the dashboards.
+    pub links_first: bool,
+    /// The steps of the resource manager, and what a host does not allow it.
+    pub resources: bool,
 }
 
 /// Where a node ran last, and as what.
@@ -61,17 +83,21 @@ impl Outcome {
     }
 }
 
-/// Runs `plan` for `limit` (zero: until a signal).
+/// Announces `activity`, and runs `plan` until its limit or a signal.
 pub fn run(
     plan: Plan,
     management: Management,
-    limit: Duration,
-    quiet: bool,
+    activity: &Activity,
+    display: Display,
 ) -> anyhow::Result<Outcome> {
+    let (limit, quiet) = (activity.limit, display.quiet);
     for dir in
         plan.nodes.iter().filter(|it| it.hosts == [LOCAL]).filter_map(|it| it.recording.as_ref())
     {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    }
+    if !display.links_first {
+        activity.announce();
     }
     if !quiet && !plan.hosts.is_empty() {
         output::say(&format!(
@@ -80,9 +106,21 @@ pub fn run(
         ));
     }
     let mut supervisor = Supervisor::new(plan, management)?;
-    let mut table = StatusTable::new(quiet);
+    let mut table = StatusTable::new(display);
     let started = Instant::now();
     let mut interrupted = supervisor.await_hosts()?;
+    if display.links_first {
+        let has_links = |supervisor: &Supervisor| {
+            let mut nodes = supervisor.nodes.iter();
+            supervisor.all_up() || nodes.all(|it| !it.plan.has_http() || it.page().is_some())
+        };
+        while !interrupted && !has_links(&supervisor) {
+            interrupted = supervisor.turn(Duration::from_millis(20));
+            give_up_on_failures(&mut supervisor, &mut table)?;
+        }
+        show_dashboards(&supervisor, quiet);
+        activity.announce();
+    }
     while !interrupted && !supervisor.all_up() {
         interrupted = supervisor.turn(Duration::from_millis(20));
         give_up_on_failures(&mut supervisor, &mut table)?;
@@ -90,8 +128,11 @@ pub fn run(
     }
     if !interrupted {
         table.clear();
-        show_hosts(&supervisor, management, quiet);
-        show_places(&supervisor, quiet);
+        show_hosts(&supervisor, management, display);
+        if !display.links_first {
+            show_dashboards(&supervisor, quiet);
+        }
+        show_viewers(&supervisor, quiet);
     }
     table.begin();
     // If the start is interrupted, rates count from the launch.
@@ -107,7 +148,8 @@ pub fn run(
 }
 
 /// Prints the nodes of each host, and the resources that they do not get there.
-fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
+fn show_hosts(supervisor: &Supervisor, management: Management, display: Display) {
+    let quiet = display.quiet;
     let print = if quiet { output::note } else { output::say };
     for (at, host) in supervisor.hosts.iter().enumerate() {
         let nodes: Vec<&Node> =
@@ -125,7 +167,7 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
         let missing: Vec<&str> = missing.map(Means::name).collect();
         let is_wanted = management != Management::Off
             && nodes.iter().any(|it| it.plan.demand.resources.class.is_some());
-        if !quiet && is_wanted && !missing.is_empty() {
+        if !quiet && display.resources && is_wanted && !missing.is_empty() {
             print(&format!(
                 "the host `{}` does not allow {}: see `tidewire doctor` there",
                 host.name,
@@ -145,8 +187,7 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
     }
 }
 
-/// Prints the addresses of dashboards and viewers.
-fn show_places(supervisor: &Supervisor, quiet: bool) {
+fn show_dashboards(supervisor: &Supervisor, quiet: bool) {
     let print = if quiet { output::note } else { output::say };
     let several = supervisor.nodes.iter().filter(|node| node.page().is_some()).count() > 1;
     for node in &supervisor.nodes {
@@ -156,6 +197,10 @@ fn show_places(supervisor: &Supervisor, quiet: bool) {
             print(&format!("dashboard: {page}/{of}"));
         }
     }
+}
+
+fn show_viewers(supervisor: &Supervisor, quiet: bool) {
+    let print = if quiet { output::note } else { output::say };
     for node in supervisor.nodes.iter().filter(|node| node.plan.phase == Phase::Viewer) {
         if !node.report.note.is_empty() {
             let place = plain(&node.report.note);
@@ -263,9 +308,12 @@ fn conclude(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
     };
     Outcome {
         gaps: gaps(supervisor, &summary),
-        failures: failures(supervisor),
+        failures: failure::all(supervisor),
+        dashboards: supervisor.nodes.iter().filter_map(dashboard).collect(),
         served: [notes(supervisor, Role::StoresRows), remote].concat(),
-        warnings: [forced(supervisor), notes(supervisor, Role::RunsUserCode)].concat(),
+        warnings: [Role::RecordsTopics, Role::RunsUserCode]
+            .map(|it| notes(supervisor, it))
+            .concat(),
         nodes: supervisor.nodes.iter().map(|node| location(supervisor, node)).collect(),
         changes: supervisor.changes,
         latencies: std::mem::take(&mut supervisor.latencies),
@@ -346,20 +394,11 @@ fn gaps(supervisor: &Supervisor, summary: &Summary) -> Vec<Gap> {
     .collect()
 }
 
-fn failures(supervisor: &Supervisor) -> Vec<String> {
-    supervisor
-        .broken()
-        .map(|n| {
-            // An error, why, and what to do about it.
-            let words = supervisor.last_lines(&n.plan.name, 3);
-            let words = words.iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ");
-            format!(
-                "{} failed: {words} (log: {})",
-                n.plan.name,
-                supervisor.log(&n.plan.name).display()
-            )
-        })
-        .collect()
+fn dashboard(node: &Node) -> Option<Dashboard> {
+    let Program::Builtin(spec) = &node.plan.program else { return None };
+    let address = node.report.details["http"].as_str().filter(|_| node.plan.hosts == [LOCAL])?;
+    let (address, url) = (address.to_owned(), node.page()?.to_owned());
+    Some(Dashboard { spec: (**spec).clone(), address, url })
 }
 
 /// The last notes of the nodes with this role.
@@ -367,18 +406,6 @@ fn notes(supervisor: &Supervisor, role: Role) -> Vec<String> {
     let nodes =
         supervisor.nodes.iter().filter(|it| it.has_role(role) && !it.report.note.is_empty());
     nodes.map(|node| format!("{}: {}", node.plan.name, node.report.note)).collect()
-}
-
-fn forced(supervisor: &Supervisor) -> Vec<String> {
-    let line = |node: &Node| {
-        let (why, times) = node.forced.as_ref()?;
-        Some(format!(
-            "{} was stopped {}: {why}",
-            node.plan.name,
-            output::number((*times).into(), "time")
-        ))
-    };
-    supervisor.nodes.iter().filter_map(line).collect()
 }
 
 fn location(supervisor: &Supervisor, node: &Node) -> NodeLocation {

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 
 use tidewire_resources::Step;
 
+use super::run::Display;
 use super::supervisor::{Host, Node, State, Supervisor};
-use crate::base::output::{bytes, count, micros, paint, plain, table};
+use crate::base::output::{bytes, columns, count, micros, paint, plain, table};
+use crate::base::wrap::wrap;
 use crate::base::{Screen, TopicReport};
 use crate::kinds::kind::{Phase, Role};
 
 pub struct StatusTable {
     screen: Screen,
-    quiet: bool,
+    display: Display,
     drawn: Instant,
     every: Duration,
     before: BTreeMap<(String, String), u64>,
@@ -29,12 +31,12 @@ struct Row {
 }
 
 impl StatusTable {
-    /// A table on standard output; none when `quiet`.
-    pub fn new(quiet: bool) -> Self {
+    /// A table on standard output, unless the display is quiet.
+    pub fn new(display: Display) -> Self {
         let screen = Screen::new();
         let every = Duration::from_millis(if screen.live() { 500 } else { 5000 });
         let now = Instant::now();
-        Self { screen, quiet, drawn: now, every, before: BTreeMap::new(), begun: now, changes: 0 }
+        Self { screen, display, drawn: now, every, before: BTreeMap::new(), begun: now, changes: 0 }
     }
 
     /// Time counts from here.
@@ -46,7 +48,7 @@ impl StatusTable {
     pub fn draw(&mut self, supervisor: &Supervisor, limit: Duration) {
         let nodes = &supervisor.nodes;
         let since = self.drawn.elapsed();
-        if self.quiet || since < self.every {
+        if self.display.quiet || since < self.every {
             return;
         }
         self.drawn = Instant::now();
@@ -55,25 +57,28 @@ impl StatusTable {
             .iter()
             .map(|(key, row)| {
                 let now = row.written.max(row.kept.received);
-                let before = self.before.insert(key.clone(), now).unwrap_or(now);
+                let before = self.before.insert(key.clone(), now).unwrap_or(0);
                 (key.clone(), now.saturating_sub(before) as f64 / since.as_secs_f64())
             })
             .collect();
         let new = (supervisor.changes - std::mem::replace(&mut self.changes, supervisor.changes))
             as usize;
-        let last = |count| supervisor.steps.iter().take(count).rev().map(step).collect::<String>();
+        let last = |count| {
+            let count = if self.display.resources { count } else { 0 };
+            supervisor.steps.iter().take(count).rev().map(step).collect::<String>()
+        };
         let text = if self.screen.live() {
             let hosts: String = supervisor.hosts.iter().map(host).collect();
             let below = paint("2", &[hosts, last(3)].concat());
             [full(nodes, &rows, &rates, self.begun, limit), below].concat()
         } else {
-            [last(new), brief(nodes, &rows, &rates, self.begun)].concat()
+            wrap(&[last(new), brief(nodes, &rows, &rates, self.begun)].concat(), columns())
         };
         self.screen.put(&text);
     }
 
     pub fn clear(&mut self) {
-        if !self.quiet {
+        if !self.display.quiet {
             self.screen.clear();
         }
     }
@@ -183,10 +188,11 @@ fn full(
             count(row.written.saturating_sub(row.kept.recorded)),
         ]
     });
-    let headers = ["SITE", "TOPIC", ">RATE", ">P50", ">P99", ">RECORDED", ">PAYLOAD", ">TO DISK"];
+    let headers =
+        ["SITE", "TOPIC", ">RATE", ">P50?", ">P99?", ">RECORDED", ">PAYLOAD?", ">TO DISK"];
     let mut text = table(&headers, cells);
     text.push_str(&format!(
-        "\n{}  {}  {:.0} samples/s  {} on disk  lag {:.0} ms  {} anomalies\n",
+        "\n{}  {}\n{:.0} samples/s  {} on disk  lag {:.0} ms  {} anomalies\n",
         clock(begun, limit),
         states(nodes),
         rates.values().fold(0.0, |sum, rate| sum + rate),
@@ -212,7 +218,8 @@ fn brief(
         .filter_map(|r| r.kept.latency_us)
         .fold([0.0f64; 2], |a, b| [a[0].max(b[0]), a[1].max(b[1])]);
     format!(
-        "{:4.0} s  {}  {:.0} samples/s  recorded {} ({})  latency p50 {} p99 {}  lag {:.0} ms  {} anomalies\n",
+        "{:4.0} s  {}  {:.0} samples/s  recorded {} ({})\n        \
+         latency p50 {} p99 {}  lag {:.0} ms  {} anomalies\n",
         begun.elapsed().as_secs_f64(),
         states(nodes),
         rates.values().fold(0.0, |sum, rate| sum + rate),

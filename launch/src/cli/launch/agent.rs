@@ -10,8 +10,8 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_agent::{Key, Listener};
 
-use crate::base::Remedy;
 use crate::base::output::{self, shell_word};
+use crate::base::{Activity, Remedy};
 use crate::up::host_supervisor::session;
 
 #[derive(Debug, clap::Args)]
@@ -63,6 +63,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             ""
         };
         output::say(&format!("listening on {address}{only}"));
+        Activity::new("waiting for launchers").announce();
     }
     listener.serve(move |socket, from| {
         start_session(socket, from, json)

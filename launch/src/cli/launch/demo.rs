@@ -1,10 +1,12 @@
 //! `tidewire demo`: runs the demo's launch file, which is embedded in the binary.
 
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
 use super::up::{self, Run};
+use crate::up::run::Display;
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
 const FILES: [(&str, &[u8]); 8] = [
@@ -21,6 +23,7 @@ const FILES: [(&str, &[u8]); 8] = [
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire demo\n  tidewire demo --for 0\n  tidewire demo rate:=8000 view:=false -o /tmp/demo\n\n\
+                  In a terminal, its dashboard stays up after the run, until Ctrl-C. -v shows the steps of the resource manager. \
                   Its launch file is written to the run's folder, where you can edit it and start it with `tidewire up`."
 )]
 pub struct Args {
@@ -39,7 +42,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             launch.display()
         )
     })?;
-    up::launch(&launch.join("demo.yaml"), &output, &args.run, json)
+    let is_verbose = tracing::enabled!(tracing::Level::INFO);
+    let display = Display { quiet: json, links_first: true, resources: is_verbose };
+    let has_user = !json && std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+    up::launch(&launch.join("demo.yaml"), &output, &args.run, display, has_user)
 }
 
 fn write(folder: &Path) -> std::io::Result<()> {

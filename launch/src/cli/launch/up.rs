@@ -7,14 +7,14 @@ use serde_json::json;
 use tidewire_graph::Graph;
 use tidewire_store::{StoreReader, TopicSummary};
 
-use super::latency;
+use super::{dashboard, latency, verdict};
 use crate::base::output::{self, count, paint, plain, shell_word};
-use crate::base::{AlreadyReported, time};
+use crate::base::{Activity, AlreadyReported, Stop, time};
 use crate::up::file_staging::Folders;
 use crate::up::load;
 use crate::up::plan::{self, Plan};
 use crate::up::protocol::Management;
-use crate::up::run::{self, Outcome};
+use crate::up::run::{self, Display, Outcome};
 use crate::up::supervisor::STEPS;
 
 const DAY_S: i64 = 86_400;
@@ -23,13 +23,16 @@ const DAY_S: i64 = 86_400;
 #[command(
     after_help = "Examples:\n  tidewire up launch/demo.yaml\n  tidewire up launch/demo.yaml --for 0\n  \
                   tidewire up launch/demo.yaml --for 10s --json\n  tidewire up launch/demo.yaml rate:=8000 -o /data/run1\n\n\
-                  Exit code 1 if a node failed, or if the counts of written, received, recorded and queried samples differ."
+                  Exit code 1 if a node failed and a restart did not help, or if the counts of written, received, recorded and queried samples differ."
 )]
 pub struct Args {
     /// The launch file
     pub file: PathBuf,
     #[command(flatten)]
     run: Run,
+    /// After the run, keep its dashboards up until Ctrl-C
+    #[arg(long)]
+    keep_dashboard: bool,
 }
 
 /// What every run of a launch file takes.
@@ -64,11 +67,18 @@ pub struct Run {
 /// Runs the launch file and prints the summary.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
-    launch(&args.file, &output, &args.run, json)
+    let display = Display { quiet: json, links_first: false, resources: true };
+    launch(&args.file, &output, &args.run, display, args.keep_dashboard)
 }
 
-/// Runs a launch file; recordings and logs go to `output`.
-pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Result<()> {
+/// Runs a launch file; recordings and logs go to `output`. A quiet display ends with JSON.
+pub fn launch(
+    file: &Path,
+    output: &Path,
+    args: &Run,
+    display: Display,
+    keep_dashboard: bool,
+) -> anyhow::Result<()> {
     let all = load::load(file, &args.args)?;
     let management = match (args.unmanaged, args.frozen) {
         (true, _) => Management::Off,
@@ -83,24 +93,20 @@ pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Res
         management,
     );
     let graph = &all.graph;
-    if !json {
-        let files = if args.for_.is_zero() {
-            "until Ctrl-C".to_owned()
-        } else {
-            format!("for {:.0} s", args.for_.as_secs_f64())
-        };
-        output::say(&format!(
-            "{} nodes at {} site(s) {files}; recordings and logs in {}",
-            graph.nodes.len(),
-            graph.sites.len().max(1),
-            output.display()
-        ));
-    }
-    let outcome = run::run(plan, management, args.for_, json)?;
+    let activity =
+        Activity::new(format!("running {} into {}", load::size(graph), output.display()))
+            .lasting(args.for_)
+            .ending(plan.has_finite_sources().then_some("when its sources end"));
+    // A signal that ends the run ends the command.
+    let stop = Stop::on_signals()?;
+    let outcome = run::run(plan, management, &activity, display)?;
+    let is_success = verdict::is_success(&outcome, args.allow_gaps);
     latency::save(&outcome.latencies, output)
         .unwrap_or_else(|error| output::note(&format!("warning: {error:#}")));
-    if json {
+    if display.quiet {
         let mut summary = json!(outcome.summary);
+        summary["ok"] = json!(is_success);
+        summary["failures"] = json!(outcome.failures);
         summary["nodes"] = json!(outcome.nodes);
         summary["steps"] = json!(outcome.changes);
         if args.latency {
@@ -114,20 +120,14 @@ pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Res
         if args.latency {
             output::print(&format!("\n{}", latency::table(&outcome.latencies)));
         }
-        print_summary(&outcome, graph, output);
+        print_summary(&outcome, output, display);
+        print_next(&outcome, graph);
+        output::say(&format!("\n{}", verdict::last_line(&outcome, is_success)));
     }
-    let mismatched = outcome.mismatched().any(|counts| {
-        // A gap explains a shortfall at its site, nothing else.
-        let gap = outcome
-            .gaps
-            .iter()
-            .any(|g| args.allow_gaps && g.node.starts_with(counts.site.as_str()));
-        !(gap && counts.recorded == counts.queried)
-    });
-    if mismatched || !outcome.failures.is_empty() || !outcome.problems.is_empty() {
-        return Err(AlreadyReported.into());
+    if keep_dashboard && !stop.is_set() {
+        dashboard::keep(&outcome.dashboards, &stop);
     }
-    Ok(())
+    if is_success { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// `recordings/demo-20261122-001530`.
@@ -166,12 +166,12 @@ fn notes(outcome: &Outcome) -> Vec<String> {
             count(line.samples)
         ));
     }
-    lines.extend(outcome.failures.iter().cloned());
+    lines.extend(outcome.failures.iter().map(|failure| failure.text.clone()));
     lines.extend(outcome.problems.iter().map(|p| format!("could not be queried: {p}")));
     lines
 }
 
-fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
+fn print_summary(outcome: &Outcome, folder: &Path, display: Display) {
     let summary = &outcome.summary;
     let rows = summary.topics.iter().map(|b| {
         let verdict = if b.counts_match() { paint("32", "balanced") } else { paint("31", "OFF") };
@@ -196,10 +196,16 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
     ));
     output::say(&match score.injected {
         // Data with labels of its own, or no data at all: nothing here is false or missed.
+        0 if score.false_alarms == 1 => {
+            "1 anomaly; no injected fault to compare it with".to_owned()
+        }
         0 => format!("{} anomalies; no injected fault to compare them with", score.false_alarms),
         injected => format!(
-            "{injected} faults injected: {} found, {} missed; {} false alarms{delay}",
-            score.found, score.missed, score.false_alarms,
+            "{} injected: {} found, {} missed; {}{delay}",
+            output::number(injected as u64, "fault"),
+            score.found,
+            score.missed,
+            output::number(score.false_alarms as u64, "false alarm"),
         ),
     });
     for line in notes(outcome) {
@@ -208,7 +214,7 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
     for line in &outcome.served {
         output::say(&plain(line));
     }
-    if outcome.changes > 0 {
+    if display.resources && outcome.changes > 0 {
         let steps = output::number(outcome.changes, "step");
         output::say(&format!(
             "the resource manager made {steps} after the start: {}",
@@ -218,22 +224,13 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
     if !outcome.latencies.lines().is_empty() {
         output::say(&format!("latency report: {}", folder.join(latency::PAGE).display()));
     }
-    let off = outcome.mismatched().count();
+}
+
+/// Prints commands that show the first recording.
+fn print_next(outcome: &Outcome, graph: &Graph) {
+    let summary = &outcome.summary;
     if summary.topics.is_empty() {
-        output::say("No samples were written.");
         return;
-    }
-    if off == 0 {
-        let kept = match summary.topics.iter().any(|counts| counts.snapshots) {
-            true => "received, and those of the snapshots were recorded and found",
-            false => "received, recorded and found",
-        };
-        output::say(&paint(
-            "32",
-            &format!("The sample counts match: every sample written was {kept}."),
-        ));
-    } else {
-        output::say(&paint("31", &format!("The sample counts of {off} topic(s) do not match.")));
     }
     if let Some((site, dir)) = outcome.recordings.first() {
         // So that the replay printed goes where the data came from.
@@ -258,7 +255,7 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
         let sql = shell_word(&format!("SELECT {columns} FROM \"{table}\" LIMIT 10"));
         output::say(&format!(
             "\nTry next:\n  tidewire query -d {dir} {sql}\n  \
-             tidewire replay {dir} --domain {domain}{interfaces}{replay_offsets}\n  tidewire view -d {dir}{rate}"
+             tidewire replay -d {dir} --domain {domain}{interfaces}{replay_offsets}\n  tidewire view -d {dir}{rate}"
         ));
     }
 }

@@ -168,6 +168,7 @@ impl Supervisor {
             } else if started.elapsed() >= node.plan.readiness.timeout {
                 tracing::error!(node = node.plan.name, "is not ready in time; killed");
                 self.request(node, Request::Kill);
+                self.nodes[index].crashes("it was not ready in time");
                 self.nodes[index].state = State::Failed;
             }
         }
@@ -181,11 +182,6 @@ impl Supervisor {
     /// Whether every node is ready or has ended.
     pub fn all_up(&self) -> bool {
         self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
-    }
-
-    /// Nodes that failed permanently, and those that kept failing until the end.
-    pub fn broken(&self) -> impl Iterator<Item = &Node> {
-        self.nodes.iter().filter(|n| n.broken || n.state == State::Failed)
     }
 
     pub fn failed(&self) -> impl Iterator<Item = &Node> {
@@ -314,7 +310,9 @@ impl Supervisor {
             FromNode::Ready(true) if self.nodes[index].state == State::Starting => {
                 self.works(index)
             }
-            FromNode::Stats(report) | FromNode::Final(report) => self.nodes[index].report = report,
+            FromNode::Stats(report) | FromNode::Final(report) => {
+                (self.nodes[index].report, self.nodes[index].reported) = (report, Instant::now());
+            }
             FromNode::Latency(all) => {
                 let node = &self.nodes[index].plan;
                 // Rows of windows carry the time of their window, so their age is not a latency.

@@ -6,11 +6,14 @@ use std::time::{Duration, Instant};
 use tidewire_graph::RespawnPolicy;
 
 use super::{Host, last_lines};
-use crate::base::neighbour::Neighbour;
+use crate::base::neighbour::{Detector, Neighbour};
 use crate::base::{Report, TopicReport};
 use crate::kinds::kind::Role;
 use crate::up::plan::{NodePlan, Program};
 use crate::up::protocol::End;
+
+/// A node reports twice a second. After this time without a report it counts as held up.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -36,9 +39,11 @@ pub struct Node {
     pub restarts: u32,
     /// Why it was last killed, and how often that happened.
     pub forced: Option<(String, u32)>,
+    /// How it last failed by itself, and how often that happened.
+    pub crashed: Option<(String, u32)>,
     /// It has been ready at some time.
     pub has_worked: bool,
-    /// It was failing when the run was stopped.
+    /// It was failing when the run was stopped, or failed to stop.
     pub broken: bool,
     /// What it counts now.
     pub report: Report,
@@ -55,6 +60,8 @@ pub struct Node {
     /// When its host reported the start of its process.
     pub(super) started: Option<Instant>,
     pub(super) stop_requested: Instant,
+    /// When its last report arrived.
+    pub(super) reported: Instant,
     /// Restarts in a row.
     streak: u32,
     down_since: Option<Instant>,
@@ -68,6 +75,7 @@ impl Node {
             host: None,
             restarts: 0,
             forced: None,
+            crashed: None,
             has_worked: false,
             broken: false,
             report: Report::default(),
@@ -78,6 +86,7 @@ impl Node {
             refused_by: Vec::new(),
             started: None,
             stop_requested: Instant::now(),
+            reported: Instant::now(),
             streak: 0,
             down_since: None,
         }
@@ -102,6 +111,16 @@ impl Node {
         self.report.details["url"].as_str()
     }
 
+    /// Whether it failed permanently, or kept failing until the end.
+    pub fn is_broken(&self) -> bool {
+        self.broken || self.state == State::Failed
+    }
+
+    pub(super) fn crashes(&mut self, how: &str) {
+        let times = self.crashed.as_ref().map_or(1, |(_, times)| times + 1);
+        self.crashed = Some((how.to_owned(), times));
+    }
+
     pub fn has_role(&self, role: Role) -> bool {
         self.plan.kind.is_some_and(|kind| kind.hooks.role == role)
     }
@@ -114,6 +133,12 @@ impl Node {
             Program::External { .. } => String::new(),
         };
         let reading = host.and_then(|host| host.reading_of(name));
+        let counts = || self.report.topics.iter();
+        let writes = counts().filter(|(_, it)| it.written > 0);
+        let uncounted = self.report.details["reads"].as_array().into_iter().flatten();
+        let uncounted = uncounted.filter_map(|topic| Some((topic.as_str()?.to_owned(), None)));
+        let reads = counts().filter(|(_, it)| it.received > 0);
+        let reads = reads.map(|(topic, it)| (topic.clone(), Some(it.received)));
         Neighbour {
             site: site.clone(),
             name: name.strip_prefix(&format!("{site}/")).unwrap_or(name).to_owned(),
@@ -128,7 +153,20 @@ impl Node {
             priority: reading.map(|it| it.priority.clone()).unwrap_or_default(),
             cpu: reading.map_or(0.0, |it| it.cpu),
             memory: reading.map_or(0, |it| it.memory),
+            writes: writes.map(|(topic, it)| (topic.clone(), it.written)).collect(),
+            reads: uncounted.chain(reads).collect(),
+            detector: self.has_role(Role::WritesAnomalies).then(|| self.detector()),
         }
+    }
+
+    fn detector(&self) -> Detector {
+        // A process that is held up cannot report its growing lag.
+        let silence = Some(self.reported.elapsed()).filter(|it| *it > REPORT_TIMEOUT);
+        let lag_s = match self.state {
+            State::Ready => self.report.lag_ms / 1e3 + silence.unwrap_or_default().as_secs_f64(),
+            _ => 0.0,
+        };
+        Detector { lag_s, lost: self.report.details["lost"].as_u64().unwrap_or(0) }
     }
 
     pub(super) fn starts(&mut self, host: usize) {
@@ -138,6 +176,7 @@ impl Node {
 
     pub(super) fn works(&mut self) {
         (self.state, self.has_worked) = (State::Ready, true);
+        self.reported = Instant::now();
         if let Some(since) = self.down_since.take() {
             self.down += since.elapsed();
         }
@@ -154,6 +193,12 @@ impl Node {
                         1,
                     ));
                 }
+                // Programs exit with any code when they are asked to stop.
+                let is_builtin = matches!(self.plan.program, Program::Builtin(_));
+                if is_builtin && self.has_worked && end.code.is_some_and(|code| code != 0) {
+                    self.crashes(&end.how);
+                    self.broken = true;
+                }
                 return self.state = State::Done;
             }
             State::Failed => return,
@@ -164,6 +209,8 @@ impl Node {
             self.forced =
                 Some((how.clone(), self.forced.as_ref().map_or(1, |(_, times)| times + 1)));
             super::append(log, format!("launcher: {how}\n").as_bytes());
+        } else if failed {
+            self.crashes(how);
         }
         // A node that worked for a while restarts its back-off.
         if self.started.is_some_and(|it| it.elapsed() > self.plan.respawn.max_backoff) {

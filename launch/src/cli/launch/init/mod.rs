@@ -1,0 +1,86 @@
+//! `tidewire init`: writes a launch file to start from.
+
+mod csv;
+
+use std::fs::File;
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow};
+use serde_json::json;
+
+use crate::base::Remedy;
+use crate::base::output::{self, plain, shell_word};
+use crate::kinds::csv::CsvFormat;
+
+const TEMPLATES: [(&str, &str); 2] =
+    [("robot", include_str!("robot.yaml")), ("plant", include_str!("plant.yaml"))];
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  tidewire init robot\n  tidewire init plant -o line1.yaml\n  \
+                  tidewire init data.csv")]
+pub struct Args {
+    /// `robot` (ROS 2), `plant`, or a CSV file to play
+    #[arg(value_name = "robot|plant|FILE")]
+    pub source: PathBuf,
+    /// The launch file to write [default: robot.yaml, plant.yaml, or named after the CSV file]
+    #[arg(short, long, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Replace the launch file if it exists
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub csv_format: CsvFormat,
+}
+
+/// Writes the launch file, and prints the command that runs it.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let template = TEMPLATES.iter().find(|(name, _)| args.source.as_os_str() == *name);
+    let name = template.map_or_else(|| csv::stem(&args.source), |(name, _)| (*name).to_owned());
+    let file = args.output.clone().unwrap_or_else(|| format!("{name}.yaml").into());
+    let (text, options) = match template {
+        Some((_, text)) => ((*text).to_owned(), "--for 0"),
+        None => {
+            check_source(&args.source, &file)?;
+            (csv::launch_file(&args.source, &args.csv_format, &file)?, "--for 0 --keep-dashboard")
+        }
+    };
+    write(&file, &text, args.force)?;
+    let shown = file.display().to_string();
+    let word = if shown.starts_with('-') { format!("./{shown}") } else { shown.clone() };
+    let next = format!("tidewire up {} {options}", shell_word(&word));
+    if json {
+        return output::json(&json!({ "file": shown, "next": next }));
+    }
+    output::say(&format!("wrote {}. Run it, and open the link that it prints:", plain(&shown)));
+    output::say(&format!("  {}", plain(&next)));
+    Ok(())
+}
+
+fn check_source(source: &Path, launch_file: &Path) -> anyhow::Result<()> {
+    if !source.is_file() {
+        let names = TEMPLATES.map(|(name, _)| name);
+        let remedy = match tidewire_idl::nearest(&source.to_string_lossy(), names) {
+            Some(name) => format!("did you mean `tidewire init {name}`?"),
+            None => "write `robot`, `plant`, or the path of a CSV file".to_owned(),
+        };
+        return Err(anyhow!("there is no file {}", source.display())).remedy(remedy);
+    }
+    if launch_file.canonicalize().ok() == Some(source.canonicalize()?) {
+        return Err(anyhow!("{} is the CSV file itself", launch_file.display()))
+            .remedy("name another launch file with -o FILE");
+    }
+    Ok(())
+}
+
+fn write(file: &Path, text: &str, replace: bool) -> anyhow::Result<()> {
+    let created = if replace { File::create(file) } else { File::create_new(file) };
+    if created.as_ref().is_err_and(|error| error.kind() == ErrorKind::AlreadyExists) {
+        return Err(anyhow!("{} exists already", file.display()))
+            .remedy("name another file with -o FILE, or replace it with --force");
+    }
+    created
+        .and_then(|mut created| created.write_all(text.as_bytes()))
+        .with_context(|| format!("cannot write {}", file.display()))
+        .remedy("name a file in a folder that you may write to with -o FILE")
+}
