@@ -7,7 +7,7 @@ here=$(cd "$(dirname "$0")/.." && pwd)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 export ROS_DOMAIN_ID=37 ROS_LOG_DIR=$scratch ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST
-"$tidewire" record --ros --interface 127.0.0.1 -o "$scratch/rover" --for 20s >&2 &
+"$tidewire" record --ros --interface 127.0.0.1 -d "$scratch/rover" --for 20s >&2 &
 echo "publish 1 40" | "${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}/ros-kilted/bin/python" -B "$here/tests/interop/ros/nodes.py" rover >/dev/null
 wait $!
 "$tidewire" view "$scratch/rover" --save "$scratch/rover.rrd" >&2

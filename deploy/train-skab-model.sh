@@ -11,12 +11,12 @@ scratch=$(mktemp -d)
 recorder=
 trap '[[ -z $recorder ]] || kill "$recorder" 2>/dev/null; rm -rf "$scratch"' EXIT
 
-"$tidewire" record skab -o "$scratch/run" --domain "$domain" --types examples/skab --name skab-recorder &
+"$tidewire" record skab -d "$scratch/run" --domain "$domain" --types examples/skab --name skab-recorder &
 recorder=$!
 # 9,405 seconds in 47. The point is not the experiments' own: at those the detector calibrates on
 # the first windows instead of on this run's level, which drifts from day to day.
 "$tidewire" sim csv "$file" --type skab::Row --types examples/skab --topic skab --point anomaly-free \
-  --speed 200 --domain "$domain" --wait-for skab-recorder
+  --rate 200 --domain "$domain" --wait-for skab-recorder
 kill -INT "$recorder"
 wait "$recorder"
 recorder=

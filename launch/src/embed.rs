@@ -4,8 +4,6 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
-
 use crate::base::progress::Progress;
 use crate::base::{error, process};
 use crate::cli;
@@ -40,7 +38,10 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     crate::base::memory::share();
     process::set_self_command(host.again);
     crate::kinds::python::set_interpreter(host.python);
-    let cli = cli::Cli::parse_from(cli::bus::ros::with_environment(args));
+    let cli = match cli::grammar::parse(&cli::bus::ros::with_environment(args)) {
+        Ok(cli) => cli,
+        Err(wrong) => return error::report(&wrong.into()),
+    };
     process::prepare(cli.verbose, cli.dds);
     let code = match cli.run(host.benches) {
         Ok(()) => crate::base::output::is_incomplete().into(),

@@ -3,7 +3,8 @@
     terminal.py STEPS COMMAND…
 
 STEPS is JSON: pairs of what to wait for and what to type then. What stands in a list is typed again and again until the next text
-comes. Everything that the program has shown goes to standard output, and its exit code is ours."""
+comes. Everything that the program has shown goes to standard output, and its exit code is ours.
+TERMINAL_COLUMNS sets the width."""
 
 import fcntl
 import json
@@ -16,13 +17,14 @@ import termios
 import time
 
 TIMEOUT = 60
+COLUMNS = int(os.environ.get("TERMINAL_COLUMNS", "120"))
 
 
 class Terminal:
     def __init__(self, command):
         self.child, self.end = pty.fork()
         if self.child == 0:
-            fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 40, 120, 0, 0))
+            fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 40, COLUMNS, 0, 0))
             os.execvp(command[0], command)
         self.all = b""
         self.new = b""

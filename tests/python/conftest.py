@@ -28,6 +28,7 @@ def domain(monkeypatch, tmp_path):
     """Each test has a domain, a folder and a cache of its own, and the environment's programs first on its PATH."""
     number = next(DOMAINS)
     monkeypatch.setenv("TIDEWIRE_DOMAIN", str(number))
+    monkeypatch.setenv("COLUMNS", "10000")  # messages that tests search are not wrapped
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("PATH", f"{os.path.dirname(sys.executable)}:/usr/bin:/bin")
     monkeypatch.chdir(tmp_path)

@@ -21,7 +21,7 @@ impl Child {
     /// It cannot be started.
     pub fn spawn(command: &mut Command) -> Self {
         let name = format!("{command:?}");
-        let mut child = command
+        let mut child = crate::whole_lines(command)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

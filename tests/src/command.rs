@@ -53,7 +53,7 @@ impl CommandOutput {
     /// It cannot be started, or hangs.
     pub fn of(command: &mut Command) -> Self {
         let line = format!("{command:?}");
-        let mut child = command
+        let mut child = crate::whole_lines(command)
             .env("NO_COLOR", "1")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

@@ -33,10 +33,13 @@ impl HelpPage {
         let mut args: Vec<&str> = path.iter().map(String::as_str).collect();
         args.push("--help");
         let text = cli(&args).succeeds().out;
-        let section = text.split("\nCommands:\n").nth(1).unwrap_or_default();
+        // The first page groups its commands under several headings.
+        let (start, end) =
+            if path.is_empty() { ("\nUsage:", "\nOptions:") } else { ("\nCommands:\n", "\n\n") };
+        let section = text.split(start).nth(1).and_then(|rest| rest.split(end).next());
         let subcommands = section
+            .unwrap_or_default()
             .lines()
-            .take_while(|line| !line.is_empty())
             // A deeper indent is the continuation of a long description.
             .filter_map(|line| line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')))
             .filter_map(|line| line.split_whitespace().next())

@@ -136,8 +136,14 @@ pub fn retry_write(limit: Duration, write: impl Fn() -> Result<(), WriteError>) 
 /// A command line of the binary, run in the repository's root.
 pub fn tidewire(args: &[&str]) -> Command {
     let mut command = Command::new(binary());
-    command.args(args).current_dir(root());
+    whole_lines(&mut command).args(args).current_dir(root());
     command
+}
+
+/// Keeps `tidewire` from wrapping the messages that tests search, unless the test has chosen a width.
+pub(crate) fn whole_lines(command: &mut Command) -> &mut Command {
+    let has_width = command.get_envs().any(|(name, _)| name == "COLUMNS");
+    if has_width { command } else { command.env("COLUMNS", "10000") }
 }
 
 /// The sample data sets, if this machine has them.

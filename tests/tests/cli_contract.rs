@@ -80,10 +80,7 @@ fn every_bus_facing_command_takes_the_same_options_and_every_command_json() {
         }
     }
     for (command, options) in [
-        (
-            "record",
-            &["--for", "--output", "-o", "--http", "--keep", "--max-size", "--min-free"][..],
-        ),
+        ("record", &["--for", "--dir", "-d", "--http", "--keep", "--max-size", "--min-free"][..]),
         ("serve", &["--for", "-d", "--http", "--keep", "--max-size", "--min-free"]),
         ("query", &["-d", "--format"]),
         ("up", &["--for"]),

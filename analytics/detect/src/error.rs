@@ -49,7 +49,7 @@ pub enum DetectError {
     /// Nothing to train on in the range.
     #[error(
         "recording {}: topic {topic} has no usable sample in the chosen range and points \
-         ({skipped} did not decode); widen --start/--end or --point",
+         ({skipped} did not decode); widen --from, --to or --point",
         dir.display()
     )]
     NothingToLearn {

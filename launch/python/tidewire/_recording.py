@@ -118,7 +118,7 @@ class Recording(Closing):
         finally:
             query.close()
         if damaged and not self._partial:
-            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self._folder}` repairs it"
+            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair -d {self._folder}` repairs it"
             raise RecordingError(f"a part of the recording is damaged: {'; '.join(damaged)}. {remedy}")
         for text in (*notes, *damaged):
             note(text)

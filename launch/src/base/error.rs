@@ -13,6 +13,13 @@ use super::output;
 #[error("{0}")]
 pub struct Usage(pub String);
 
+impl Usage {
+    /// An option is given together with an older spelling of it.
+    pub fn twice(option: &str, older: &str) -> Self {
+        Self(format!("{option} is given twice: {older} means the same; keep one of them"))
+    }
+}
+
 /// An error with a remedy, see [`Remedy::remedy`].
 #[derive(Debug)]
 struct Hint {
@@ -58,11 +65,11 @@ pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
     let (lacks, dir) = (Share::lacks(dir), dir.display());
     if let Some(lacks) = lacks {
         return Err(anyhow!("the result is incomplete: {lacks}")).remedy(format!(
-            "start all groups, and set TIDEWIRE_CLUSTER_SECRET if they have one; `tidewire verify {dir}` finds damaged files"
+            "start all groups, and set TIDEWIRE_CLUSTER_SECRET if they have one; `tidewire verify -d {dir}` finds damaged files"
         ));
     }
     Err(anyhow!("{dir}: {parts} skipped"))
-        .remedy(format!("run `tidewire verify {dir}` for details"))
+        .remedy(format!("run `tidewire verify -d {dir}` for details"))
 }
 
 /// Prints an error the one way all commands do and returns the exit code.

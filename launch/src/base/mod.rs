@@ -13,13 +13,15 @@ pub mod screen;
 pub mod shards;
 pub mod spec;
 pub mod stop;
+pub mod table;
 pub mod time;
+pub mod wrap;
 
 pub use bus::Bus;
 pub use control::{Report, TopicReport};
 pub use counts::Counts;
 pub use error::{AlreadyReported, Remedy, Usage};
-pub use progress::Progress;
+pub use progress::{Activity, Progress};
 pub use screen::Screen;
 pub use spec::{BusSpec, NodeSpec};
 pub use stop::Stop;

@@ -1,11 +1,58 @@
-//! Output of the command line: colours only on a terminal, and readable sizes and times.
+//! Output of the command line: text that fits the width, colours only on a terminal, and readable sizes and times.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use rustix::fs::FileType;
 use tidewire_qos::{Liveliness, Qos};
+
+use super::table::{self, Column};
+use super::wrap::wrap;
+
+/// The width of help, and of output that goes to no terminal.
+pub const DEFAULT_COLUMNS: usize = 80;
+
+/// Who reads the output of this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    Person,
+    /// A program, with `--json`: standard output is not wrapped.
+    Json,
+    /// The launcher, which logs and parses the lines of its nodes: nothing is wrapped.
+    Launcher,
+}
+
+static READER: OnceLock<Reader> = OnceLock::new();
+
+/// Declares who reads the output. Only the first call counts.
+pub fn set_reader(reader: Reader) {
+    READER.get_or_init(|| reader);
+}
+
+pub fn reader() -> Reader {
+    READER.get().copied().unwrap_or(Reader::Person)
+}
+
+/// The width of standard output.
+pub fn columns() -> usize {
+    columns_of(io::stdout())
+}
+
+/// The width of a stream: that of its terminal, else `COLUMNS`, else [`DEFAULT_COLUMNS`].
+pub fn columns_of(stream: impl AsFd) -> usize {
+    let terminal = rustix::termios::tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
+    let named = || std::env::var("COLUMNS").ok()?.parse().ok().filter(|it| *it > 0);
+    terminal.filter(|it| *it > 0).or_else(named).unwrap_or(DEFAULT_COLUMNS)
+}
+
+/// Whether standard error is a log, which has one line per message: a file, the journal's socket, or the launcher.
+fn is_logged() -> bool {
+    let kind = rustix::fs::fstat(io::stderr()).map(|stat| FileType::from_raw_mode(stat.st_mode));
+    reader() == Reader::Launcher || matches!(kind, Ok(FileType::RegularFile | FileType::Socket))
+}
 
 /// Whether standard output is a terminal that wants colours (<https://no-color.org>).
 pub fn coloured() -> bool {
@@ -36,7 +83,7 @@ pub fn is_incomplete() -> bool {
     INCOMPLETE.load(Ordering::Relaxed)
 }
 
-/// Prints to standard output. A closed pipe (`| head`) ends the program quietly, as is usual, and any
+/// Prints to standard output as it is. A closed pipe (`| head`) ends the program quietly, as is usual, and any
 /// other error, such as a full disk, with exit code 1; but see [`set_exit_code_is_result`].
 pub fn print(text: &str) {
     if UNREAD.load(Ordering::Relaxed) {
@@ -62,14 +109,28 @@ pub fn print(text: &str) {
     }
 }
 
-/// Prints a line to standard output, see [`print`].
+/// Prints a line to standard output, [wrapped](wrap) unless a program reads it. See [`print`].
 pub fn say(line: &str) {
-    print(&format!("{line}\n"));
+    match reader() {
+        Reader::Person => print(&prose(line)),
+        Reader::Json | Reader::Launcher => print(&format!("{line}\n")),
+    }
 }
 
-/// Prints to standard error, escaped by [`plain_lines`]. A closed stream is ignored.
+/// A line that is [wrapped](wrap) and ended, for a text that is printed as a whole.
+pub fn prose(line: &str) -> String {
+    wrap(line, columns()) + "\n"
+}
+
+/// Prints one of a stream of events or rows. Only a terminal gets it wrapped, so that a pipe has one line for each.
+pub fn event(line: &str) {
+    if io::stdout().is_terminal() { say(line) } else { print(&format!("{line}\n")) }
+}
+
+/// Prints to standard error, escaped by [`plain_lines`], and [wrapped](wrap) unless that is a log. A closed stream is ignored.
 pub fn note(line: &str) {
-    let _ = writeln!(io::stderr().lock(), "{}", plain_lines(line));
+    let columns = if is_logged() { usize::MAX } else { columns_of(io::stderr()) };
+    let _ = writeln!(io::stderr().lock(), "{}", wrap(&plain_lines(line), columns));
 }
 
 /// Escapes control characters in untrusted text, such as a topic name. They could move the cursor or overwrite the terminal.
@@ -95,7 +156,7 @@ fn escaped<'a>(text: &'a str, but: &[char]) -> Cow<'a, str> {
 }
 
 pub fn json<T: serde::Serialize>(value: &T) -> anyhow::Result<()> {
-    say(&serde_json::to_string_pretty(value)?);
+    print(&(serde_json::to_string_pretty(value)? + "\n"));
     Ok(())
 }
 
@@ -105,7 +166,7 @@ pub fn json_lines(values: &[serde_json::Value]) -> anyhow::Result<()> {
         return json(value);
     }
     for value in values {
-        say(&serde_json::to_string(value)?);
+        print(&(serde_json::to_string(value)? + "\n"));
     }
     Ok(())
 }
@@ -170,8 +231,8 @@ pub fn time(ns: i64) -> String {
         .map_or_else(|_| ns.to_string(), |t| format!("{t:.3}"))
 }
 
-/// A table without frames; columns whose header starts with `>` are right-aligned. Cells are made
-/// [`plain`].
+/// A table without frames that [fits](table::lines) standard output. A header that starts with `>` marks numbers, and one that ends with
+/// `?` a column that may be left out. Cells are made [`plain`].
 pub fn table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let plain = |row: Vec<String>| row.iter().map(|cell| plain(cell).into_owned()).collect();
     painted_table(headers, rows.into_iter().map(plain))
@@ -179,25 +240,15 @@ pub fn table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> S
 
 /// As [`table`], for cells that may have styles. The caller passes untrusted text through [`plain`].
 pub fn painted_table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
-    let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(headers.iter().map(|h| Cell::new(h.trim_start_matches('>'))));
-    for row in rows {
-        table.add_row(row);
-    }
-    for (column, header) in table.column_iter_mut().zip(headers) {
-        column.set_padding((0, 2));
-        if header.starts_with('>') {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-    let text = table.to_string();
-    // Styles come last: the table would count them as text.
-    let style = |(i, line): (usize, &str)| match (i, line.trim_end()) {
-        (0, head) => format!("{}\n", paint("1", head)),
-        (_, line) => format!("{line}\n"),
-    };
-    text.lines().enumerate().map(style).collect()
+    let marked: Vec<_> = headers.iter().map(|header| Column::marked(header)).collect();
+    table_of(&marked, &rows.into_iter().collect::<Vec<_>>())
+}
+
+/// As [`painted_table`], for [named](Column::named) columns.
+pub fn table_of(titles: &[Column<'_>], rows: &[Vec<String>]) -> String {
+    let lines = table::lines(titles, rows, columns());
+    let style = |(at, line): (usize, String)| if at == 0 { paint("1", &line) } else { line } + "\n";
+    lines.into_iter().enumerate().map(style).collect()
 }
 
 /// Quotes a word for a shell, if it needs quotes.

@@ -6,14 +6,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crossterm::{cursor, queue, terminal};
 
 use super::output;
+use super::wrap::{width, wrap};
 
 /// Whether something was logged below what is drawn.
 static IS_DISTURBED: AtomicBool = AtomicBool::new(false);
 
-/// Standard error for a log line. On a terminal that line stays, and the next text is drawn below it.
-pub fn log() -> io::Stderr {
+/// Standard error for a log line. On a terminal that line is wrapped and stays, and the next text is drawn below it.
+pub fn log() -> impl Write {
     IS_DISTURBED.store(io::stderr().is_terminal(), Ordering::Relaxed);
-    io::stderr()
+    Log
+}
+
+struct Log;
+
+impl Write for Log {
+    /// The logger writes each event in one call.
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let mut err = io::stderr().lock();
+        let columns = if err.is_terminal() { output::columns_of(&err) } else { usize::MAX };
+        err.write_all(wrap(&String::from_utf8_lossy(event), columns).as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 /// The lower part of standard output.
@@ -49,40 +66,32 @@ impl Screen {
 
     fn draw(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();
-        let (columns, height) = terminal::size().unwrap_or((100, 40));
+        let height = terminal::size().ok().map(|(_, rows)| rows).filter(|it| *it > 0).unwrap_or(40);
         if !IS_DISTURBED.swap(false, Ordering::Relaxed) && self.lines > 0 {
             queue!(out, cursor::MoveToPreviousLine(self.lines))?;
         }
         queue!(out, terminal::Clear(terminal::ClearType::FromCursorDown))?;
         // Lines that scroll out of the window could not be erased.
-        let shown: Vec<_> = text.lines().take(usize::from(height.saturating_sub(1))).collect();
-        for line in &shown {
-            writeln!(out, "{}", cut(line, usize::from(columns)))?;
-        }
-        self.lines = shown.len() as u16;
+        let (shown, rows) = visible(text, output::columns(), usize::from(height - 1));
+        out.write_all(shown.as_bytes())?;
+        self.lines = rows as u16;
         out.flush()
     }
 }
 
-/// Truncates a line to the width of the window. Escape sequences have no width.
-fn cut(line: &str, columns: usize) -> String {
-    let (mut out, mut width, mut style) = (String::new(), 0, false);
-    for c in line.chars() {
-        match c {
-            '\x1b' => style = true,
-            'm' if style => {
-                style = false;
-                out.push(c);
-                continue;
-            }
-            _ => {}
+/// The wrapped lines of `text` that fit into a window, and the rows that they take.
+fn visible(text: &str, columns: usize, height: usize) -> (String, usize) {
+    let (mut shown, mut rows) = (String::new(), 0);
+    for line in wrap(text, columns).lines() {
+        // The terminal itself breaks a word that is wider than the window.
+        let needed = width(line).div_ceil(columns).max(1);
+        if rows + needed > height {
+            break;
         }
-        if style || width < columns {
-            out.push(c);
-            width += usize::from(!style);
-        }
+        rows += needed;
+        shown.extend([line, "\n"]);
     }
-    out
+    (shown, rows)
 }
 
 #[cfg(test)]
@@ -90,8 +99,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_cut_without_breaking_styles() {
-        assert_eq!(cut("abcdef", 3), "abc");
-        assert_eq!(cut("\x1b[1mabc\x1b[0mdef", 4), "\x1b[1mabc\x1b[0md");
+    fn all_rows_that_are_drawn_are_counted() {
+        assert_eq!(visible("ab cd\n\n1234567\n", 4, 9), ("ab\n  cd\n\n1234567\n".to_owned(), 5));
+        assert_eq!(visible("ab\n1234567\n", 4, 2), ("ab\n".to_owned(), 1));
     }
 }

@@ -6,6 +6,28 @@ use tidewire_text::duration::parse_duration;
 
 use super::error::Usage;
 
+/// The options `--from` and `--to`, in ns since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[group(skip)]
+pub struct Range {
+    /// Begin at this time: 2026-11-22T10:00:00Z, 2026-11-22, or 10m for 10 minutes ago
+    #[arg(long, value_name = "TIME", value_parser = instant)]
+    pub from: Option<i64>,
+    /// End before this time
+    #[arg(long, value_name = "TIME", value_parser = instant)]
+    pub to: Option<i64>,
+}
+
+impl Range {
+    /// The inclusive start and the exclusive end.
+    pub fn times(self) -> Result<(Option<i64>, Option<i64>), Usage> {
+        if self.from.zip(self.to).is_some_and(|(from, to)| from >= to) {
+            return Err(Usage("the time range is empty: --to is not after --from".into()));
+        }
+        Ok((self.from, self.to))
+    }
+}
+
 /// Parses a duration with a unit, or plain seconds (`10`).
 pub fn duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
@@ -27,7 +49,7 @@ pub fn float_seconds(text: &str) -> Result<f64, String> {
 }
 
 /// Parses an RFC 3339 time into ns since the Unix epoch. A time without a zone, such as `2026-11-22`, is UTC; `30d` is 30 days ago.
-pub fn instant(text: &str) -> anyhow::Result<i64> {
+pub fn instant(text: &str) -> Result<i64, Usage> {
     let utc = || {
         let civil: jiff::civil::DateTime = text.parse().ok()?;
         Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
@@ -39,10 +61,10 @@ pub fn instant(text: &str) -> anyhow::Result<i64> {
     };
     let stamp = text.parse().ok().or_else(utc).or_else(ago);
     let time = stamp.and_then(|stamp: jiff::Timestamp| i64::try_from(stamp.as_nanosecond()).ok());
-    Ok(time.ok_or_else(|| {
+    time.ok_or_else(|| {
         let what = "is not a time: write RFC 3339, such as 2026-11-22T10:00:00Z, a day, or 30d for 30 days ago";
         Usage(format!("`{text}` {what}"))
-    })?)
+    })
 }
 
 /// Parses a duration into milliseconds.

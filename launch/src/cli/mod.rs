@@ -2,7 +2,10 @@
 
 mod analytics;
 pub mod bus;
+mod folder;
 mod foreground;
+pub mod grammar;
+mod help;
 mod launch;
 mod query;
 pub mod recording;
@@ -14,14 +17,14 @@ use tidewire_bus::{BACKEND_VARIABLE, Backend, BusError};
 
 use self::analytics::{alert, detect, forecast, incident, model, train, view};
 use self::bus::{bridge, idl, ingress, node, qos, sim, topic, why};
-use self::launch::{agent, check, demo, graph, latency, up};
+use self::launch::{agent, check, demo, graph, init, latency, up};
 use self::query::{sql, stream};
 use self::recording::{
     backup, compact, delete, export, import, info, record, repair, replay, tier, verify,
 };
 use self::server::{cluster, rules, serve, token, write};
 use self::tools::{bench, completion, doctor, man};
-use crate::base::output;
+use crate::base::output::{self, Reader};
 
 /// DDS middleware and time-series database for robots, plants and trading gateways: publish, record, query, replay and view telemetry, and
 /// detect anomalies in it.
@@ -31,9 +34,10 @@ use crate::base::output;
     version,
     propagate_version = true,
     disable_help_subcommand = true,
-    max_term_width = 100,
     after_help = "Examples:\n  tidewire demo\n  tidewire topic echo vibration --domain 42\n  \
-                  tidewire record -o run1 --for 10s\n  tidewire query -d run1 'SELECT * FROM vibration LIMIT 5'\n\n\
+                  tidewire record -d run1 --for 10s\n  tidewire query -d run1 'SELECT * FROM vibration LIMIT 5'\n  \
+                  tidewire serve -d run1    # the dashboard, on http://127.0.0.1:8080\n\n\
+                  In every command -d names the recording, --from and --to a time range, and --rate the pace.\n\
                   Exit codes: 0 success, 1 failure, 2 wrong usage."
 )]
 pub struct Cli {
@@ -55,15 +59,17 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run the demo: a simulated plant and exchange, with injected faults
+    /// Run a simulated plant and exchange, with faults and the dashboard
     Demo(demo::Args),
-    /// Run a launch file: start and supervise its nodes, limit their CPU and memory, check sample counts
+    /// Write a launch file for a robot, a plant or a CSV file
+    Init(init::Args),
+    /// Run a launch file: supervise its nodes, and check sample counts
     Up(up::Args),
     /// Run nodes on this host for launchers on other hosts
     Agent(agent::Args),
     /// Show the latency of a run's samples, stage by stage
     Latency(latency::Args),
-    /// Check a launch file without running it
+    /// Check a launch file, rules, alerts or a board
     Check(check::Args),
     /// Draw a launch file's nodes and topics
     Graph(graph::Args),
@@ -73,11 +79,11 @@ pub enum Command {
     /// Inspect the participants of a domain, of any DDS vendor
     #[command(subcommand)]
     Node(node::Command),
-    /// Explain which writers and readers of a topic match, and why the others do not
+    /// Explain why the writers and readers of a topic match, or do not
     Why(why::Args),
     /// Record topics into a folder
     Record(record::Args),
-    /// Run the time-series database server: writes and queries over HTTP
+    /// Run the time-series database over HTTP, with its dashboard
     Serve(serve::Args),
     /// Manage a Raft cluster: its leader, followers and replicas
     #[command(subcommand)]
@@ -104,39 +110,39 @@ pub enum Command {
     Compact(compact::Args),
     /// Delete rows of a table or samples of a topic from a recording
     Delete(delete::Args),
-    /// Move old data to a folder or object store, as Parquet that stays queryable
+    /// Move old data to a folder or object store, as queryable Parquet
     Tier(tier::Args),
     /// Query a recording in SQL or InfluxQL
     Query(query::Args),
     /// Query a recording or a server in an interactive shell
     Sql(sql::Args),
-    /// Run a continuous SQL query over live topics or a growing recording
+    /// Run a continuous SQL query on live topics or a growing recording
     Stream(stream::Args),
-    /// Import files into a recording: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun
+    /// Import MCAP, ROS 2 bags, CSV, Parquet, MDF 4 and other files
     Import(import::Args),
-    /// Export topics and tables as MCAP, Parquet, Arrow, CSV, JSON lines, line protocol or for Rerun
+    /// Export topics and tables as MCAP, Parquet, CSV and other files
     Export(export::Args),
     /// Replay a recording onto the bus
     Replay(replay::Args),
     /// Train an anomaly model, or fine-tune a forecaster, on a recording
     Train(train::Args),
-    /// Inspect models, download pretrained ones, and swap them under running detectors
+    /// Inspect and download models, and swap them in running detectors
     #[command(subcommand)]
     Model(model::Command),
     /// Detect anomalies in a CSV file, on live topics or in a recording
     Detect(detect::Args),
-    /// List a detector's incidents, acknowledge them, or mark them as normal
+    /// List incidents, acknowledge them, or mark them as normal
     #[command(subcommand)]
     Incident(incident::Command),
-    /// Forecast the time series of a CSV file, of live topics or of a recording
+    /// Forecast the series of a CSV file, live topics or a recording
     Forecast(forecast::Args),
-    /// Evaluate alert rules over a recording and anomalies, and notify receivers
+    /// Evaluate alert rules, and notify receivers
     Alert(alert::Args),
     /// Show samples and anomalies in Rerun
     View(view::Args),
     /// Forward topics between sites over zenoh
     Bridge(bridge::Args),
-    /// Publish samples from Unix sockets and UDP: CDR frames, line protocol
+    /// Publish CDR frames and line protocol from Unix sockets and UDP
     Ingress(ingress::Args),
     /// Publish simulated or recorded signals
     #[command(subcommand)]
@@ -158,6 +164,17 @@ pub enum Command {
 }
 
 impl Command {
+    /// Whether the launcher has started it.
+    fn is_launched(&self) -> bool {
+        match self {
+            Self::Node(command) => {
+                !matches!(command, node::Command::List(_) | node::Command::Info(_))
+            }
+            Self::Agent(args) => args.stdio,
+            _ => false,
+        }
+    }
+
     /// Whether its exit code is its result, as for a check.
     fn exit_code_is_result(&self) -> bool {
         match self {
@@ -183,11 +200,17 @@ impl Command {
 impl Cli {
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
+        output::set_reader(match (self.command.is_launched(), json) {
+            (true, _) => Reader::Launcher,
+            (false, true) => Reader::Json,
+            (false, false) => Reader::Person,
+        });
         if self.command.exit_code_is_result() {
             output::set_exit_code_is_result();
         }
         match self.command {
             Command::Demo(args) => demo::run(&args, json),
+            Command::Init(args) => init::run(&args, json),
             Command::Up(args) => up::run(&args, json),
             Command::Agent(args) => agent::run(&args, json),
             Command::Latency(args) => latency::run(&args, json),

@@ -28,7 +28,7 @@ params::declare! {
     /// Parameters of a `gateway` node.
     pub struct Params {
         /// Mean events per second
-        #[arg(long, default_value_t = 2000.0)]
+        #[arg(short, long, value_name = "HZ", default_value_t = 2000.0)]
         pub rate: f64 => optional(Float),
         /// Fraction of events that are trades [default: 0.15]
         #[arg(skip)]

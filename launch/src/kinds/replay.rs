@@ -40,7 +40,7 @@ params::declare! {
         #[arg(skip)]
         pub with: Vec<PathBuf> => optional(List(&InputFile)),
         /// Playback speed factor; `inf`: as fast as readers take samples
-        #[arg(short, long, default_value_t = 1.0)]
+        #[arg(short, long, value_name = "FACTOR", default_value_t = 1.0)]
         pub rate: f64 => optional(Text),
         /// Start over at the end
         #[arg(short, long)]

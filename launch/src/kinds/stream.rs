@@ -52,8 +52,8 @@ params::declare! {
         /// Allowed lateness: how late a sample may still change a row
         #[arg(long = "late", value_name = "TIME", value_parser = lateness, default_value = "1m")]
         pub late_ms: Option<u64> => optional(Int).help("Allowed lateness of samples, ms [default: 60000]"),
-        /// Start this long ago, not at the start of the recording
-        #[arg(long = "since", value_name = "TIME", value_parser = since)]
+        /// Begin at this time, not at the start of the recording: 2026-11-22T10:00:00Z, or 10m for 10 minutes ago
+        #[arg(long = "from", value_name = "TIME", value_parser = time::instant)]
         pub since_ns: Option<i64> => optional(Int).help("Only windows from this Unix time on, ns"),
         /// The recording starts in the middle of the first window
         #[arg(skip)]
@@ -64,10 +64,6 @@ params::declare! {
 
 fn lateness(text: &str) -> Result<u64, String> {
     time::millis(text).map(i64::unsigned_abs)
-}
-
-fn since(text: &str) -> Result<i64, String> {
-    time::duration(text).map(tidewire_standing::ago)
 }
 
 const DEFAULT_LATENESS: Duration = Duration::from_secs(60);

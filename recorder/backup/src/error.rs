@@ -45,7 +45,7 @@ pub enum BackupError {
     #[error("it has no group `{group}`; its groups: {known}")]
     NoGroup { group: String, known: String },
     /// There is no such backup.
-    #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --from {place} --list` shows them")).unwrap_or_default())]
+    #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --repository {place} --list` shows them")).unwrap_or_default())]
     NotFound {
         place: String,
         /// The backup that was asked for, unless that was the latest.

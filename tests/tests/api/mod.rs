@@ -7,7 +7,7 @@ mod rust;
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tidewire_tests::{HelpPage, Server, root};
+use tidewire_tests::{HelpPage, Server, cli, root};
 
 type Items = BTreeSet<String>;
 
@@ -84,7 +84,36 @@ fn commands_and_options_stay() {
     let pages = HelpPage::all().into_iter().map(|page| {
         format!("\n$ {} --help\n{}", page.command(), value.replace_all(&page.text, "$1"))
     });
-    check("help.txt", &pages.collect::<String>(), options);
+    let shown: String = pages.collect();
+    let released = std::fs::read_to_string(root().join("tests/api/help.txt")).unwrap();
+    check("help.txt", &(hidden(&released, &shown) + &shown), options);
+}
+
+/// Pages of the released options that help no longer shows, and that the command still takes. In the snapshot they are tried on every run.
+fn hidden(released: &str, shown: &str) -> String {
+    let mut pages = String::new();
+    for item in options(released).difference(&options(shown)) {
+        let (command, option) = item.rsplit_once(' ').unwrap();
+        let args: Vec<&str> = command.split(' ').skip(1).chain([option, "--help"]).collect();
+        if option.starts_with('-') && is_taken(&args) {
+            pages += &format!("\n$ {command} --help\nHidden:\n  {option}\n");
+        }
+    }
+    pages
+}
+
+/// Whether the parser gets past the option before `--help`.
+fn is_taken(args: &[&str]) -> bool {
+    let output = cli(args);
+    output.code == Some(0) || output.err.contains("a value is required")
+}
+
+#[test]
+fn a_hidden_option_stays_in_the_snapshot_only_while_it_works() {
+    let (shown, page) = ("\n$ tidewire record --help\n", "\n$ tidewire record --help\nHidden:\n");
+    let kept = hidden(&format!("{page}  -o\n  -Z\n  --output\n  --outlet\n"), shown);
+    assert_eq!(kept, format!("{page}  --output\n{page}  -o\n"));
+    assert_eq!(hidden(&kept, shown), kept);
 }
 
 /// The way to every value but prose: routes, methods, parameters, status codes, fields and their types.

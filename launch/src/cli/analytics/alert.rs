@@ -45,14 +45,15 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     let counts = Counts::default();
     let say = |alert: Alert| match json {
         true => output::say(&value(&alert).to_string()),
-        false => output::say(&alert::line(&alert)),
+        false => output::event(&alert::line(&alert)),
     };
     let node = |sender: Sender<Alert>| {
         // The receiver outlives the node.
         alert::run(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
     };
     let status = |report: &Report| report.note.clone();
-    foreground::run_printing(node, &stop, &counts, args.limit.for_, json, say, status)
+    let activity = args.limit.of(format!("evaluating {}", args.params.rules.display()));
+    foreground::run_printing(node, &stop, &counts, &activity, json, say, status)
 }
 
 fn evaluate_once(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {

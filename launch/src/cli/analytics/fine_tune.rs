@@ -1,4 +1,4 @@
-//! `tidewire train --from NAME|DIR`: fine-tunes a pretrained forecaster on a recording.
+//! `tidewire train --base NAME|DIR`: fine-tunes a pretrained forecaster on a recording.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +9,6 @@ use tidewire_detect::{DetectStats, ForecastNodeOptions, GridSeries};
 use tidewire_models::bolt::{self, Checkpoint, FineTuned, MIN_STEPS, Stage, TuneOptions};
 
 use super::train::Args;
-use crate::base::time::instant;
 use crate::base::{Progress, Remedy, Usage, error, output};
 use crate::cli::recording::import_cache;
 
@@ -89,8 +88,7 @@ fn read(args: &Args, stats: &Arc<DetectStats>, json: bool) -> anyhow::Result<Vec
         ..ForecastNodeOptions::default()
     };
     options.every_ms = args.every_ms.unwrap_or(options.every_ms);
-    let start = args.start.as_deref().map(instant).transpose()?;
-    let end = args.end.as_deref().map(instant).transpose()?;
+    let (start, end) = args.times()?;
     let part = (start, end, &args.point[..]);
     let types = crate::base::bus::registry(&args.types)?;
     let dir = import_cache::folder(&args.dir, json)?;
@@ -98,7 +96,7 @@ fn read(args: &Args, stats: &Arc<DetectStats>, json: bool) -> anyhow::Result<Vec
     let topic = &args.topic;
     anyhow::ensure!(
         !series.is_empty(),
-        "{topic} has no rows there: check --point, --start and --end"
+        "{topic} has no rows there: check --point, --from and --to"
     );
     Ok(series)
 }

@@ -121,8 +121,7 @@ fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     }
     table.notes.iter().for_each(|note| output::note(note));
     if args.plot {
-        let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
-        charts().for_each(|chart| output::say(&terminal(&chart, width.min(160), 10)));
+        charts().for_each(|chart| output::say(&terminal(&chart, super::chart::width(), 10)));
     }
     show(&all);
     if let Some(path) = &args.html {
@@ -397,9 +396,11 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
             let _ = sender.send(next.clone());
         })
     };
+    let (topics, domain) = (args.params.topics.join(", "), args.bus.domain);
+    let activity = args.limit.of(format!("forecasting {topics} in domain {domain}"));
     let mut latest: Vec<Forecast> = Vec::new();
     let mut screen = crate::base::screen::Screen::new();
-    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
+    let outcome = foreground::run_with(node, &stop, &counts, &activity, |elapsed, report| {
         let mut is_new = false;
         for next in received.try_iter() {
             is_new = true;

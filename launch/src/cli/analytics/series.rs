@@ -11,7 +11,6 @@ use tidewire_files::rows::{Imported, Rejected};
 use tidewire_forecast::Zone;
 
 use crate::base::output;
-use crate::cli::recording::import::rejected_notes;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast::time_zone;
 
@@ -149,7 +148,7 @@ pub fn read(
         Ok::<_, CsvError>(())
     });
     let below = below.with_context(failed)?;
-    rejected_notes(&wrong).iter().for_each(|note| output::note(note));
+    wrong.rejected_notes(output::number).iter().for_each(|note| output::note(note));
     if rows.is_empty() {
         let file = file.display();
         anyhow::ensure!(of_points.is_some(), "{file} has no column `point`: leave out --point");

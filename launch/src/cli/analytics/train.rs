@@ -1,13 +1,13 @@
 //! `tidewire train`: a model of normal operation from a recording, or a fine-tuned forecaster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{TrainOptions, Trained};
 use tidewire_models::bolt::Checkpoint;
 
-use crate::base::time::{instant, millis};
+use crate::base::time::{Range, instant, millis};
 use crate::base::{Progress, Usage, error, output};
 use crate::cli::recording::import_cache;
 
@@ -18,7 +18,7 @@ const DEFAULT_KIND: &str = "autoencoder";
     after_help = "Examples:\n  tidewire train -d run1 --topic vibration -o vibration.twm\n  \
                   tidewire train -d run1 --topic cpu --field usage_idle -o cpu.twm\n  \
                   tidewire train -d run1 --topic current --kind pca --exclude-faults truth -o current.twm\n  \
-                  tidewire train -d run1 --topic current --from chronos-bolt-tiny -o current-model\n\n\
+                  tidewire train -d run1 --topic current --base chronos-bolt-tiny -o current-model\n\n\
                   The recording is assumed to show normal operation; --exclude-faults removes known faults."
 )]
 pub struct Args {
@@ -43,12 +43,14 @@ pub struct Args {
     /// Only this collection point (repeatable)
     #[arg(long, value_name = "POINT")]
     pub point: Vec<String>,
-    /// Start of the range (RFC 3339)
-    #[arg(long, value_name = "TIME")]
-    pub start: Option<String>,
-    /// End of the range (RFC 3339), not included
-    #[arg(long, value_name = "TIME")]
-    pub end: Option<String>,
+    /// Begin at this time: 2026-11-22T10:00:00Z, 2026-11-22, or 10m for 10 minutes ago
+    #[arg(long, value_name = "TIME", value_parser = time_or_model)]
+    from: Option<TimeOrModel>,
+    #[arg(long = "start", hide = true, value_name = "TIME", value_parser = instant)]
+    old_from: Option<i64>,
+    /// End before this time
+    #[arg(long, alias = "end", value_name = "TIME", value_parser = instant)]
+    to: Option<i64>,
     /// Rows per window; 0: derived from the rate
     #[arg(long, default_value_t = 0)]
     pub window: usize,
@@ -64,7 +66,7 @@ pub struct Args {
     /// Fine-tune this model of a similar machine, if that beats training from scratch; or this pretrained forecaster (a name
     /// or a folder), if that improves it
     #[arg(long, value_name = "MODEL")]
-    pub from: Option<PathBuf>,
+    base: Option<PathBuf>,
     /// For a forecaster: average the rows over intervals of this length, as `forecast` does [default: 1s]
     #[arg(long = "every", value_name = "TIME", value_parser = millis)]
     pub every_ms: Option<i64>,
@@ -79,7 +81,44 @@ pub struct Args {
     pub types: Vec<PathBuf>,
 }
 
+/// `--from MODEL` is the older spelling of `--base MODEL`.
+#[derive(Clone, Debug)]
+enum TimeOrModel {
+    Time(i64),
+    Model(PathBuf),
+}
+
+fn time_or_model(text: &str) -> Result<TimeOrModel, Usage> {
+    let path = Path::new(text);
+    let is_model = path.is_file() || Checkpoint::is_in(path).unwrap_or(false);
+    let is_path = text.contains('/') || text.ends_with(".twm") || Checkpoint::is_meant_by(path);
+    match instant(text) {
+        Ok(time) if !is_model => Ok(TimeOrModel::Time(time)),
+        Err(error) if !is_model && !is_path => Err(error),
+        _ => Ok(TimeOrModel::Model(path.to_owned())),
+    }
+}
+
 impl Args {
+    /// The inclusive start and the exclusive end.
+    pub(super) fn times(&self) -> Result<(Option<i64>, Option<i64>), Usage> {
+        let from = match (&self.from, self.old_from) {
+            (Some(TimeOrModel::Time(_)), Some(_)) => return Err(Usage::twice("--from", "--start")),
+            (Some(TimeOrModel::Time(from)), None) => Some(*from),
+            (_, start) => start,
+        };
+        Range { from, to: self.to }.times()
+    }
+
+    /// The model to fine-tune.
+    fn base(&self) -> Result<Option<&Path>, Usage> {
+        match (&self.from, &self.base) {
+            (Some(TimeOrModel::Model(_)), Some(_)) => Err(Usage::twice("--base", "--from MODEL")),
+            (Some(TimeOrModel::Model(base)), None) => Ok(Some(base)),
+            (_, base) => Ok(base.as_deref()),
+        }
+    }
+
     /// The first option given that applies to anomaly models only.
     pub(super) fn detector_option(&self) -> Option<&'static str> {
         let options = [
@@ -95,11 +134,12 @@ impl Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    if let Some(from) = args.from.as_deref().filter(|from| Checkpoint::is_meant_by(from)) {
-        return super::fine_tune::run(args, from, json);
+    let (base, (start, end)) = (args.base()?, args.times()?);
+    if let Some(base) = base.filter(|base| Checkpoint::is_meant_by(base)) {
+        return super::fine_tune::run(args, base, json);
     }
     if args.every_ms.is_some() {
-        let what = "--every is for fine-tuning a forecaster with --from: for an anomaly model use --decimate";
+        let what = "--every is for fine-tuning a forecaster with --base: for an anomaly model use --decimate";
         return Err(Usage(what.into()).into());
     }
     let mut options = TrainOptions {
@@ -107,14 +147,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         id: args.id.clone().unwrap_or_default(),
         fields: args.field.clone(),
         points: args.point.clone(),
-        start: args.start.as_deref().map(instant).transpose()?,
-        end: args.end.as_deref().map(instant).transpose()?,
+        start,
+        end,
         kind: args.kind.parse().map_err(Usage)?,
         window: args.window,
         hop: args.hop,
         decimate: args.decimate,
         exclude_faults: args.exclude_faults.clone(),
-        from: args.from.clone(),
+        from: base.map(Path::to_owned),
         ..TrainOptions::default()
     };
     options.fit.epochs = args.epochs;

@@ -7,7 +7,8 @@ use tidewire_replay::ReplayOptions;
 use tidewire_viewer::Recorded;
 
 use crate::base::bus::Network;
-use crate::base::{Bus, Counts, NodeSpec, Report, Stop, Usage, output};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
+use crate::cli::foreground;
 use crate::kinds::params::Declared;
 use crate::kinds::shared::rerun;
 use crate::kinds::{self, view};
@@ -15,19 +16,18 @@ use crate::kinds::{self, view};
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
-                  tidewire view --ros\n  tidewire view bag.mcap\n  tidewire view -d run1 --save run1.rrd\n\n\
+                  tidewire view --ros\n  tidewire view -d bag.mcap\n  tidewire view -d run1 --save run1.rrd\n\n\
                   Opens an installed Rerun viewer of the right version, else hosts Rerun's web viewer on 127.0.0.1 \
                   and prints\nthe link."
 )]
 pub struct Args {
     /// A recording, an MCAP file or a bag to play and show, instead of a live domain
-    #[arg(value_name = "RECORDING", group = "recorded", conflicts_with = "sites")]
-    pub recording: Option<PathBuf>,
-    /// The same as RECORDING
     #[arg(short, long, value_name = "DIR", group = "recorded", conflicts_with = "sites")]
     pub dir: Option<PathBuf>,
+    #[arg(hide = true, value_name = "DIR", group = "recorded", conflicts_with_all = ["dir", "sites"])]
+    old_dir: Option<PathBuf>,
     /// Playback speed factor; `inf`: as fast as possible
-    #[arg(long, default_value_t = 1.0, requires = "recorded")]
+    #[arg(short, long, value_name = "FACTOR", default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
     #[command(flatten)]
     pub params: view::Params,
@@ -46,7 +46,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ))
         .into());
     }
-    let path = args.recording.as_ref().or(args.dir.as_ref());
+    let path = args.dir.as_ref().or(args.old_dir.as_ref());
     let dir =
         path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
     let name = path.map(|path| {
@@ -65,10 +65,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         params["sites"] = json!([{ "name": name, "domain": private_domain(), "peers": [] }]);
     }
     let spec = NodeSpec::of(&args.bus, "view", view::KIND.name, params);
-    match &dir {
-        Some(dir) => play(&spec, dir, args, &stop, &counts)?,
-        None => kinds::run(&spec, &stop, &counts)?,
-    }
+    let shown = match path {
+        Some(path) => path.display().to_string(),
+        None if args.params.sites.is_empty() => format!("domain {}", args.bus.domain),
+        None => output::number(args.params.sites.len() as u64, "site"),
+    };
+    let node = || match &dir {
+        Some(dir) => play(&spec, dir, args, &stop, &counts),
+        None => kinds::run(&spec, &stop, &counts),
+    };
+    let activity = Activity::new(format!("sending {shown} to Rerun"));
+    foreground::run_with(node, &stop, &counts, &activity, |_, _| {})?;
     if json {
         output::json(&counts.get())?;
     }

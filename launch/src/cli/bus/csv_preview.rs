@@ -3,6 +3,7 @@
 use serde_json::json;
 use tidewire_sim::csv::{Options, Preview};
 
+use crate::base::table::Column;
 use crate::base::{Bus, output};
 
 /// In ns. Times that do not count from 1970 are smaller.
@@ -54,27 +55,28 @@ pub fn run(options: Options, bus: &Bus, rows: usize, json: bool) -> anyhow::Resu
         let labels = preview.labels.join(", ");
         output::say(&format!("  labels, on {}_label: {}", options.topic, output::plain(&labels)));
     }
-    // One member per row, since a file may have a hundred columns.
-    let times = preview.first.iter().map(|(time, _)| output::time(*time));
-    let headers: Vec<String> =
-        ["MEMBER", "TYPE", "COLUMN"].map(str::to_owned).into_iter().chain(times).collect();
-    let headers: Vec<&str> = headers.iter().map(String::as_str).collect();
-    let table = preview.members.iter().map(|member| {
+    let members = preview.members.iter().map(|member| {
         let column = member.column.clone().unwrap_or_else(|| "--point".into());
         let column = match &member.unit {
             Some(unit) if !column.contains(unit.as_str()) => format!("{column} [{unit}]"),
             _ => column,
         };
-        let values = preview.first.iter().map(|(_, value)| match value.get(&member.member) {
-            Some(value) => match value.to_json() {
-                serde_json::Value::String(text) => text,
-                other => other.to_string(),
-            },
-            None => String::new(),
-        });
-        [member.member.clone(), member.kind.to_owned(), column].into_iter().chain(values).collect()
+        vec![member.member.clone(), member.kind.to_owned(), column]
     });
-    output::say("");
-    output::print(&output::table(&headers, table));
+    output::print(&format!("\n{}", output::table(&["MEMBER", "TYPE", "COLUMN"], members)));
+    let names: Vec<_> = preview.members.iter().map(|it| output::plain(&it.member)).collect();
+    let titles = ["time"].into_iter().chain(names.iter().map(|name| &**name));
+    let titles: Vec<_> = titles.map(|title| Column::named(title, false)).collect();
+    let samples = preview.first.iter().map(|(time, value)| {
+        let values =
+            preview.members.iter().map(|it| match value.get(&it.member).map(|it| it.to_json()) {
+                Some(serde_json::Value::String(text)) => output::plain(&text).into_owned(),
+                other => other.map(|it| it.to_string()).unwrap_or_default(),
+            });
+        [output::time(*time)].into_iter().chain(values).collect()
+    });
+    if !preview.first.is_empty() {
+        output::print(&format!("\n{}", output::table_of(&titles, &samples.collect::<Vec<_>>())));
+    }
     Ok(())
 }

@@ -40,8 +40,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
+    let activity = args.limit.of(format!("publishing what arrives in domain {}", spec.domain));
     let mut announced = false;
-    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
+    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
         if !std::mem::replace(&mut announced, true) {
             for endpoint in report.details["endpoints"].as_array().into_iter().flatten() {
                 let rung = endpoint["rung"].as_str().map(|rung| format!(": {rung}"));

@@ -9,7 +9,7 @@ use tidewire_bus::{EndpointInfo, Participant, ParticipantInfo, TopicInfo};
 use super::ros::{Graph, await_graph, read_graph};
 use super::topic::discovery;
 use crate::base::output::{self, plain};
-use crate::base::{Bus, Stop, time};
+use crate::base::{Activity, Bus, Stop, time};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -113,6 +113,7 @@ fn list(args: &List, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("node-list")?;
     let stop = Stop::at_keyboard()?;
     if args.watch {
+        Activity::new(format!("watching the nodes of domain {}", args.bus.domain)).announce();
         // ROS 2 processes announce their nodes with a delay: a later redraw shows them.
         let mut graph = Graph::default();
         return discovery::redrawn(&stop, || {
@@ -147,10 +148,10 @@ fn values(members: &[Member]) -> Vec<Value> {
 
 fn text(args: &List, members: &[Member]) -> String {
     if members.is_empty() {
-        return format!(
-            "no other participant in domain {}; `--domain N` selects another one, `tidewire doctor` checks multicast\n",
+        return output::prose(&format!(
+            "no other participant in domain {}; `--domain N` selects another one, `tidewire doctor` checks multicast",
             args.bus.domain
-        );
+        ));
     }
     let ros = members.iter().any(|m| !m.ros.is_empty());
     let rows = members.iter().map(|m| {

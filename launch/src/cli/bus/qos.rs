@@ -5,7 +5,10 @@ use tidewire_qos::Qos;
 use tidewire_qos::support::{self, Entry, Support};
 
 use crate::base::output::{self, paint};
-use crate::base::{AlreadyReported, Usage};
+use crate::base::{AlreadyReported, Usage, wrap};
+
+/// Leaves the transports their columns.
+const POLICY_WIDTH: usize = 30;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -128,30 +131,31 @@ fn support(args: &SupportOf, json: bool) -> anyhow::Result<()> {
     let transports = unique(&|e| e.transport.clone());
     let title = |e: &Entry| format!("{} {}", e.policy, e.value).trim_end().to_owned();
     let titles = unique(&title);
-    let width = titles.iter().map(String::len).max().unwrap_or(0);
-    let columns: String = transports.iter().map(|name| format!("{name:20}")).collect();
-    output::say(&paint("1", &format!("{:width$}  {columns}", "policy")));
+    let (mut rows, mut notes) = (Vec::new(), Vec::<&str>::new());
     for line in titles {
-        let mut cells = String::new();
-        let mut notes: Vec<&str> = Vec::new();
+        let parts = wrap::lines(&line, POLICY_WIDTH, POLICY_WIDTH - 2);
+        let (mut row, mut marks) = (vec![parts[0].to_owned()], Vec::new());
         for transport in &transports {
-            let of_cell: Vec<&Entry> = found
-                .iter()
-                .copied()
-                .filter(|e| e.transport == *transport && title(e) == line)
-                .collect();
-            let printed = of_cell.iter().filter(|e| e.support != Support::NotApplicable);
-            notes.extend(printed.map(|e| e.note.as_str()).filter(|note| !note.is_empty()));
-            cells += &paint(colour(&of_cell), &format!("{:20}", cell(&of_cell)));
-        }
-        output::say(&format!("{line:width$}  {}", cells.trim_end()));
-        let mut printed: Vec<&str> = Vec::new();
-        for note in notes {
-            if !printed.contains(&note) {
-                printed.push(note);
-                output::say(&paint("2", &format!("{:width$}  {note}", "")));
+            let is_meant = |e: &&Entry| e.transport == *transport && title(e) == line;
+            let of_cell: Vec<&Entry> = found.iter().copied().filter(is_meant).collect();
+            row.push(paint(colour(&of_cell), &cell(&of_cell)));
+            let noted = |e: &&Entry| e.support != Support::NotApplicable && !e.note.is_empty();
+            for entry in of_cell.into_iter().filter(noted) {
+                let at = notes.iter().position(|note| *note == entry.note).unwrap_or(notes.len());
+                notes.extend((at == notes.len()).then_some(&*entry.note));
+                marks.extend((!marks.contains(&at)).then_some(at));
             }
         }
+        row.push(marks.iter().map(|at| (at + 1).to_string()).collect::<Vec<_>>().join(","));
+        rows.push(row);
+        rows.extend(parts[1..].iter().map(|part| vec![format!("  {part}")]));
+    }
+    let transports = transports.iter().map(String::as_str);
+    let headers: Vec<&str> = ["policy"].into_iter().chain(transports).chain(["notes"]).collect();
+    output::print(&output::painted_table(&headers, rows));
+    output::say("\nOf two words, the first is for typed and the second for raw endpoints.");
+    for (at, note) in notes.iter().enumerate() {
+        output::say(&format!("{:2}  {note}", at + 1));
     }
     Ok(())
 }
@@ -166,7 +170,7 @@ fn cell(entries: &[&Entry]) -> String {
     }
     let raw = applicable.iter().find(|e| !e.typed && e.keyed);
     match (applicable.iter().find(|e| e.typed), raw) {
-        (Some(typed), Some(raw)) => format!("{} (raw: {})", typed.support, raw.support),
+        (Some(typed), Some(raw)) => format!("{}/{}", typed.support, raw.support),
         _ => "differs: --json".to_owned(),
     }
 }

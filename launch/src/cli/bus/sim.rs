@@ -4,7 +4,7 @@ use serde_json::json;
 use tidewire_sim::fault::Plan;
 
 use super::{csv_preview, written};
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::kind::Kind;
 use crate::kinds::params::Declared;
@@ -24,7 +24,7 @@ pub enum Command {
     #[command(after_help = "Example:\n  tidewire sim gateway --rate 5000 --faults flash_crash")]
     Gateway(SimulatorArgs<gateway::Params>),
     /// Play a CSV file: one sample per row
-    #[command(after_help = "Examples:\n  tidewire sim csv run.csv --topic pump --speed 60\n  \
+    #[command(after_help = "Examples:\n  tidewire sim csv run.csv --topic pump --rate 60\n  \
                   tidewire sim csv run.csv --head\n  \
                   tidewire sim csv 1.csv --type skab::Row --types examples/skab --topic skab")]
     Csv(Box<Csv>),
@@ -87,7 +87,10 @@ fn simulate(
     if params["faults"]["kinds"].is_null() {
         params["faults"]["kinds"] = json!(default_faults.kinds);
     }
-    source(&NodeSpec::of(&args.bus, kind.name, kind.name, params), args.limit.for_, json)
+    let activity = args
+        .limit
+        .of(format!("publishing a simulated {} in domain {}", kind.name, args.bus.domain));
+    source(&NodeSpec::of(&args.bus, kind.name, kind.name, params), &activity, json)
 }
 
 fn play(args: Csv, json: bool) -> anyhow::Result<()> {
@@ -95,15 +98,22 @@ fn play(args: Csv, json: bool) -> anyhow::Result<()> {
     if let Some(rows) = args.head {
         return csv_preview::run(serde_json::from_value(params)?, &args.bus, rows, json);
     }
+    let csv::Params { file, topic, r#loop: repeats, .. } = &args.params;
+    let mut doing =
+        format!("playing {} on `{topic}` in domain {}", file.display(), args.bus.domain);
+    if !args.wait_for.is_empty() {
+        doing += &format!(", once it is read by {}", args.wait_for.join(", "));
+    }
+    let activity = Activity::new(doing).ending((!repeats).then_some("at the end"));
     let spec = NodeSpec { wait_for: args.wait_for, ..NodeSpec::of(&args.bus, name, name, params) };
-    source(&spec, std::time::Duration::ZERO, json)
+    source(&spec, &activity, json)
 }
 
-fn source(spec: &NodeSpec, lasts: std::time::Duration, json: bool) -> anyhow::Result<()> {
+fn source(spec: &NodeSpec, activity: &Activity, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let outcome = foreground::run(spec, &stop, &counts, lasts, |elapsed, report| {
+    let outcome = foreground::run(spec, &stop, &counts, activity, |elapsed, report| {
         progress.show(|| {
             let total: u64 = report.topics.values().map(|t| t.written).sum();
             let topics = written::by_topic(report);

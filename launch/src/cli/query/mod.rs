@@ -10,17 +10,18 @@ use anyhow::Context;
 use clap::ValueEnum;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use tidewire_query::{Engine, QueryError, ReadScope};
+use tidewire_query::{Engine, QueryError, ReadScope, Table};
 
+use self::sql::show;
 use self::sql::source::{self, Source, SourceArgs};
 use crate::base::Usage;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire query -d run1 'SELECT count(*) FROM vibration'\n  \
-                  tidewire query -d run1 \"SELECT time, celsius FROM temperature WHERE point = 'plant/pump1' ORDER BY time\"\n  \
+                  tidewire query -d run1 \"SELECT time, celsius FROM temperature\n    WHERE point = 'plant/pump1' ORDER BY time\"\n  \
                   tidewire query -d run1 --format csv 'SELECT * FROM \"plant/imu\"' > imu.csv\n  \
                   tidewire query -d run1 'SHOW TABLES'\n  \
-                  tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature GROUP BY time(1m), point'\n\n\
+                  tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature\n    GROUP BY time(1m), point'\n\n\
                   In SQL each topic is a table with the columns time, point and the fields of its type. Data written as line \
                   protocol or over HTTP is in tables with time, tags and fields. Put names with anything but lower-case \
                   letters, digits and _ in double quotes.\n\
@@ -95,7 +96,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 _ if args.partial => {
                     write_partial(engine, &text, args.influxql.is_some(), format, &mut out)
                 }
-                Some(_) => write_influxql(engine, &text, format, &mut out),
+                Some(_) => engine
+                    .influxql_past_damage(&text)
+                    .and_then(|it| write_whole(it, format, &mut out)),
+                None if format == tidewire_query::Format::Table => {
+                    engine.sql_past_damage(&text).and_then(|it| write_whole(it, format, &mut out))
+                }
                 None => engine.write_blocking(&text, format, &mut out).map(drop),
             }
         }
@@ -110,18 +116,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 }
 
-fn write_influxql(
-    engine: &Engine,
-    text: &str,
+fn write_whole(
+    table: Table,
     format: tidewire_query::Format,
     out: &mut dyn Write,
 ) -> Result<(), QueryError> {
-    let table = engine.influxql_past_damage(text)?;
     if format != tidewire_query::Format::Table {
         // Neither CSV nor JSON has a place for them.
         table.notes().iter().for_each(|note| tracing::warn!("{note}"));
     }
-    table.write(format, out)?;
+    show::write(&table, format, out)?;
     // Report damage only after the result.
     table.whole().map(drop)
 }
@@ -136,7 +140,7 @@ fn write_partial(
 ) -> Result<(), QueryError> {
     let run = if is_influxql { Engine::influxql_for } else { Engine::sql_for };
     let table = run(engine, text, &ReadScope::all().partial(true))?;
-    table.write(format, out)?;
+    show::write(&table, format, out)?;
     let notes = table.notes().iter().filter(|_| format != tidewire_query::Format::Table);
     notes.chain(table.damaged()).for_each(|note| tracing::warn!("{note}"));
     Ok(())

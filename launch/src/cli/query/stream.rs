@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_standing::Row;
 
 use crate::base::output::{self, paint};
-use crate::base::{Bus, Counts, NodeSpec, Report, Stop};
+use crate::base::{Bus, Counts, NodeSpec, Report, Stop, time};
 use crate::cli::analytics::series;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::params::Declared;
@@ -15,8 +16,8 @@ use crate::kinds::{self, stream};
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire stream \"SELECT date_bin(INTERVAL '1 minute', time) AS time, point, avg(celsius) AS mean \
-                  FROM temperature GROUP BY 1, 2\" -d plant\n  \
+    after_help = "Examples:\n  tidewire stream -d plant \"SELECT date_bin(INTERVAL '1 minute', time) AS time,\n    \
+                  point, avg(celsius) AS mean FROM temperature GROUP BY 1, 2\"\n  \
                   tidewire stream \"SELECT time, point, celsius FROM temperature WHERE celsius > 90\" --domain 42\n  \
                   tidewire stream \"…\" -d plant --output per_minute\n\n\
                   A row is emitted once its window is complete, and again if a late sample changes it.\n\
@@ -25,6 +26,8 @@ use crate::kinds::{self, stream};
 pub struct Args {
     #[command(flatten)]
     pub params: stream::Params,
+    #[arg(long = "since", hide = true, value_name = "TIME", value_parser = time::duration, conflicts_with = "since_ns")]
+    old_since_ns: Option<Duration>,
     #[command(flatten)]
     pub limit: TimeLimit,
     #[command(flatten)]
@@ -46,8 +49,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         (None, Some(scratch)) => scratch.path().join("recording"),
         (None, None) => PathBuf::new(),
     };
-    let params =
-        stream::Params { dir: Some(dir.clone()), begins: scratch.is_some(), ..args.params.clone() };
+    let params = stream::Params {
+        dir: Some(dir.clone()),
+        begins: scratch.is_some(),
+        since_ns: args.params.since_ns.or(args.old_since_ns.map(tidewire_standing::ago)),
+        ..args.params.clone()
+    };
+    let activity = args.limit.of(match scratch {
+        Some(_) => format!("waiting for rows from domain {}", args.bus.domain),
+        None => format!("waiting for rows from {}", dir.display()),
+    });
     let spec = NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?);
     let counts = Counts::default();
     std::thread::scope(|scope| {
@@ -70,7 +81,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         };
         let (print, status) = (|row: Row| say(&row, json), |report: &Report| report.note.clone());
         let outcome =
-            foreground::run_printing(work, &stop, &counts, args.limit.for_, json, print, status);
+            foreground::run_printing(work, &stop, &counts, &activity, json, print, status);
         stop.set();
         let recorded = recorder.map(|recorder| recorder.join());
         outcome?;
@@ -115,7 +126,7 @@ fn say(row: &Row, json: bool) {
     let cells: Vec<String> = cells.map(|(name, value)| format!("{name}={}", text(value))).collect();
     let line = format!("{}  {}", output::time(*time), cells.join("  "));
     let line = output::plain(&line);
-    output::say(&if *again {
+    output::event(&if *again {
         format!("{line}  {}", paint("33", "changed"))
     } else {
         line.into_owned()

@@ -21,7 +21,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire backup -d plant --to /mnt/backups/plant\n  tidewire backup -d plant --to s3://backups/plant\n\n\
+    after_help = "Examples:\n  tidewire backup -d plant --repository /mnt/backups/plant\n  tidewire backup -d plant --repository s3://backups/plant\n\n\
                   The server or recorder may keep running. Backups are incremental. In a cluster, back up any one\n\
                   recorder, with TIDEWIRE_CLUSTER_SECRET set: that covers all groups. Exit code 1 also if the recording is damaged."
 )]
@@ -30,8 +30,8 @@ pub struct BackupArgs {
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
     /// Where the backups are: a folder, or s3://bucket/prefix
-    #[arg(long, value_name = "PLACE")]
-    pub to: String,
+    #[arg(long, alias = "to", value_name = "PLACE")]
+    pub repository: String,
     /// Of a cluster with several groups, back up only the share in this folder
     #[arg(long)]
     pub own_group: bool,
@@ -39,15 +39,15 @@ pub struct BackupArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire restore --from /mnt/backups/plant -d plant\n  tidewire restore --from /mnt/backups/plant --list\n  \
-                  tidewire restore --from s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
+    after_help = "Examples:\n  tidewire restore --repository /mnt/backups/plant -d plant\n  tidewire restore --repository /mnt/backups/plant --list\n  \
+                  tidewire restore --repository s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
                   For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders.\n\
                   With several groups, each gets a subfolder: start one with --cluster, and the others with --join."
 )]
 pub struct RestoreArgs {
     /// Where the backups are: a folder, or s3://bucket/prefix
-    #[arg(long, value_name = "PLACE")]
-    pub from: String,
+    #[arg(long, alias = "from", value_name = "PLACE")]
+    pub repository: String,
     /// New or empty folder for the recording
     #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run"])]
     pub dir: Option<PathBuf>,
@@ -84,7 +84,7 @@ fn in_groups(backup: &Backup) -> String {
 }
 
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
-    let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
+    let (repository, mut line) = (Repository::open(&args.repository)?, Progress::new(json));
     let (dir, secret) = (&args.dir, secret().unwrap_or_default());
     let client = BackupClient::of(dir, &secret)?;
     let lag = client.as_ref().map(|client| catch_up(client, dir)).transpose()?.flatten();
@@ -148,7 +148,7 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
 }
 
 pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
-    let (repository, mut line) = (Repository::open(&args.from)?, Progress::new(json));
+    let (repository, mut line) = (Repository::open(&args.repository)?, Progress::new(json));
     if args.list {
         return list(&repository, json);
     }

@@ -1,33 +1,33 @@
 //! `tidewire compact`: a full compaction of a recording.
 
-use std::path::PathBuf;
-
 use anyhow::Context;
 use serde_json::json;
 use tidewire_store::tables::compact;
 
 use crate::base::Progress;
 use crate::base::output::{self, bytes, number};
+use crate::cli::folder::Folder;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  tidewire compact run1\n\n\
+#[command(after_help = "Example:\n  tidewire compact -d run1\n\n\
                   A running recorder or server compacts in the background.")]
 pub struct Args {
-    /// Folder of the recording
-    pub dir: PathBuf,
+    #[command(flatten)]
+    pub folder: Folder,
 }
 
 /// Compacts, and prints the sizes before and after.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let dir = args.folder.path();
     let mut line = Progress::new(json);
-    let done = compact(&args.dir, |files| {
+    let done = compact(dir, |files| {
         line.show(|| format!("{} left", number(files as u64, "file")));
     });
     line.clear();
-    let done = done.with_context(|| format!("cannot compact {}", args.dir.display()))?;
+    let done = done.with_context(|| format!("cannot compact {}", dir.display()))?;
     if json {
         return output::json(&json!({
-            "dir": args.dir,
+            "dir": dir,
             "bytes_before": done.before,
             "bytes_after": done.after,
             "files_before": done.files_before,
@@ -36,7 +36,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     output::say(&format!(
         "{}: {} in {}; before {} in {}",
-        args.dir.display(),
+        dir.display(),
         bytes(done.after),
         number(done.files_after as u64, "file"),
         bytes(done.before),

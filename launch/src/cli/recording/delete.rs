@@ -11,16 +11,18 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 
 use crate::base::output::{self, number};
-use crate::base::time::instant;
+use crate::base::time::Range;
 use crate::base::{Remedy, Usage, shards};
 use crate::cli::server::cluster::ensure_standalone;
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire delete -d run1 --table cpu --where \"host = 'test'\" --dry-run\n  \
-                  tidewire delete -d run1 --table vibration --before 2026-11-22T10:00:00Z\n  \
-                  tidewire delete -d run1 --table vibration --before 30d\n  \
-                  tidewire delete -d run1 --table scratch --all"
+                  tidewire delete -d run1 --table vibration --to 2026-11-22T10:00:00Z\n  \
+                  tidewire delete -d run1 --table vibration --to 30d\n  \
+                  tidewire delete -d run1 --table scratch --all",
+    mut_arg("from", |from| from.alias("after")),
+    mut_arg("to", |to| to.alias("before"))
 )]
 pub struct Args {
     /// Folder of the recording
@@ -32,14 +34,10 @@ pub struct Args {
     /// Only rows with these tags, in InfluxQL: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
     #[arg(long, value_name = "TAGS")]
     pub r#where: Option<String>,
-    /// Only data before this time, such as 2026-11-22T10:00:00Z, 2026-11-22, or 30d for 30 days ago
-    #[arg(long, value_name = "TIME")]
-    pub before: Option<String>,
-    /// Only data from this time on
-    #[arg(long, value_name = "TIME")]
-    pub after: Option<String>,
+    #[command(flatten)]
+    pub range: Range,
     /// Everything, and the table itself
-    #[arg(long, conflicts_with_all = ["where", "before", "after"])]
+    #[arg(long, conflicts_with_all = ["where", "from", "to"])]
     pub all: bool,
     /// Only count what would be deleted
     #[arg(long)]
@@ -48,21 +46,14 @@ pub struct Args {
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { dir, table: name, .. } = args;
-    if !args.all && args.r#where.is_none() && args.before.is_none() && args.after.is_none() {
+    let (from, to) = args.range.times()?;
+    if !args.all && args.r#where.is_none() && from.or(to).is_none() {
         let what = format!(
-            "this would delete all of `{name}`: pass --all, or select a part with --where, --before or --after"
+            "this would delete all of `{name}`: pass --all, or select a part with --where, --from or --to"
         );
         return Err(Usage(what).into());
     }
-    let first = args.after.as_deref().map(instant).transpose()?.unwrap_or(i64::MIN);
-    let last =
-        args.before.as_deref().map(instant).transpose()?.map(|before| before.saturating_sub(1));
-    let times = first..=last.unwrap_or(i64::MAX);
-    if times.is_empty() {
-        return Err(
-            Usage("the time range is empty: --after must be earlier than --before".into()).into()
-        );
-    }
+    let times = from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to.saturating_sub(1));
     let failed = || format!("cannot delete from {}", dir.display());
     shards::refuse_share(
         dir,

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_files::rows::{self, Kind, Rejects, RowsError};
-use tidewire_files::{FilesError, Import, Imported, LeftOut};
+use tidewire_files::rows::{self, Rejects, RowsError};
+use tidewire_files::{Access, FileImport, FilesError, Import, Imported, LeftOut};
 use tidewire_store::{Store, StoreOptions};
 
 use super::interrupt;
@@ -52,22 +52,6 @@ pub struct Args {
     pub rules: Option<PathBuf>,
     #[command(flatten)]
     pub reading: CsvFormat,
-}
-
-/// The result of importing one file.
-pub enum FileImport {
-    Messages(Imported),
-    Rows(rows::Imported),
-}
-
-impl FileImport {
-    /// Notes on what was skipped or guessed.
-    pub fn notes(&self) -> Vec<String> {
-        match self {
-            Self::Messages(taken) => taken.left_out.iter().map(left_note).collect(),
-            Self::Rows(taken) => taken.notes.iter().cloned().chain(rejected_notes(taken)).collect(),
-        }
-    }
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
@@ -146,7 +130,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         });
         output::json(&all.collect::<Vec<_>>())?;
     } else {
-        output::note(&format!("next: tidewire info {}", dir.display()));
+        output::note(&format!("next: tidewire info -d {}", dir.display()));
     }
     if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
 }
@@ -168,14 +152,7 @@ pub fn take(
 ) -> anyhow::Result<FileImport> {
     let name = file.display();
     let mut show = |what: &str, read| progress.show(|| format!("{name}: {} {what}", count(read)));
-    Ok(match Kind::of(file)? {
-        Some(_) => FileImport::Rows(rows::import(file, store, options, rejects, &mut |read| {
-            show("rows", read)
-        })?),
-        None => FileImport::Messages(tidewire_files::import_with(file, store, how, &mut |read| {
-            show("messages", read)
-        })?),
-    })
+    tidewire_files::import_file(file, store, (options, how), &Access::default(), rejects, &mut show)
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
@@ -219,20 +196,16 @@ fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
     for (name, fact) in &taken.facts {
         output::say(&format!("  {name}: {}", output::plain(fact)));
     }
-    taken.notes.iter().chain(&rejected_notes(taken)).for_each(|note| output::note(note));
+    taken
+        .notes
+        .iter()
+        .chain(&taken.rejected_notes(output::number))
+        .for_each(|note| output::note(note));
     match rejected {
         _ if taken.rejected == 0 => {}
         Some(path) => output::note(&format!("all of them are in {}", path.display())),
         None => output::note("`--rejected FILE` writes all of them to a file"),
     }
-}
-
-/// The number of rejected rows, and the first of them.
-pub fn rejected_notes(taken: &rows::Imported) -> Vec<String> {
-    let count = (taken.rejected > 0)
-        .then(|| format!("{} rejected:", output::number(taken.rejected, "row")));
-    let first = taken.rejections.iter().map(|it| format!("  line {}: {}", it.line, it.reason));
-    count.into_iter().chain(first).collect()
 }
 
 fn known(known: u64) -> String {
@@ -243,16 +216,7 @@ fn known(known: u64) -> String {
 }
 
 pub fn print_left_out(left_out: &[LeftOut]) {
-    left_out.iter().for_each(|left| output::note(&left_note(left)));
-}
-
-fn left_note(LeftOut { topic, messages, why }: &LeftOut) -> String {
-    match (&**topic, messages) {
-        ("", 0) => why.clone(),
-        (topic, messages) => {
-            format!("{topic}: {} left out: {why}", output::number(*messages, "message"))
-        }
-    }
+    left_out.iter().for_each(|left| output::note(&left.note(output::number)));
 }
 
 /// The same as JSON.

@@ -81,7 +81,7 @@ fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Resul
         "`tidewire import {file} -d DIR` has options for its format; then query DIR"
     ))?;
     store.close()?;
-    Ok(taken.notes().into_iter().map(|note| format!("{file}: {note}\n")).collect())
+    Ok(taken.notes(output::number).into_iter().map(|note| format!("{file}: {note}\n")).collect())
 }
 
 /// The cache key of a file or folder: its path, and the sizes and modification times of its files.

@@ -1,7 +1,5 @@
 //! `tidewire info`: what a recording holds.
 
-use std::path::PathBuf;
-
 use anyhow::{Context, anyhow};
 use serde_json::json;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
@@ -9,24 +7,26 @@ use tidewire_store::{StoreError, StoreReader, TopicSummary};
 use super::tables::{self, TableSummary};
 use super::tier;
 use crate::base::output::{self, bytes, count};
+use crate::cli::folder::Folder;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire info run1\n  tidewire info run1 --json\n\nWorks while the recording grows, too."
+    after_help = "Examples:\n  tidewire info -d run1\n  tidewire info -d run1 --json\n\nWorks while the recording grows, too."
 )]
 pub struct Args {
-    /// Folder of the recording
-    pub dir: PathBuf,
+    #[command(flatten)]
+    pub folder: Folder,
 }
 
 /// Prints topics and tables with their counts and times.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let reader = StoreReader::open(&args.dir)
-        .with_context(|| format!("cannot read {}", args.dir.display()))?;
-    crate::base::shards::warn_if_share(&args.dir);
+    let dir = args.folder.path();
+    let reader =
+        StoreReader::open(dir).with_context(|| format!("cannot read {}", dir.display()))?;
+    crate::base::shards::warn_if_share(dir);
     let topics = reader.topics();
     let (tables, unread) = tables::list(&reader);
-    let moved = tier::held(&args.dir)?;
+    let moved = tier::held(dir)?;
     if json {
         let list: Vec<_> = topics
             .iter()
@@ -44,15 +44,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 })
             })
             .collect();
-        output::json(
-            &json!({ "dir": args.dir, "topics": list, "tables": tables, "moved": moved }),
-        )?;
+        output::json(&json!({ "dir": dir, "topics": list, "tables": tables, "moved": moved }))?;
         return damage(&reader, unread);
     }
     let first = topics.iter().map(|t| t.first).chain(tables.iter().map(|t| t.first));
     let last = topics.iter().map(|t| t.last).chain(tables.iter().map(|t| t.last));
     let (first, last) = (first.flatten().min(), last.flatten().max());
-    output::say(&format!("recording: {}", args.dir.display()));
+    output::say(&format!("recording: {}", dir.display()));
     if let Some((first, last)) = first.zip(last) {
         let seconds = last.saturating_sub(first) as f64 / 1e9;
         output::say(&format!(

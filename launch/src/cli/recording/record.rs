@@ -17,11 +17,11 @@ const DRAIN_MS: u64 = 250;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire record -o run1 --for 10s\n  tidewire record 'plant/*' truth -o run1 --domain 42\n  \
-                  tidewire record vibration -o run1 --filter \"vibration:=x > 3 OR x < -3\"\n  \
-                  tidewire record -o incidents --snapshot-duration 30s --snapshot-on alert\n  \
-                  tidewire record -o n1 --cluster 127.0.0.1:9000\n  \
-                  tidewire record -o n2 --join 127.0.0.1:9000\n\n\
+    after_help = "Examples:\n  tidewire record -d run1 --for 10s\n  tidewire record 'plant/*' truth -d run1 --domain 42\n  \
+                  tidewire record vibration -d run1 --filter \"vibration:=x > 3 OR x < -3\"\n  \
+                  tidewire record -d incidents --snapshot-duration 30s --snapshot-on alert\n  \
+                  tidewire record -d n1 --cluster 127.0.0.1:9000\n  \
+                  tidewire record -d n2 --join 127.0.0.1:9000\n\n\
                   Every sample counted as recorded is on disk. Topics that appear later are recorded, too. An existing\n\
                   recording is continued."
 )]
@@ -72,8 +72,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut last_note = String::new();
     let mut listening = args.params.http.is_none();
     let mut cluster = Value::Null;
+    let (domain, dir) = (args.bus.domain, args.params.dir.display());
+    let activity = args.limit.of(format!("recording domain {domain} into {dir}"));
     let mut snapshots = snapshot::Notices::default();
-    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
+    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
         if !std::mem::replace(&mut listening, true) {
             print_address(&report.details);
         }

@@ -10,15 +10,18 @@ use tidewire_store::repair::{Damage, RepairOptions, repair};
 use crate::base::bus::registry;
 use crate::base::output::{self, number, paint, time};
 use crate::base::{AlreadyReported, Progress};
+use crate::cli::folder::Folder;
 use crate::cli::server::cluster::ensure_standalone;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  tidewire repair run1 --dry-run\n  tidewire repair run1\n\n\
+#[command(
+    after_help = "Examples:\n  tidewire repair -d run1 --dry-run\n  tidewire repair -d run1\n\n\
                   What can be read stays. Damaged files are kept as they were, in the folder `damaged` of the recording.\n\
-                  Exit code 1 if something is lost; 0 if nothing is, or nothing was damaged.")]
+                  Exit code 1 if something is lost; 0 if nothing is, or nothing was damaged."
+)]
 pub struct Args {
-    /// Folder of the recording
-    pub dir: PathBuf,
+    #[command(flatten)]
+    pub folder: Folder,
     /// Only report what is damaged and what would be lost
     #[arg(long)]
     pub dry_run: bool,
@@ -28,10 +31,10 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let dir = args.dir.display();
+    let dir = args.folder.path();
     if !args.dry_run {
         ensure_standalone(
-            &args.dir,
+            dir,
             "start this recorder with an empty folder: the other replicas hold all its data",
         )?;
     }
@@ -42,16 +45,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         types: types.map(|ty| TypeDescriptor::clone(&ty)).collect(),
     };
     let mut line = Progress::new(json);
-    let repaired = repair(&args.dir, &options, |p| {
+    let repaired = repair(dir, &options, |p| {
         line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
     });
     line.clear();
-    let mut repaired = repaired.with_context(|| format!("cannot repair {dir}"))?;
-    repaired.left.extend(super::verify::moved(&args.dir, &mut line)?);
+    let mut repaired = repaired.with_context(|| format!("cannot repair {}", dir.display()))?;
+    repaired.left.extend(super::verify::moved(dir, &mut line)?);
     let is_whole = repaired.damage.iter().all(Damage::is_mended) && repaired.left.is_empty();
     if json {
         output::json(&json!({
-            "dir": args.dir,
+            "dir": dir,
             "ok": is_whole,
             "dry_run": args.dry_run,
             "damage": repaired.damage,
@@ -69,7 +72,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::say(&match (&repaired.aside, repaired.damage.len()) {
             (_, 0) if is_whole => paint("32", "no damage"),
             (_, 0) => "nothing else is damaged".to_owned(),
-            (None, _) => format!("nothing was written: `tidewire repair {dir}` repairs it"),
+            (None, _) => {
+                format!("nothing was written: `tidewire repair -d {}` repairs it", dir.display())
+            }
             (Some(aside), _) => {
                 format!("the damaged files are preserved in {}", aside.display())
             }

@@ -18,7 +18,7 @@ use crate::kinds::shared::retention;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire tier -d run1 --to s3://plant/line1 --older 30d\n  tidewire tier -d run1                 # what is where\n  \
+    after_help = "Examples:\n  tidewire tier -d run1 --place s3://plant/line1 --older 30d\n  tidewire tier -d run1                 # what is where\n  \
                   tidewire tier -d run1 --back\n\n\
                   Queries, exports and replays read moved data as before. A recorder with --tier moves data in the\n\
                   background. Credentials and endpoint of a bucket come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n\
@@ -29,19 +29,19 @@ pub struct Args {
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
     /// Move old rows and samples there: a folder, or s3://bucket/prefix
-    #[arg(long, value_name = "PLACE", requires = "older")]
-    pub to: Option<String>,
+    #[arg(long, alias = "to", value_name = "PLACE", requires = "older")]
+    pub place: Option<String>,
     /// Move data older than this, such as 30d
-    #[arg(long, value_name = "AGE", requires = "to")]
+    #[arg(long, value_name = "AGE", requires = "place")]
     pub older: Option<String>,
     /// Bring everything back, and remove it there
-    #[arg(long, conflicts_with = "to")]
+    #[arg(long, conflicts_with = "place")]
     pub back: bool,
     /// Abandon the objects that are missing or damaged there
-    #[arg(long, conflicts_with_all = ["to", "back"])]
+    #[arg(long, conflicts_with_all = ["place", "back"])]
     pub give_up: bool,
     /// Own the objects again after the recording was moved to another disk; a copy deletes none
-    #[arg(long, conflicts_with_all = ["to", "back", "give_up"])]
+    #[arg(long, conflicts_with_all = ["place", "back", "give_up"])]
     pub adopt: bool,
 }
 
@@ -60,7 +60,7 @@ pub struct TierUsage {
 
 /// Moves data, brings it back, or lists the tiers.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let Args { dir, to, older, back, give_up, adopt } = args;
+    let Args { dir, place, older, back, give_up, adopt } = args;
     if *adopt {
         tidewire_tiers::adopt(dir)?;
         output::note(&format!(
@@ -77,9 +77,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let progress = &mut |moved: &Moved| {
         line.show(|| format!("{}: {}, {}", moved.day, what(moved), bytes(moved.bytes)));
     };
-    let (moved, place) = match (to, older) {
-        (Some(to), Some(older)) => {
-            let place = ObjectStorage::open(to)?;
+    let (moved, place) = match (place, older) {
+        (Some(place), Some(older)) => {
+            let place = ObjectStorage::open(place)?;
             ensure_standalone(dir, "start its recorders with --tier to move old data")?;
             let until = (system_time_ns() - saturating_nanos(older)).max(0);
             let failed = || format!("cannot move all old data from {}", dir.display());

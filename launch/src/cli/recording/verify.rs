@@ -1,6 +1,6 @@
 //! `tidewire verify`: reads a whole recording and reports damage.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context;
 use serde_json::json;
@@ -9,35 +9,37 @@ use tidewire_store::{Problem, StoreReader};
 use super::tables;
 use crate::base::output::{self, count, paint};
 use crate::base::{AlreadyReported, Progress};
+use crate::cli::folder::Folder;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Example:\n  tidewire verify run1\n\nExit code 1 if anything is damaged; nothing is changed."
+    after_help = "Example:\n  tidewire verify -d run1\n\nExit code 1 if anything is damaged; nothing is changed."
 )]
 pub struct Args {
-    /// Folder of the recording
-    pub dir: PathBuf,
+    #[command(flatten)]
+    pub folder: Folder,
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let dir = args.folder.path();
     let mut line = Progress::new(json);
-    let outcome = tidewire_store::verify(&args.dir, |p| {
+    let outcome = tidewire_store::verify(dir, |p| {
         line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
     });
-    let failed = || format!("cannot verify {}", args.dir.display());
+    let failed = || format!("cannot verify {}", dir.display());
     let mut report = outcome.with_context(failed)?;
-    report.problems.extend(tidewire_cluster::verify(&args.dir).with_context(failed)?);
-    match moved(&args.dir, &mut line) {
+    report.problems.extend(tidewire_cluster::verify(dir).with_context(failed)?);
+    match moved(dir, &mut line) {
         Ok(problems) => report.problems.extend(problems),
         // A damaged list of objects is among the problems.
-        Err(_) if report.problems.iter().any(|it| it.file.starts_with(args.dir.join("tiers"))) => {}
+        Err(_) if report.problems.iter().any(|it| it.file.starts_with(dir.join("tiers"))) => {}
         Err(error) => return Err(error.context(failed())),
     }
-    let rows = rows(&args.dir);
+    let rows = rows(dir);
     if json {
         let problems: Vec<_> = report.problems.iter().map(object).collect();
         output::json(&json!({
-            "dir": args.dir,
+            "dir": dir,
             "ok": problems.is_empty(),
             "samples": report.samples(),
             "rows": rows,

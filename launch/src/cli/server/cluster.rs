@@ -16,7 +16,7 @@ use tidewire_store::replication::{Member, Placement, VolumePlacement};
 
 use super::groups;
 use crate::base::output::{self, shell_word};
-use crate::base::{AlreadyReported, Progress, Remedy, Usage};
+use crate::base::{Activity, AlreadyReported, Progress, Remedy, Usage};
 use crate::kinds::ingress::upstream::{Sending, Upstream};
 
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
@@ -27,8 +27,8 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire cluster status --server http://127.0.0.1:8081\n  \
-                  tidewire cluster add n4\n  \
-                  tidewire cluster add b1 --group b\n  \
+                  tidewire cluster add -d n4\n  \
+                  tidewire cluster add -d b1 --group b\n  \
                   tidewire cluster copies 2 --after 7d\n  \
                   tidewire cluster drain 127.0.0.1:9003\n  \
                   tidewire cluster remove 127.0.0.1:9003 --server http://127.0.0.1:8081\n  \
@@ -40,8 +40,10 @@ pub enum Command {
     /// Print the command with which another recorder joins, on this machine or another
     Add {
         /// Folder for its recording, on its machine
-        #[arg(default_value = "recording")]
+        #[arg(short, long, default_value = "recording")]
         dir: String,
+        #[arg(hide = true, value_name = "DIR", conflicts_with = "dir")]
+        old_dir: Option<String>,
         /// Replica group that it joins or adds [default: that of the server]
         #[arg(long, value_name = "NAME")]
         group: Option<String>,
@@ -218,7 +220,9 @@ impl Server {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Status(server) => status(server, json),
-        Command::Add { dir, group, server } => add(dir, group.as_deref(), server, json),
+        Command::Add { dir, old_dir, group, server } => {
+            add(old_dir.as_ref().unwrap_or(dir), group.as_deref(), server, json)
+        }
         Command::Volumes(server) => volumes(server, json),
         Command::Copies { copies, after, server } => {
             let copies = copies.to_string();
@@ -250,7 +254,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
                 (true, _) => format!("cancelled the drain of group {name}"),
                 (_, true) => groups::drained(name, &at),
                 _ => format!(
-                    "draining group {name}: its data moves to the other groups; see tidewire cluster status{at}"
+                    "draining group {name}: its data moves to the other groups; see: tidewire cluster status{at}"
                 ),
             });
             Ok(())
@@ -314,6 +318,9 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 
 /// Shows the progress of a group's drain until it has ended.
 fn await_drain(name: &str, server: &Server, json: bool) -> anyhow::Result<()> {
+    Activity::new(format!("waiting for group {name}"))
+        .ending(Some("when it is drained"))
+        .announce();
     let (mut progress, mut confirmed) = (Progress::new(json), Instant::now());
     let ended = loop {
         let polled = server.fetch().and_then(|cluster| {
@@ -420,7 +427,7 @@ fn advise(group: &[Recorder], at: &str) -> bool {
     for member in recorders.iter().filter(is_free) {
         let address = output::plain(&member.address);
         output::note(&format!(
-            "{address} is drained: stop it, then run tidewire cluster remove {address}{at}; to keep it: \
+            "{address} is drained: stop it, then run `tidewire cluster remove {address}{at}`; to keep it: \
              tidewire cluster drain {address} --stop{at}"
         ));
     }
@@ -460,7 +467,7 @@ fn add(dir: &str, group: Option<&str>, server: &Server, json: bool) -> anyhow::R
         return output::json(&json!({ "command": command }));
     }
     let words: Vec<_> = command.iter().map(|word| shell_word(&output::plain(word))).collect();
-    output::say(&words.join(" "));
+    output::print(&(words.join(" ") + "\n"));
     let is_local = |address: &&str| {
         let host = address.rsplit_once(':').map_or(*address, |(host, _)| host);
         let host = host.trim_matches(['[', ']']);

@@ -28,16 +28,17 @@ pub fn describe(all: &Groups) -> String {
     let hash = HashFunction::NAMES.iter().find(|name| name.parse() == Ok(*hash)).unwrap_or(&"");
     let period = jiff::SignedDuration::from_nanos(*period);
     let since = since.map(|since| format!(", these shares from {} on", output::time(since)));
-    format!(
-        "{table}\nskew:      {:.2} in rows, {:.2} in writes (largest group / mean)\n\
+    let lines = format!(
+        "\nskew:      {:.2} in rows, {:.2} in writes (largest group / mean)\n\
          shard key: {}collection point, else all tags ({hash})\n\
-         shard map: version {version}, period {period:#}{}{}\n",
+         shard map: version {version}, period {period:#}{}{}",
         all.skew.rows,
         all.skew.writes,
         plain(&keys),
         since.unwrap_or_default(),
         if *moving { ", rows are moving" } else { "" },
-    )
+    );
+    table + output::prose(&lines).as_str()
 }
 
 /// What the operator should know or do. `at` is the option that reaches the server.
@@ -59,7 +60,7 @@ pub fn notes(all: &Groups, at: &str) -> Vec<String> {
 
 pub fn drained(name: &str, at: &str) -> String {
     format!(
-        "group {name} is drained: run tidewire cluster remove --group {name}{at}; to keep it: \
+        "group {name} is drained: run `tidewire cluster remove --group {name}{at}`; to keep it: \
          tidewire cluster drain --group {name} --stop{at}"
     )
 }

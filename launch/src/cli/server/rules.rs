@@ -29,16 +29,19 @@ pub enum Command {
 #[command(after_help = "Examples:\n  tidewire rules test rules.yaml points.txt\n  \
                   echo 'pump,site=oslo level=212' | tidewire rules test rules.yaml\n  \
                   tidewire rules test rules.yaml tanks.csv --tags site,tank\n  \
-                  tidewire rules test rules.yaml run1\n\n\
+                  tidewire rules test rules.yaml -d run1\n\n\
                   Rows that no rule changes or rejects are only counted. `tidewire serve --rules rules.yaml` applies\n\
                   the rules.")]
 pub struct Test {
     /// File of rules
     #[arg(value_name = "RULES")]
     pub rules: PathBuf,
-    /// Line protocol, CSV or JSON lines, or a recording, for rules of topics [default: standard input]
+    /// Line protocol, CSV or JSON lines [default: standard input]
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// Test the rules of topics on this recording
+    #[arg(short, long, value_name = "DIR", conflicts_with = "file")]
+    pub dir: Option<PathBuf>,
     /// Format of the file [default: by its extension, else lines]
     #[arg(long, value_name = "FORMAT")]
     pub format: Option<Form>,
@@ -80,9 +83,9 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             }
         }
     };
-    let report = match &args.file {
-        Some(dir) if dir.is_dir() => read_recording(dir, &engine, &mut on_row)?,
-        _ => read(args, &engine, &mut on_row)?,
+    let report = match args.dir.as_ref().or(args.file.as_ref().filter(|it| it.is_dir())) {
+        Some(dir) => read_recording(dir, &engine, &mut on_row)?,
+        None => read(args, &engine, &mut on_row)?,
     };
     let counts = engine.counts();
     // If no row can be read, the rules were not tested.

@@ -40,9 +40,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
+    let activity =
+        args.limit.of(format!("serving {} and its dashboard", args.params.dir.display()));
     let mut listening = false;
     let (mut refusal, mut cluster) = (Value::Null, Value::Null);
-    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
+    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
         let details = &report.details;
         if !std::mem::replace(&mut listening, true) {
             if json {
@@ -130,7 +132,7 @@ pub fn print_address(details: &Value) {
         ("query", r#"{"query": "SELECT mean(value) FROM cpu WHERE time > now() - 1h"}"#),
     ] {
         output::note(&format!(
-            "  curl -H 'Content-Type: application/json' -d '{what}' {url}/{path}"
+            "  curl {url}/{path} -H 'Content-Type: application/json' \\\n    -d '{what}'"
         ));
     }
 }

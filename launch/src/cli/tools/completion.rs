@@ -1,11 +1,10 @@
 //! `tidewire completion`: shell completion scripts.
 
-use clap::CommandFactory;
 use clap_complete::Shell;
 use serde_json::json;
 
 use crate::base::output;
-use crate::cli::Cli;
+use crate::cli::grammar;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -22,7 +21,7 @@ pub struct Args {
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "tidewire", &mut script);
+    clap_complete::generate(args.shell, &mut grammar::command(), "tidewire", &mut script);
     let script = String::from_utf8(script)?;
     if json {
         return output::json(&json!({ "shell": args.shell.to_string(), "script": script }));

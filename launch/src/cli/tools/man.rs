@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::CommandFactory;
 use serde_json::json;
 
 use crate::base::output;
-use crate::cli::Cli;
+use crate::cli::grammar;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  tidewire man ~/.local/share/man/man1 && man tidewire-record")]
@@ -21,7 +20,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let folder = &args.folder;
     std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), folder))
+        .and_then(|()| clap_mangen::generate_to(grammar::command(), folder))
         .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
     if json {
         return output::json(&json!({ "folder": folder }));

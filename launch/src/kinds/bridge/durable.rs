@@ -37,7 +37,7 @@ params::declare! {
         #[arg(long, value_name = "RATE", requires = "durable")]
         pub bandwidth: Option<String> => optional(Text),
         /// Limit this site's topics to this many samples per second and instance: 'camera*=2' (repeatable)
-        #[arg(long, value_name = "TOPIC=HZ", value_parser = pair::<f64>, requires = "durable")]
+        #[arg(long = "max-hz", alias = "rate", value_name = "TOPIC=HZ", value_parser = pair::<f64>, requires = "durable")]
         #[serde(with = "pairs")]
         pub rate: Vec<(String, Value)> => optional(Map(&Float))
             .help("Maximum samples per second and instance, per topic pattern"),
@@ -135,7 +135,8 @@ fn pair<T: std::str::FromStr + Into<Value>>(text: &str) -> Result<(String, Value
         !topic.is_empty() && number.contains(|c: char| c.is_ascii_digit())
     });
     let pair = pair.and_then(|(topic, number)| {
-        Some((topic.to_owned(), number.trim().parse::<T>().ok()?.into()))
+        // `record` writes its `--max-hz` with `:=`.
+        Some((topic.strip_suffix(':').unwrap_or(topic).to_owned(), number.trim().parse::<T>().ok()?.into()))
     });
     pair.ok_or_else(|| {
         "write a topic or a pattern, `=` and a number, such as 'camera*=2'".to_owned()

@@ -164,7 +164,7 @@ impl StoreError {
 /// Why a folder is not a recording, and which of its subfolders are.
 fn explain_folder(dir: &Path) -> String {
     if !dir.exists() {
-        return "there is no such folder; `tidewire record -o` writes one".into();
+        return "there is no such folder; `tidewire record -d` writes one".into();
     }
     let inside = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let recordings = inside.map(|entry| entry.path()).filter(|path| path.join(MANIFEST).exists());
@@ -173,7 +173,7 @@ fn explain_folder(dir: &Path) -> String {
     names.truncate(5);
     if names.is_empty() {
         return format!(
-            "there is no {MANIFEST} in it; give the folder that `tidewire record -o` wrote"
+            "there is no {MANIFEST} in it; give the folder that `tidewire record -d` wrote"
         );
     }
     format!("give one of those in it: {}", names.join(", "))

@@ -6,6 +6,11 @@ mod terminal;
 pub use page::{Page, page};
 pub use terminal::terminal;
 
+/// The width of a chart on standard output.
+pub fn width() -> usize {
+    crate::base::output::columns().min(160)
+}
+
 /// One field over time. Times are ns since the Unix epoch, ascending.
 #[derive(Clone, Debug, Default)]
 pub struct Chart {

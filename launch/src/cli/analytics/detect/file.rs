@@ -12,7 +12,7 @@ use super::Args;
 use super::results::{self, MAX_SHOWN, like};
 use crate::base::Progress;
 use crate::base::output::{self, count};
-use crate::cli::analytics::chart::{Chart, Mark, Page, page, terminal};
+use crate::cli::analytics::chart::{self, Chart, Mark, Page, page, terminal};
 use crate::cli::analytics::incident::show::format_duration;
 use crate::cli::analytics::series::{self, Table};
 
@@ -52,9 +52,8 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     }
     table.notes.iter().for_each(|note| output::note(note));
     if args.plot {
-        let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
         for field in anomalous_fields(&found).into_iter().take(MAX_CHARTS) {
-            output::say(&terminal(&overview(&table, field, &found), width.min(160), 8));
+            output::say(&terminal(&overview(&table, field, &found), chart::width(), 8));
         }
     }
     let rows = output::number(table.rows.len() as u64, "row");

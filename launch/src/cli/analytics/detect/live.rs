@@ -56,7 +56,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let written = report.topics.get(&args.params.output).map_or(0, |topic| topic.written);
         format!("{} anomaly samples written  {}", count(written), report.note)
     };
-    foreground::run_printing(node, &stop, &counts, args.limit.for_, json, print, status)?;
+    let watched = match &args.params.topics[..] {
+        [] => "the topics of its models".to_owned(),
+        topics => topics.join(", "),
+    };
+    let activity = args.limit.of(format!("watching {watched} in domain {}", args.bus.domain));
+    foreground::run_printing(node, &stop, &counts, &activity, json, print, status)?;
     let note = counts.get().note;
     if !only_counts && !note.is_empty() {
         output::note(&note);
@@ -78,7 +83,7 @@ fn say(incident: &Incident, announced: &mut HashSet<String>) {
         if announced.remove(id) {
             let (time, lasted) = (output::time(*end_ns), end_ns.saturating_sub(*start_ns));
             let lasted = show::format_duration(lasted);
-            output::say(&output::plain(&format!(
+            output::event(&output::plain(&format!(
                 "{time}  {id} {point}  {kind} is over after {lasted}, {about}"
             )));
         }
@@ -88,7 +93,7 @@ fn say(incident: &Incident, announced: &mut HashSet<String>) {
         return;
     }
     let line = format!("{}  {id} {point}  {kind}, {about}", output::time(*start_ns));
-    output::say(&paint("33", &output::plain(&line)));
+    output::event(&paint("33", &output::plain(&line)));
     if let Some(Near { field, like }) = &incident.near {
         let (now, then) = sparks(&like.now, &like.then);
         let last = |values: &[f64]| values.last().map(|value| short(*value)).unwrap_or_default();

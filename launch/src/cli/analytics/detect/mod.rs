@@ -8,6 +8,7 @@ mod results;
 use std::path::PathBuf;
 
 use super::series::is_table;
+use crate::base::time::Range;
 use crate::base::{Bus, error};
 use crate::cli::foreground::TimeLimit;
 use crate::cli::recording::import_cache;
@@ -15,14 +16,18 @@ use crate::kinds::csv::CsvFormat;
 use crate::kinds::detect;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  tidewire detect data.csv --plot\n  \
+#[command(
+    after_help = "Examples:\n  tidewire detect data.csv --plot\n  \
                   tidewire detect --live vibration --domain 42\n  tidewire detect -d recordings/run1\n  \
                   tidewire detect --live '*' -d recordings/run1 --state plant.state\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
                   tidewire detect skab.twm -d recordings/skab --json\n\n\
                   Without a model it detects novelty: values unlike all earlier ones.\n\
                   Anomalies that are close in time are shown as one incident: see `tidewire incident`.\n\
-                  Live, anomalies are published on --output, and incidents on `incident`.")]
+                  Live, anomalies are published on --output, and incidents on `incident`.",
+    mut_arg("from", of_recording),
+    mut_arg("to", of_recording)
+)]
 pub struct Args {
     #[command(flatten)]
     pub params: detect::Params,
@@ -39,6 +44,8 @@ pub struct Args {
     #[arg(long, value_name = "TOPIC", requires = "dir", conflicts_with_all = ["topics", "catch_up"])]
     pub topic: Vec<String>,
     #[command(flatten)]
+    pub range: Range,
+    #[command(flatten)]
     pub limit: TimeLimit,
     /// Without a model: show all incidents, not only the most unusual
     #[arg(long)]
@@ -50,6 +57,11 @@ pub struct Args {
     pub reading: CsvFormat,
     #[command(flatten)]
     pub bus: Bus,
+}
+
+/// Limits an option to the scan of a recording.
+fn of_recording(option: clap::Arg) -> clap::Arg {
+    option.requires("dir").conflicts_with_all(["topics", "catch_up"])
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {

@@ -30,6 +30,7 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         output: args.params.output.clone(),
         ..DetectOptions::default()
     };
+    let times = args.range.times()?;
     let dir = &import_cache::folder(dir, json)?;
     let types = args.bus.registry()?;
     let stats = Arc::new(DetectStats::default());
@@ -42,7 +43,7 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         Notice::Incident(incident) => drop(incidents.insert(incident.id.clone(), incident)),
     };
     results::with_state(args, |known| {
-        tidewire_detect::scan_incidents(dir, &types, &options, (None, None), &stats, known, collect)
+        tidewire_detect::scan_incidents(dir, &types, &options, times, &stats, known, collect)
             .with_context(|| format!("cannot scan {}", dir.display()))
     })?;
     anomalies.sort_by_key(|(it, ..)| it.start_ns);

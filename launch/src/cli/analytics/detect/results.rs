@@ -84,13 +84,13 @@ fn beside(incidents: &[&Incident]) -> String {
         let (drawn, before) = sparks(&now, &then);
         let (is, was) = (last(&now), last(&then));
         let (peak, matched) = (output::time(it.peak_ns), output::time(like.time));
-        Some(vec![it.id.clone(), peak, field.clone(), drawn, is, before, was, matched])
+        Some(vec![it.id.clone(), field.clone(), drawn, is, before, was, peak, matched])
     });
     let rows: Vec<_> = rows.collect();
     if rows.is_empty() {
         return String::new();
     }
     let headers =
-        ["ID", "WORST AT", "FIELD", "VALUES", ">LAST", "NEAREST MATCH", ">LAST", "MATCH TIME"];
+        ["ID", "FIELD", "VALUES", ">LAST", "NEAREST MATCH", ">ITS LAST", "WORST AT", "MATCH TIME"];
     format!("\n{}", output::table(&headers, rows))
 }

@@ -11,10 +11,10 @@ use tidewire_bus::{Participant, Reader};
 use tidewire_detect::StateDir;
 use tidewire_detect::incident::{self, Review};
 use tidewire_idl::nearest;
-use tidewire_qos::Qos;
 use tidewire_types::event::{Incident, IncidentReview, Verdict};
 
 use crate::base::{Bus, output};
+use crate::kinds::shared::review;
 
 /// How long to wait for a detector, and for its confirmation.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -118,15 +118,13 @@ fn unknown<'a>(id: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error 
 }
 
 /// The detectors on the bus.
-struct Connection<'a> {
+struct Connection {
     participant: Participant,
     reader: Reader<Incident>,
-    topic: &'a str,
-    qos: Qos,
 }
 
-impl<'a> Connection<'a> {
-    fn open(Detector { topic, bus, .. }: &'a Detector) -> anyhow::Result<Self> {
+impl Connection {
+    fn open(Detector { topic, bus, .. }: &Detector) -> anyhow::Result<Self> {
         let qos = incident::qos(bus.profile()?.as_ref(), topic);
         let participant = bus.participant("incident")?;
         let reader = participant.reader::<Incident>(topic, &qos)?;
@@ -136,7 +134,7 @@ impl<'a> Connection<'a> {
                 bus.domain
             )
         })?;
-        Ok(Self { participant, reader, topic, qos })
+        Ok(Self { participant, reader })
     }
 
     /// The last sample of each incident. Waits longer for the one that is `wanted`.
@@ -156,19 +154,14 @@ impl<'a> Connection<'a> {
     fn review(&self, id: &str, verdict: Verdict, note: &str) -> anyhow::Result<Incident> {
         let all = self.incidents(Some(id))?;
         let known = all.get(id).ok_or_else(|| unknown(id, all.keys().map(String::as_str)))?;
-        let writer = self.participant.writer(&incident::review_topic(self.topic), &self.qos)?;
-        let point = known.point.clone();
-        writer.write(&IncidentReview { point, id: id.into(), verdict, note: note.into() })?;
-        let deadline = Instant::now() + TIMEOUT;
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            let sample = self.reader.recv_timeout(left)?.map(|sample| sample.data);
-            let confirms = |it: &Incident| {
-                it.id == id && it.verdict == verdict && (note.is_empty() || it.note == note)
-            };
-            if let Some(confirmed) = sample.filter(confirms) {
-                return Ok(confirmed);
-            }
-        }
-        anyhow::bail!("no detector has confirmed the verdict on {id}: see its log, and try again")
+        let review = IncidentReview {
+            point: known.point.clone(),
+            id: id.into(),
+            verdict,
+            note: note.into(),
+        };
+        review::send(&self.participant, &self.reader, &review, TIMEOUT)?.with_context(|| {
+            format!("no detector has confirmed the verdict on {id}: see its log, and try again")
+        })
     }
 }

@@ -5,7 +5,7 @@ mod status;
 use serde_json::json;
 
 use super::written;
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground;
 use crate::kinds::bridge;
 use crate::kinds::params::Declared;
@@ -41,19 +41,18 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let outcome =
-        foreground::run(&spec, &stop, &counts, std::time::Duration::ZERO, |elapsed, report| {
-            progress.show(|| {
-                let topics = written::by_topic(report);
-                let topics =
-                    if topics.is_empty() { topics } else { format!("; from there: {topics}") };
-                let note = match report.note.as_str() {
-                    "" => "no other site can be reached yet",
-                    note => note,
-                };
-                format!("{:.0} s  {note}{topics}", elapsed.as_secs_f64())
-            });
+    let activity = Activity::new(format!("bridging domain {} as site {site}", spec.domain));
+    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
+        progress.show(|| {
+            let topics = written::by_topic(report);
+            let topics = if topics.is_empty() { topics } else { format!("; from there: {topics}") };
+            let note = match report.note.as_str() {
+                "" => "no other site can be reached yet",
+                note => note,
+            };
+            format!("{:.0} s  {note}{topics}", elapsed.as_secs_f64())
         });
+    });
     progress.clear();
     outcome?;
     if json {

@@ -7,7 +7,7 @@ use crate::base::output::{bytes, count};
 
 pub const VIEW: View = View {
     name: "topic-bw",
-    headers: &[">BYTES", ">RATE", ">SIZE MIN", ">MEAN", ">P99", ">MAX", ">SAMPLES", ">LOST"],
+    headers: &[">BYTES", ">RATE", ">SIZE MIN", ">MEAN", ">P99?", ">MAX", ">SAMPLES", ">LOST"],
     cells: |topic, stats, now| {
         let (hz, rate) = stats.rates(now);
         let size = |size: Option<i64>| size.map_or_else(|| "-".to_owned(), |n| bytes(n as u64));

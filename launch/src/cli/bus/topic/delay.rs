@@ -8,7 +8,7 @@ use crate::base::output::count;
 
 pub const VIEW: View = View {
     name: "topic-delay",
-    headers: &[">MEAN", ">P50", ">P99", ">MIN", ">MAX", ">NEGATIVE", ">SAMPLES", "CLOCKS"],
+    headers: &[">MEAN?", ">P50", ">P99", ">MIN", ">MAX", ">NEGATIVE", ">SAMPLES", "CLOCKS"],
     cells: |topic, stats, _| {
         vec![
             time_of(stats.delay.mean()),

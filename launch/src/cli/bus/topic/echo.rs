@@ -6,7 +6,7 @@ use tidewire_bus::{BusError, Filter, FilterError};
 use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo, TypeDescriptor};
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery};
-use crate::base::{Bus, Remedy, Stop, Usage, output, time};
+use crate::base::{Activity, Bus, Remedy, Stop, Usage, output, time};
 use crate::cli::bus::ros::Names;
 
 #[derive(Debug, clap::Args)]
@@ -39,6 +39,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let topic = args.names.on_bus(&args.topic);
     // A new writer of the topic waits for the reader below.
     let _follower = participant.follow_topics(&[&topic], &[""; 0])?;
+    Activity::new(format!("waiting for samples of `{}` in domain {}", args.topic, args.bus.domain))
+        .ending(args.n.map(|n| format!("after {}", output::number(n, "sample"))))
+        .announce();
     let Some(info) = discovery::topic(&participant, &topic, args.timeout, &stop)? else {
         return Ok(());
     };
@@ -149,15 +152,15 @@ fn show(sample: &Sample, desc: Option<&TypeDescriptor>, json: bool) -> anyhow::R
         output::say(&serde_json::to_string(&line)?);
         return Ok(());
     }
-    output::say(&output::paint("2", &head(info, state)));
+    output::event(&output::paint("2", &head(info, state)));
     match value {
-        Some(Ok(value)) => output::say(output::plain_lines(&value.to_string()).trim_end()),
+        Some(Ok(value)) => output::event(output::plain_lines(&value.to_string()).trim_end()),
         Some(Err(error)) => {
             let error = output::plain_lines(&error.to_string()).into_owned();
             output::say(&format!("not decoded: {error}\n{}", hex(&sample.payload, 64)))
         }
         None => {
-            output::say(&format!("{} bytes: {}", sample.payload.len(), hex(&sample.payload, 64)))
+            output::event(&format!("{} bytes: {}", sample.payload.len(), hex(&sample.payload, 64)))
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ pub const VIEW: View = View {
         ">LATENCY P50",
         ">P99",
         ">GAP P50",
-        ">P99",
+        ">GAP P99?",
         ">LONGEST",
         ">SAMPLES",
         ">LOST",

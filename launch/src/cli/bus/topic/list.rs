@@ -5,7 +5,7 @@ use tidewire_bus::TopicInfo;
 use tidewire_idl::TypeRegistry;
 
 use super::discovery;
-use crate::base::{Bus, Stop, output, time};
+use crate::base::{Activity, Bus, Stop, output, time};
 use crate::cli::bus::ros::Names;
 
 #[derive(Debug, clap::Args)]
@@ -27,6 +27,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let registry = args.bus.registry()?;
     let stop = Stop::at_keyboard()?;
     if args.watch {
+        Activity::new(format!("watching the topics of domain {}", args.bus.domain)).announce();
         return discovery::redrawn(&stop, || {
             let mut topics = discovery::sorted(&participant);
             topics.retain(|topic| args.names.lists(topic));

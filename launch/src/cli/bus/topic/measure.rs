@@ -8,7 +8,8 @@ use tidewire_bus::{RawReader, TopicInfo, now_ns};
 
 use super::follow::Topics;
 use super::stats::{Summary, TopicStats};
-use crate::base::{Bus, Progress, Screen, Stop, output, time};
+use crate::base::table::Column;
+use crate::base::{Activity, Bus, Progress, Screen, Stop, output, time};
 use crate::cli::bus::ros::Names;
 
 #[derive(Debug, clap::Args)]
@@ -56,6 +57,13 @@ pub struct Measured {
 pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     let mut topics = Topics::new(args, view.name)?;
+    Activity::new(format!(
+        "measuring `{}` in domain {}",
+        args.topics.join("`, `"),
+        args.bus.domain
+    ))
+    .lasting(args.for_)
+    .announce();
     let mut screen = Screen::new();
     let mut progress = Progress::new(json || screen.live());
     let (mut last_sample, mut begun, mut reported) = (Instant::now(), None, false);
@@ -138,7 +146,7 @@ fn text(view: &View, measured: &[Measured]) -> String {
     let headers: Vec<&str> = std::iter::once("TOPIC").chain(view.headers.iter().copied()).collect();
     let mut text = output::table(&headers, rows);
     if let Some(note) = (view.note)(&counts) {
-        text.push_str(&format!("{note}\n"));
+        text.push_str(&output::prose(&note));
     }
     text
 }
@@ -152,9 +160,7 @@ fn brief(view: &View, measured: &[Measured]) -> String {
             let cells = (view.cells)(topic, &topic.stats.count(), now);
             let named = view.headers.iter().zip(&cells);
             let cells: Vec<String> = named
-                .map(|(head, cell)| {
-                    format!("{} {cell}", head.trim_start_matches('>').to_lowercase())
-                })
+                .map(|(head, cell)| format!("{} {cell}", Column::marked(head).title.to_lowercase()))
                 .collect();
             format!("{}: {}", topic.name, cells.join("  "))
         })

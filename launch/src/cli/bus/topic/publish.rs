@@ -13,7 +13,7 @@ use tidewire_qos::Qos;
 use super::offer;
 use super::value::{Encoded, PayloadEncoder};
 use crate::base::output::{self, number};
-use crate::base::{Bus, Progress, Remedy, Stop, Usage, bus, time};
+use crate::base::{Activity, Bus, Progress, Remedy, Stop, Usage, bus, time};
 use crate::cli::bus::ros::Names;
 use crate::cli::bus::written;
 
@@ -84,6 +84,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let type_name = args.names.type_on_bus(&ty.name);
     let topic = RawTopic::new(args.on_bus(), type_name, encoder.keyed());
     let writer = participant.raw_writer_of(&topic, &ty, &qos)?;
+    let end = match values {
+        Values::One(_) => args.times().map(|n| format!("after {}", number(n, "sample"))),
+        Values::Lines => Some("at the end of its input".to_owned()),
+    };
+    Activity::new(format!("writing `{}` in domain {}", args.topic, args.bus.domain))
+        .ending(end)
+        .announce();
     offer::wait(args, &participant, &writer, wanted, &stop)?;
 
     let mut progress = Progress::new(json);

@@ -2,7 +2,7 @@
 
 mod command;
 mod complete;
-mod show;
+pub mod show;
 pub mod source;
 mod split;
 
@@ -284,7 +284,7 @@ impl Shell {
     fn text(&self, table: &Table) -> String {
         match self.format {
             tidewire_query::Format::Table if self.expanded => show::expanded(table),
-            tidewire_query::Format::Table => table.to_text(self.max_rows),
+            tidewire_query::Format::Table => show::aligned(table, self.max_rows),
             tidewire_query::Format::Csv => table.to_csv(),
             tidewire_query::Format::Json => {
                 let mut out = Vec::new();

@@ -1,18 +1,62 @@
-//! Results on a terminal: expanded output and charts.
+//! Results on a terminal: tables, expanded output and charts.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::io::{self, IsTerminal};
 
 use serde_json::Value;
-use tidewire_query::Table;
-use tidewire_query::arrow::datatypes::DataType;
+use tidewire_query::arrow::datatypes::{DataType, FieldRef};
+use tidewire_query::{Format, Table};
 
 use crate::base::Usage;
-use crate::base::output::{plain, plain_lines};
-use crate::cli::analytics::chart::{Chart, terminal};
+use crate::base::output::{self, plain, plain_lines};
+use crate::base::table::Column;
+use crate::base::wrap::{width, wrap};
+use crate::cli::analytics::chart::{self, Chart, terminal};
 
 /// The most charts that are drawn for one result.
 const MAX_CHARTS: usize = 6;
+
+/// Writes a result; on a terminal a table is [`aligned`].
+pub fn write(table: &Table, format: Format, out: &mut dyn io::Write) -> io::Result<()> {
+    if format == Format::Table && io::stdout().is_terminal() {
+        return out.write_all(aligned(table, None).as_bytes());
+    }
+    table.write(format, out)
+}
+
+/// A result as a table. One that is wider than the terminal is laid out as Tidewire's own tables are; a pipe gets one line for each row.
+pub fn aligned(table: &Table, max_rows: Option<usize>) -> String {
+    let (text, columns) = (table.to_text(max_rows), output::columns());
+    if !io::stdout().is_terminal() {
+        return text;
+    }
+    let lines: Vec<&str> = text.lines().collect();
+    let (grid, footer) = lines.split_at(lines.len().saturating_sub(1 + table.notes().len()));
+    let grid = match grid {
+        [_, rule, rows @ ..] if grid.iter().any(|line| width(line) > columns) => {
+            let names: Vec<_> = table.columns().iter().map(|name| plain(name)).collect();
+            let fields = names.iter().zip(table.schema().fields());
+            let titles: Vec<_> =
+                fields.map(|(name, it)| Column::named(name, it.data_type().is_numeric())).collect();
+            let rows: Vec<_> = rows.iter().map(|row| cells(row, rule, table)).collect();
+            output::table_of(&titles, &rows)
+        }
+        _ => grid.iter().flat_map(|line| [*line, "\n"]).collect(),
+    };
+    format!("{grid}{}\n", wrap(&footer.join("\n"), columns))
+}
+
+/// The cells in a line of [`Table::to_text`], whose `rule` underlines each column.
+fn cells(line: &str, rule: &str, table: &Table) -> Vec<String> {
+    let mut rest = line.chars();
+    let cell = |(dashes, field): (&str, &FieldRef)| {
+        let cell: String = rest.by_ref().take(dashes.chars().count() + 2).collect();
+        // Strings keep their indentation, as the lines of a plan do.
+        if field.data_type().is_numeric() { cell.trim() } else { cell.trim_end() }.to_owned()
+    };
+    rule.split("  ").zip(table.schema().fields()).map(cell).collect()
+}
 
 /// Each row as lines of a name and a value.
 pub fn expanded(table: &Table) -> String {
@@ -24,7 +68,7 @@ pub fn expanded(table: &Table) -> String {
             let _ = writeln!(out, "{:width$} │ {}", plain(name), plain_lines(&text(value)));
         }
     }
-    let _ = writeln!(out, "({})", crate::base::output::number(table.len() as u64, "row"));
+    let _ = writeln!(out, "({})", output::number(table.len() as u64, "row"));
     out
 }
 
@@ -67,7 +111,6 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
         let key = texts.map(|(_, value)| text(value)).collect();
         charts.entry(key).or_default().push((at, row[value].as_f64().unwrap_or(f64::NAN)));
     }
-    let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
     let (all, mut out) = (charts.len(), String::new());
     let moments = || charts.values().take(MAX_CHARTS).flatten().map(|(time, _)| *time);
     let times = moments().min().zip(moments().max());
@@ -75,7 +118,7 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
         points.sort_by_key(|(time, _)| *time);
         let title = std::iter::once(table.columns()[value].clone()).chain(key);
         let title = title.collect::<Vec<_>>().join(", ");
-        out += &terminal(&Chart { title, points, times, ..Chart::default() }, width.min(160), 8);
+        out += &terminal(&Chart { title, points, times, ..Chart::default() }, chart::width(), 8);
     }
     if all > MAX_CHARTS {
         let _ = writeln!(out, "({MAX_CHARTS} of {all} charts shown: filter with WHERE)");

@@ -132,7 +132,11 @@ pub fn write(
         sql(client, text, name).map_err(|error| QueryError::Plan(error.to_string()))?;
     let notes = answer.notes.take();
     if format == Format::Table {
-        return Ok(Table::read(answer, notes.into_iter().collect())?.write(format, out)?);
+        return Ok(super::show::write(
+            &Table::read(answer, notes.into_iter().collect())?,
+            format,
+            out,
+        )?);
     }
     notes.iter().for_each(|note| tracing::warn!("{note}"));
     io::copy(&mut answer, out)?;

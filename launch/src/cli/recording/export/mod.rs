@@ -81,7 +81,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 /// Writes a Rerun file: numbers as curves, and ROS 2 messages as images and shapes.
 fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
-    let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.times()?);
+    let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.range.times()?);
     let chosen = rows::chosen(&tidewire_query::Engine::open(&args.dir)?, &args.topic)?;
     let name = crate::kinds::shared::rerun::name(&args.dir);
     let progress = Mutex::new(Progress::new(json));
@@ -135,7 +135,7 @@ fn open(args: &Args) -> anyhow::Result<StoreReader> {
 }
 
 fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
-    let (Args { dir, output: file, topic, .. }, (start, end)) = (args, args.period.times()?);
+    let (Args { dir, output: file, topic, .. }, (start, end)) = (args, args.period.range.times()?);
     let (reader, what) = (open(args)?, Export { topics: topic.clone(), start, end });
     let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
     let mut progress = Progress::new(json);

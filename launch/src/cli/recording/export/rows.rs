@@ -98,7 +98,7 @@ fn write(
     if args.period.order() == Some(Order::Reception) {
         bail!("rows are written by their column `time`: leave out --order, or use --sql");
     }
-    let (from, to) = args.period.times()?;
+    let (from, to) = args.period.range.times()?;
     let limits = [(">=", from), ("<", to)].into_iter();
     let limits: Vec<String> = limits
         .filter_map(|(op, time)| Some(format!("time {op} to_timestamp_nanos({})", time?)))

@@ -11,24 +11,26 @@ use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptio
 
 use super::import_cache;
 use super::period::Period;
-use crate::base::{Bus, Progress, Stop, Usage, error, output};
+use crate::base::{Activity, Bus, Progress, Stop, Usage, error, output};
 use crate::cli::bus::ros::Names;
 use crate::kinds::replay;
 use keyboard::Keyboard;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire replay run1\n  tidewire replay run1 --rate 10 --topics vibration --remap \
-                  vibration:=test/vibration\n  tidewire replay run1 --loop --start-offset 30 --exclude '*/camera'\n  \
-                  tidewire replay drive1 drive2 --clock 100 --start-paused\n\n\
+    after_help = "Examples:\n  tidewire replay -d run1\n  tidewire replay -d run1 --rate 10 --topics vibration --remap \
+                  vibration:=test/vibration\n  tidewire replay -d run1 --loop --start-offset 30 --exclude '*/camera'\n  \
+                  tidewire replay -d drive1 -d drive2 --clock 100 --start-paused\n\n\
                   Samples keep their bytes, keys and order; a recording is played as it was written.\n\n\
                   Keys: space pauses, up and down change the rate, left and right go 5 s, PgUp and PgDn 1 min.\n\
                   In a pause, s or right writes the next sample."
 )]
 pub struct Args {
-    /// Folder of the recording, or a file that can be imported; several are merged by time
-    #[arg(required = true, value_name = "DIR")]
-    pub dirs: Vec<PathBuf>,
+    /// Folder of the recording, or a file that can be imported; several are merged by time (repeatable)
+    #[arg(short, long, required = true, value_name = "DIR")]
+    dir: Vec<PathBuf>,
+    #[arg(hide = true, value_name = "DIR", conflicts_with = "dir")]
+    old_dir: Vec<PathBuf>,
     #[command(flatten)]
     pub params: replay::Params,
     /// Do not read keys
@@ -40,6 +42,12 @@ pub struct Args {
     pub names: Names,
     #[command(flatten)]
     pub bus: Bus,
+}
+
+impl Args {
+    fn dirs(&self) -> &[PathBuf] {
+        if self.dir.is_empty() { &self.old_dir } else { &self.dir }
+    }
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
@@ -75,6 +83,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
     let participant = args.bus.participant("replay")?;
+    let dirs: Vec<_> = args.dirs().iter().map(|dir| dir.to_string_lossy()).collect();
+    Activity::new(format!("replaying {} into domain {}", dirs.join(", "), args.bus.domain))
+        .ending((!args.params.r#loop).then_some("at the end"))
+        .announce();
     let mut line = Progress::new(json);
     if keyboard.is_some() && !json {
         output::note(keyboard::HELP);
@@ -116,9 +128,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<ReplayOptions> {
     let remap: Result<Vec<Remap>, String> =
         args.params.remap.iter().map(|text| text.parse()).collect();
-    let dirs = args.dirs.iter().map(|dir| import_cache::folder(dir, json));
+    let dirs = args.dirs().iter().map(|dir| import_cache::folder(dir, json));
     let mut dirs = dirs.collect::<anyhow::Result<Vec<_>>>()?.into_iter();
-    let (from, to) = args.period.times()?;
+    let (from, to) = args.period.range.times()?;
     let on_bus = |names: &[String]| names.iter().map(|name| args.names.on_bus(name)).collect();
     let mut remap = remap.map_err(Usage)?;
     for Remap { from, to } in &mut remap {
@@ -173,6 +185,6 @@ fn timing(summary: &Summary) -> String {
 }
 
 fn left_out(summary: &Summary, args: &Args) -> anyhow::Result<()> {
-    let first = args.dirs.first().map(PathBuf::as_path);
+    let first = args.dirs().first().map(PathBuf::as_path);
     error::left_out(summary.damaged, first.unwrap_or_else(|| Path::new("")))
 }

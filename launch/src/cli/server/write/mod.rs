@@ -9,7 +9,7 @@ use anyhow::anyhow;
 use serde_json::json;
 use tidewire_client::{Buffer, Status};
 
-use crate::base::{AlreadyReported, Progress, Remedy, output, time};
+use crate::base::{Activity, AlreadyReported, Progress, Remedy, output, time};
 use crate::kinds::ingress::Precision;
 use crate::kinds::ingress::upstream::{Sending, Upstream};
 use chunks::Chunks;
@@ -55,6 +55,12 @@ struct Outcome {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let upstream = Upstream { server: args.server.clone(), sending: args.sending.clone() };
     let input = Chunks::open(&args.files)?;
+    let names: Vec<_> = args.files.iter().map(|file| file.to_string_lossy()).collect();
+    let names = names.join(", ");
+    let source = if matches!(&*names, "" | "-") { "standard input" } else { &names };
+    Activity::new(format!("sending {source} to {}", args.server))
+        .ending(Some("at the end"))
+        .announce();
     let mut progress = Progress::new(json);
     let outcome = match &upstream.sending.buffer {
         Some(dir) => through_buffer(args, &upstream, dir, input, &mut progress),

@@ -23,7 +23,7 @@ pub fn open_files() -> Check {
 pub fn disk(dir: &Path) -> Check {
     let name = "disk";
     let remedy =
-        "recording stops before the disk is full: free some space or record elsewhere (`-o DIR`)";
+        "recording stops before the disk is full: free some space or record elsewhere (`-d DIR`)";
     let Ok(stat) = rustix::fs::statvfs(dir) else {
         return Check::new(
             name,
@@ -34,7 +34,7 @@ pub fn disk(dir: &Path) -> Check {
     };
     let free = stat.f_bavail * stat.f_frsize;
     if rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_err() {
-        let remedy = "record into a folder of your own (`-o DIR`)";
+        let remedy = "record into a folder of your own (`-d DIR`)";
         return Check::new(
             name,
             Verdict::Warn,
@@ -43,7 +43,7 @@ pub fn disk(dir: &Path) -> Check {
         );
     }
     if let Some(kind) = tidewire_store::mount::remote(dir) {
-        let remedy = "recorded blocks may get damaged there: record to a local disk (`-o DIR`) and copy the \
+        let remedy = "recorded blocks may get damaged there: record to a local disk (`-d DIR`) and copy the \
                       folder afterwards; it can be read from there";
         let found = format!("{} is on a remote file system ({kind})", dir.display());
         return Check::new(name, Verdict::Warn, found, remedy);

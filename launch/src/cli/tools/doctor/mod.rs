@@ -12,11 +12,11 @@ use crate::base::{AlreadyReported, Bus};
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire doctor\n  tidewire doctor --domain 42 --dir /data\n\nExit code 1 if anything failed; warnings do not fail."
+    after_help = "Examples:\n  tidewire doctor\n  tidewire doctor --domain 42 -d /data\n\nExit code 1 if anything failed; warnings do not fail."
 )]
 pub struct Args {
     /// Folder recordings will go to
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(short, long, value_name = "DIR", default_value = ".")]
     pub dir: std::path::PathBuf,
     #[command(flatten)]
     pub bus: Bus,

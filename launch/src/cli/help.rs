@@ -1,0 +1,121 @@
+//! The layout of `--help`: commands grouped by task, and examples that fit the width and can be copied.
+
+use std::fmt::Write;
+
+use clap::Command;
+
+use crate::base::output::DEFAULT_COLUMNS;
+use crate::base::wrap::{self, width};
+
+/// Every command, under the task that it serves.
+pub const GROUPS: [(&str, &[&str]); 9] = [
+    ("Get started", &["demo", "init", "doctor"]),
+    ("Run a system", &["up", "check", "graph", "latency", "agent"]),
+    (
+        "Inspect and feed the bus",
+        &["topic", "node", "why", "sim", "bridge", "ingress", "qos", "idl"],
+    ),
+    ("Record and replay", &["record", "info", "replay", "import", "export"]),
+    ("Query and view", &["query", "sql", "stream", "view"]),
+    ("Serve the database and dashboard", &["serve", "write", "token", "rules", "cluster"]),
+    ("Detect and forecast", &["detect", "incident", "alert", "forecast", "train", "model"]),
+    (
+        "Maintain a recording",
+        &["verify", "repair", "compact", "delete", "backup", "restore", "tier"],
+    ),
+    ("Tools", &["bench", "completion", "man"]),
+];
+
+/// Lays out the help of the root command and of all below it.
+pub fn laid_out(root: Command) -> Command {
+    let (header, commands) = (*root.get_styles().get_header(), grouped(&root));
+    let template = format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{commands}{header}Options:{header:#}\n{{options}}{{after-help}}"
+    );
+    fitted(root.help_template(template).max_term_width(DEFAULT_COLUMNS))
+}
+
+fn grouped(root: &Command) -> String {
+    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let longest = root.get_subcommands().map(|it| it.get_name().len()).max().unwrap_or(0);
+    let mut text = String::new();
+    for (task, names) in GROUPS {
+        let _ = writeln!(text, "{header}{task}:{header:#}");
+        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+            let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+            let _ = writeln!(text, "  {literal}{name:longest$}{literal:#}  {about}");
+        }
+        text.push('\n');
+    }
+    text
+}
+
+fn fitted(command: Command) -> Command {
+    let text = command.get_after_help().map(|text| fit(&text.to_string()));
+    let command = command.mut_subcommands(fitted);
+    match text {
+        Some(text) => command.after_help(text),
+        None => command,
+    }
+}
+
+/// Indented lines are examples, and the others prose.
+fn fit(text: &str) -> String {
+    let is_prose = |line: &str| !line.is_empty() && !line.starts_with(' ');
+    let mut lines: Vec<String> = Vec::new();
+    for line in text.lines() {
+        match lines.last_mut() {
+            Some(last) if is_prose(last) && is_prose(line) && !last.ends_with(['.', ':']) => {
+                last.extend([" ", line]);
+            }
+            _ => lines.push(line.to_owned()),
+        }
+    }
+    let fit = |line: &String| match is_prose(line) {
+        true => wrap::lines(line, DEFAULT_COLUMNS, DEFAULT_COLUMNS).join("\n"),
+        false => continued(line),
+    };
+    lines.iter().map(fit).collect::<Vec<_>>().join("\n")
+}
+
+/// Breaks a long example with backslashes: outside quotes, and not between an option and its value.
+fn continued(example: &str) -> String {
+    const BREAK: &str = " \\\n    ";
+    const INDENT: usize = 4;
+    let (mut breaks, mut quote, mut word) = (Vec::new(), None, 0);
+    for (at, c) in example.char_indices() {
+        match (quote, c) {
+            (None, '\'' | '"') => quote = Some(c),
+            (Some(open), _) if c == open => quote = None,
+            (None, ' ') => {
+                let is_value = example[word..].starts_with('-') && !example[at..].starts_with(" -");
+                breaks.extend((at > word && !is_value).then_some(at));
+                word = at + 1;
+            }
+            _ => {}
+        }
+    }
+    let (mut text, mut start, mut room) = (String::new(), 0, DEFAULT_COLUMNS);
+    while width(&example[start..]) > room {
+        let fits = |at: &&usize| **at > start && width(&example[start..**at]) + 2 <= room;
+        let Some(&at) = breaks.iter().rfind(fits) else { break };
+        text.extend([&example[start..at], BREAK]);
+        (start, room) = (at + 1, DEFAULT_COLUMNS - INDENT);
+    }
+    text + &example[start..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn examples_are_continued_as_in_a_shell_and_prose_is_refilled() {
+        let start = "  tidewire export -d recordings/run1 -o high.csv --zone Europe/Berlin";
+        let sql = "--sql 'SELECT time, level FROM tank'";
+        assert_eq!(
+            fit(&format!("Examples:\n{start} {sql}\n\nOne\nsentence.\nAnother.")),
+            format!("Examples:\n{start} \\\n    {sql}\n\nOne sentence.\nAnother.")
+        );
+    }
+}
