@@ -103,7 +103,7 @@ fn the_graph_shows_a_qos_mismatch_and_an_incident_ends_with_its_writer() {
     let _reliable = sensor.writer::<Temperature>("heat", &Qos::event()).unwrap();
     let incidents = strict.writer("incident", &Qos::event()).unwrap();
     incidents.write(&Incident { id: "a".into(), ongoing: true, ..Default::default() }).unwrap();
-    let ongoing = || get(&recorder, "incidents")["incidents"][0]["ongoing"].take();
+    let ongoing = || get(&recorder, "incidents")["incidents"][0]["ongoing"].clone();
     until("the incident is ongoing", || ongoing() == true);
     let graph = wait_for("the mismatch and a sample", || {
         writer.write(&Temperature::default()).unwrap();
@@ -164,6 +164,8 @@ nodes:
             && has("node:plant/up", "node:office/down")
             && has("topic:office:temperature", "node:office/recorder")
     });
+    let nodes = get(&run, "graph")["nodes"].take();
+    assert_eq!(nodes.as_array().unwrap().len(), 5, "{nodes}");
     let metric = |name: &str| {
         let start = format!("tidewire_detector_{name}{{site=\"plant\",node=\"watch\"}} ");
         let all = run.call("GET /metrics", &[], "").1;

@@ -154,9 +154,9 @@ fn report(
 ) -> Report {
     let (s, live) = (stats.snapshot(), stats.live(now_ns()));
     let (models, topics) = (options.models.len() as u64, &options.topics);
-    let mut notes = Vec::new();
+    let (own, mut notes) = (participant.topics(), Vec::new());
+    let reads = own.iter().filter(|topic| topic.readers.iter().any(|reader| reader.own));
     if live.inputs <= models && !topics.is_empty() {
-        let own = participant.topics();
         let written = own.iter().filter(|topic| !topic.writers.is_empty()).map(|it| &*it.name);
         let near = topics.iter().find_map(|topic| nearest(topic, written.clone()));
         let near = near.filter(|near| topics.iter().all(|topic| topic != near));
@@ -206,6 +206,7 @@ fn report(
         lag_ms: live.lag_ns as f64 / 1e6,
         note: notes.join(", "),
         details: json!({
+            "reads": reads.map(|topic| &topic.name).collect::<Vec<_>>(),
             "lost": s.lost,
             "recovered": live.recovered,
             "withheld": live.withheld,

@@ -36,8 +36,19 @@ pub fn build(
     let site = neighbours.iter().find(|it| it.full_name() == own).map_or("", |it| &it.site);
     let recorder = all.node(own, site);
     all.nodes.entry(recorder.clone()).and_modify(|it| super::KIND.name.clone_into(&mut it.kind));
+    let bridges = neighbours.iter().filter(|it| it.site == site && it.kind == bridge::KIND.name);
+    let bridges: Vec<&Neighbour> = bridges.collect();
+    let name = |end: &EndpointInfo| {
+        let name = ros.node_of(&end.guid).unwrap_or(&end.participant_name);
+        match bridges[..] {
+            // A bridge's participant is named after its site, not its node.
+            [only] if tidewire_bridge::is_bridge(name) => only.full_name(),
+            _ if name.is_empty() => end.guid.to_string(),
+            _ => name.to_string(),
+        }
+    };
     for topic in discovered.iter().filter(|it| is_shown(&it.name)) {
-        all.add_discovered(topic, site, ros);
+        all.add_discovered(topic, site, &name);
     }
     for stats in &recorded.topics {
         let id = topic_id(site, &stats.topic);
@@ -69,7 +80,7 @@ impl Builder {
             id: id.clone(),
             name: name.to_owned(),
             site: site.to_owned(),
-            kind: String::new(),
+            kind: if tidewire_bridge::is_bridge(name) { bridge::KIND.name } else { "" }.to_owned(),
             state: NodeState::Running,
         });
         id
@@ -129,15 +140,15 @@ impl Builder {
         }
     }
 
-    fn add_discovered(&mut self, info: &TopicInfo, site: &str, ros: &tidewire_ros::Graph) {
+    fn add_discovered(
+        &mut self,
+        info: &TopicInfo,
+        site: &str,
+        name: &dyn Fn(&EndpointInfo) -> String,
+    ) {
         let topic = self.topic(site, &info.name);
         topic.type_name = ros_type(&info.type_name).unwrap_or_else(|| info.type_name.clone());
         let topic = topic.id.clone();
-        let name =
-            |end: &EndpointInfo| match ros.node_of(&end.guid).unwrap_or(&end.participant_name) {
-                name if name.is_empty() => end.guid.to_string(),
-                name => name.to_string(),
-            };
         for writer in &info.writers {
             let node = self.node(&name(writer), site);
             self.edges.entry((node, topic.clone())).or_default();

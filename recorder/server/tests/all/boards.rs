@@ -73,7 +73,7 @@ fn recorders_merge_their_boards_and_the_later_change_wins() {
     of_b.merge(&of_a.export().unwrap()).unwrap();
     assert_eq!((titles(&b), of_b.export()), (json!([["x", "B"]]), of_a.export()));
 
-    let large = BOARD.to_owned() + &"#".repeat(250_000);
+    let large = format!("{BOARD}{}", "#".repeat(250_000));
     let saved = (0..20).map(|at| a.put(&format!("/api/v1/boards?name={at}"), &large));
     saved.last().unwrap().assert_error(409, "4 MiB");
 }

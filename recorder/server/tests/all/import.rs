@@ -53,7 +53,8 @@ fn rules_apply_and_errors_name_the_file_as_it_was_sent() {
     db.store.set_write_hook(Arc::new(RuleEngine::new(&rules.unwrap())));
     let import =
         |name: &str, content: &[u8]| db.post(&format!("/api/v1/import?name={name}"), content);
-    let response = import("tank.csv", format!("{CSV}never,1\n").as_bytes());
+    let response =
+        import("tank.csv", format!("{CSV}never,1\n2026-05-01T12:00:30Z,99\n").as_bytes());
     assert!(response.body.contains("1 row rejected"), "{response:?}");
     assert_eq!(db.values("SELECT level FROM tank"), "[[1777636800000000000,1.5]]");
 

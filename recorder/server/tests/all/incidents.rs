@@ -65,7 +65,7 @@ fn the_newer_review_wins() {
     let db = TestServer::open();
     let ack = json!({"id": "a", "verdict": "acknowledged", "note": "<b>“door”\n"});
     review(&db, &ack).assert_error(404, "no incident");
-    db.write(line("a", (2, 3), "UNREVIEWED", 1) + &line("b", (1, 3), "UNREVIEWED", 1));
+    db.write([line("a", (2, 3), "UNREVIEWED", 1), line("b", (1, 3), "UNREVIEWED", 1)].concat());
     for (wrong, status, words) in [
         (json!({"id": "x", "verdict": "normal"}), 404, "no incident"),
         (json!({"id": "a", "verdict": "unreviewed"}), 400, "`acknowledged` or `normal`"),
