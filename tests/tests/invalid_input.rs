@@ -549,7 +549,7 @@ fn invalid_arguments_are_usage_errors() {
         (&["record", "-o", &out, "--for", "soon"], &["`soon`", "10s"]),
         (&["record", "-o", &out, "--for=-5s"], &["-5s", "10s"]),
         (&["up", "launch/demo.yaml", "--for", "5 parsecs"], &["5 parsecs", "10s"]),
-        (&["record"], &["--output"]),
+        (&["record"], &["--dir"]),
         (&["recrod", "-o", &out], &["recrod", "record"]),
         (&["record", "-o", &out, "--domian", "1"], &["--domian", "--domain"]),
         (&["replay", recording, "--rate", "0"], &["--rate"]),

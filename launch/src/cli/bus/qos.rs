@@ -8,7 +8,7 @@ use crate::base::output::{self, paint};
 use crate::base::{AlreadyReported, Usage, wrap};
 
 /// Leaves the transports their columns.
-const POLICY_WIDTH: usize = 30;
+const POLICY_WIDTH: usize = 26;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

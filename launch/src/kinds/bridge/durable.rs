@@ -136,7 +136,10 @@ fn pair<T: std::str::FromStr + Into<Value>>(text: &str) -> Result<(String, Value
     });
     let pair = pair.and_then(|(topic, number)| {
         // `record` writes its `--max-hz` with `:=`.
-        Some((topic.strip_suffix(':').unwrap_or(topic).to_owned(), number.trim().parse::<T>().ok()?.into()))
+        Some((
+            topic.strip_suffix(':').unwrap_or(topic).to_owned(),
+            number.trim().parse::<T>().ok()?.into(),
+        ))
     });
     pair.ok_or_else(|| {
         "write a topic or a pattern, `=` and a number, such as 'camera*=2'".to_owned()
