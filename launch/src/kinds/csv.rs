@@ -44,9 +44,9 @@ params::declare! {
         #[arg(long, default_value = "csv")]
         pub point: String => optional(Text)
             .help("Collection point [default: the node's full name]"),
-        /// Playback speed factor; 0: as fast as possible
-        #[arg(long, default_value_t = 1.0)]
-        pub speed: f64 => optional(Float),
+        /// Playback speed factor; `inf`: as fast as possible
+        #[arg(short = 'r', long = "rate", alias = "speed", value_name = "FACTOR", default_value_t = 1.0, value_parser = speed)]
+        pub speed: f64 => optional(Float).help("Playback speed factor; 0: as fast as possible"),
         /// Start over at the end
         #[arg(long)]
         pub r#loop: bool => optional(Bool),
@@ -112,6 +112,13 @@ impl CsvFormat {
             text: self.text.clone(),
         }
     }
+}
+
+/// JSON has no infinity, so the node takes 0 for it.
+fn speed(text: &str) -> Result<f64, &'static str> {
+    let factor = text.parse::<f64>().ok().filter(|factor| *factor >= 0.0);
+    let factor = factor.ok_or("write a playback speed factor, such as 10, or `inf`")?;
+    Ok(if factor == f64::INFINITY { 0.0 } else { factor })
 }
 
 fn stamp<S: Serializer>(now: &bool, to: S) -> Result<S::Ok, S::Error> {
