@@ -123,6 +123,23 @@ async def test_numbers_have_units_and_prefixes_and_times_a_zone(page, folder):
     await page.shows("pressure 1.54 MPa 1.5 MPa 1.54 MPa")
 
 
+async def test_a_chart_reaches_back_into_rollups_and_notes_what_they_lack(page, folder):
+    server = Server(folder, "--keep", "2d", "--rollup", "1h:400d")
+    now = int(time.time())
+    server.write(f"meter kw={9 if hour == 200 else 1} {(now - hour * 3600) * SECOND}" for hour in range(5, 240))
+    # Rows expire once they are flushed.
+    server.stop()
+    server.start()
+    await page.open(server)
+    await page.until("fetch('api/v1/sql?q=SELECT max(kw) AS kw FROM meter WHERE kw > 0').then(it => it.json()).then(([it]) => it.kw === 1)")
+    await page.open(server, "look?table=meter")
+    await page.shows("kw 1 1 9", ".legend")
+    await page.click("Edit meter kw")
+    await page.choose("Type", "histogram")
+    await page.click("Apply")
+    await page.until(f"/expired/.test({css('.notes .badge')}.title)")
+
+
 async def test_links_of_earlier_releases_open_and_names_stay_text(page, folder):
     server = Server(folder)
     evil = r"<img\ src\=x\ onerror\=alert(1)>"

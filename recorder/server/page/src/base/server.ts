@@ -33,6 +33,8 @@ interface InfluxResponse {
   results?: { error?: string; series?: Series[]; messages?: { text: string }[] }[];
 }
 
+/** The header with the warnings of a query. */
+export const NOTES_HEADER = "Tidewire-Notes";
 const TOKEN_STORAGE_KEY = "tidewire-token";
 
 /** The API token that the user entered; empty if none is needed. */
@@ -169,7 +171,7 @@ function sendQuery(path: string, form: Record<string, string>, isUserAction: boo
 export async function sql(q: string, signal?: AbortSignal, maxRows = Infinity, isUserAction = true, onNote?: (text: string) => void): Promise<Record<string, unknown>[]> {
   const rows: Record<string, unknown>[] = [];
   const response = await sendQuery("api/v1/sql", { q, format: "jsonl" }, isUserAction, signal);
-  const note = response.headers.get("Tidewire-Notes");
+  const note = response.headers.get(NOTES_HEADER);
   if (note) {
     onNote?.(note);
   }

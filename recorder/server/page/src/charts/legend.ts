@@ -9,6 +9,8 @@ import { reachedColor } from "./colors.js";
 import { cursor } from "./cursor.js";
 import { swatch } from "./tooltip.js";
 
+const MAX_NAME_CHARS = 24;
+
 export interface LegendEntry {
   line: Line;
   label: string;
@@ -39,6 +41,8 @@ export class Legend {
     el("table", {}, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, el("span", { class: "unseen" }, "series")), this.head, ...["min", "max"].map((name) => el("th", { scope: "col", class: "number" }, name)))), this.body),
   );
   private entries: (LegendEntry & { min: number; max: number })[] = [];
+  /** The characters of the longest entry so far. It does not shrink, so that a live chart keeps its layout. */
+  private widest = 0;
   private thresholds: number[] = [];
 
   /** `isolate` shows one line alone, or all again. `filter` narrows the board to a line's series. */
@@ -75,6 +79,10 @@ export class Legend {
       ),
     );
     patch(this.body, ...rows);
+    // The last value is about as long as the others.
+    const characters = Math.max(0, ...rows.map(({ cells }) => Math.min(MAX_NAME_CHARS, cells[0]?.textContent.length ?? 0) + 3 * Math.max(...[2, 3].map((at) => cells[at]?.textContent.length ?? 0))));
+    this.widest = Math.max(this.widest, characters);
+    this.element.style.setProperty("--characters", String(this.widest));
     this.showCurrent();
   }
 

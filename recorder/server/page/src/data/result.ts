@@ -5,7 +5,7 @@ import { sql } from "../base/server.js";
 import { parseTime, type Range } from "../base/time.js";
 import { type Line, type Lines, MAX_LINES, valueRange } from "./lines.js";
 import { byTags } from "./ranking.js";
-import { asColumns, interval, numberOf, type Rows, stepFor, timeLiteral } from "./sql.js";
+import { asColumns, interval, numberOf, type Rows, stepFor, timeLiteral, warningsOf } from "./sql.js";
 import { type Lanes, toLane } from "./states.js";
 
 export const MAX_PANEL_ROWS = 20_000;
@@ -24,7 +24,7 @@ export const usesRange = (statement: string): boolean => substitute(statement, n
 /** Runs a panel's statement, with `$from`, `$to` and `$step`. */
 export async function queryPanel(statement: string, range: Range, buckets: number, signal: AbortSignal): Promise<Rows> {
   const values = new Map([["from", timeLiteral(range.from)], ["to", timeLiteral(range.to)], ["step", interval(stepFor(range, buckets))]]);
-  return asColumns(await sql(substitute(statement, values), signal, MAX_PANEL_ROWS));
+  return asColumns(await sql(substitute(statement, values), signal, MAX_PANEL_ROWS, true, (text) => warningsOf(signal).add(text)));
 }
 
 /** The indexes of a result's columns by what they hold. The time is the column `time`, or else the first with times. */

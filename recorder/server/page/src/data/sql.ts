@@ -1,6 +1,6 @@
 /** Parts of the SQL statements that the page writes. */
 
-import { request } from "../base/server.js";
+import { NOTES_HEADER, request } from "../base/server.js";
 import { isoTime, type Range, SECOND } from "../base/time.js";
 import type { Table } from "./schema.js";
 
@@ -25,9 +25,23 @@ export function interval(step: number): string {
 
 export const bucket = (step: number): string => `date_bin(${interval(step)}, time)`;
 
+const warnings = new WeakMap<AbortSignal, Set<string>>();
+
+/** The server's warnings about the queries that were run with a signal, such as that expired rows are missing. */
+export function warningsOf(signal: AbortSignal): Set<string> {
+  const all = warnings.get(signal) ?? new Set();
+  warnings.set(signal, all);
+  return all;
+}
+
 /** Runs one of the page's own statements, whose results are bounded and need no more precision than `number` has. */
 export async function queryRows(q: string, signal: AbortSignal): Promise<Row[]> {
-  return (await (await request("api/v1/sql", { q, format: "json" }, signal)).json()) as Row[];
+  const response = await request("api/v1/sql", { q, format: "json" }, signal);
+  const warning = response.headers.get(NOTES_HEADER);
+  if (warning) {
+    warningsOf(signal).add(warning);
+  }
+  return (await response.json()) as Row[];
 }
 
 export function asColumns(rows: Row[]): Rows {

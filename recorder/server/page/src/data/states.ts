@@ -3,7 +3,7 @@
 import { formatCell } from "../base/format.js";
 import type { Range } from "../base/time.js";
 import type { Column } from "./fields.js";
-import { MAX_LINES, seriesId, type SeriesId } from "./lines.js";
+import { seriesId, type SeriesId } from "./lines.js";
 import { byTags } from "./ranking.js";
 import { aligned, bucket, groupBy, hasTags, micros, queryRows, rowsOf, stepFor, tagColumns, tagsOfRow } from "./sql.js";
 
@@ -25,8 +25,8 @@ const MAX_STATE_ROWS = 30_000;
 
 export const NO_LANES: Lanes = { lanes: [], total: 0, isTruncated: false };
 
-export async function queryLanes(columns: Column[], range: Range, buckets: number, signal: AbortSignal): Promise<Lanes> {
-  const limit = Math.max(1, Math.floor(MAX_LINES / columns.length));
+export async function queryLanes(columns: Column[], range: Range, buckets: number, maxLanes: number, signal: AbortSignal): Promise<Lanes> {
+  const limit = Math.max(1, Math.floor(maxLanes / columns.length));
   const all = await Promise.all(columns.map((column) => queryColumn(column, range, stepFor(range, buckets), limit, signal)));
   return { lanes: all.flatMap((it) => it.lanes), total: all.reduce((sum, it) => sum + it.total, 0), isTruncated: all.some((it) => it.isTruncated) };
 }
@@ -55,7 +55,8 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
   const times = `${sql} AS _state, ${micros("min(time)")} AS _first, ${micros("max(time)")} AS _last`;
   const [rows, before] = await Promise.all([
     queryRows(series(times, range, `${groupBy([bucket(step), ...keys, sql])} ORDER BY _last DESC LIMIT ${String(MAX_STATE_ROWS)}`, condition), signal),
-    queryRows(series(`last(${sql}) AS _state`, { from: -Infinity, to: range.from }, groupBy(keys), condition), signal),
+    // Warnings about the time before the range are not the panel's.
+    queryRows(series(`last(${sql}) AS _state`, { from: -Infinity, to: range.from }, groupBy(keys), condition), AbortSignal.any([signal])),
   ]);
   const isTruncated = rows.length >= MAX_STATE_ROWS;
   const bySeries = Map.groupBy([...(isTruncated ? [] : before.filter((row) => row["_state"] !== null)), ...rows], (row) => JSON.stringify(tagsOfRow(table, row)));

@@ -8,9 +8,11 @@ import { parseUrlTime } from "../view/url.js";
 import { currentRange, EMPTY_VIEW, type View } from "../view/view.js";
 import { defaultPanels } from "./defaults.js";
 
-/** Data that is at most this old is taken to be live. */
-const LIVE_SILENCE = 30 * SECOND;
-const LIVE_WINDOWS = [60, 300, 900, 3600];
+/** Data is taken to be live if its last row is at most this old; or a share of its whole time, up to a limit. */
+const LIVE_SILENCE = { seconds: 30, share: 0.01, maxSeconds: 900 };
+/** A live window is at least this multiple of the last row's age. */
+const SILENCES_PER_WINDOW = 20;
+const LIVE_WINDOWS = [60, 300, 900, 3600, 21_600, 86_400];
 /** A live window has at least this many rows, if one of `LIVE_WINDOWS` does. */
 const MIN_WINDOW_ROWS = 100;
 
@@ -29,10 +31,13 @@ export async function tableView(name: string, parameters: URLSearchParams, signa
 
 /** The range of recorded data. For live data a window: short if it has only just started, and long if it is sparse. */
 function initialTime(data: Range | undefined, rows = Infinity): View["time"] {
-  if (!data || data.to < now() - LIVE_SILENCE || data.from > now() || data.to > now() + 10 * LIVE_SILENCE) {
-    return data ?? EMPTY_VIEW.time;
+  if (!data) {
+    return EMPTY_VIEW.time;
   }
-  const age = (now() - data.from) / SECOND;
-  const wanted = Math.min(age, Math.max(EMPTY_VIEW.time as number, (age * MIN_WINDOW_ROWS) / rows));
+  const [age, silence] = [(now() - data.from) / SECOND, (now() - data.to) / SECOND];
+  if (age < 0 || Math.abs(silence) > Math.max(LIVE_SILENCE.seconds, Math.min(LIVE_SILENCE.share * age, LIVE_SILENCE.maxSeconds))) {
+    return data;
+  }
+  const wanted = Math.min(age, Math.max(EMPTY_VIEW.time as number, SILENCES_PER_WINDOW * silence, (age * MIN_WINDOW_ROWS) / rows));
   return LIVE_WINDOWS.find((seconds) => seconds >= wanted) ?? Math.ceil(wanted);
 }

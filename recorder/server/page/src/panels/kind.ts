@@ -7,8 +7,9 @@ import type { PanelSpec } from "../view/view.js";
 
 export interface LoadRequest {
   range: Range;
-  /** The panel's width in pixels. */
+  /** The panel's size in pixels. */
   width: number;
+  height: number;
   signal: AbortSignal;
 }
 
@@ -19,6 +20,8 @@ export interface PanelData {
   ranked?: { shown: number; total: number } | undefined;
   /** What else it leaves out. */
   note?: string | undefined;
+  /** What the server has warned of. */
+  warning?: string | undefined;
   /** Whether a live update reads only the newest rows. */
   isIncremental?: boolean;
   /** Set if it does not follow the board's range. */

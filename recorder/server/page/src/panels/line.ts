@@ -23,4 +23,4 @@ export const line: PanelKind<SeriesData> = {
   },
 };
 
-export const state: PanelKind<SeriesData> = { ...line, height: 3 };
+export const state: PanelKind<SeriesData> = { ...line, height: 4 };

@@ -10,6 +10,7 @@ import { cursor } from "../charts/cursor.js";
 import type { ChartActions } from "../charts/lines.js";
 import type { Mark } from "../data/marks.js";
 import { type Rank, RANKS } from "../data/ranking.js";
+import { warningsOf } from "../data/sql.js";
 import { type PanelSpec, panelTitle } from "../view/view.js";
 import type { PanelData, PanelKind, Renderer } from "./kind.js";
 import { KINDS } from "./kinds.js";
@@ -24,6 +25,7 @@ export interface PanelActions extends ChartActions {
 }
 
 const DEFAULT_WIDTH = 600;
+const DEFAULT_HEIGHT = 300;
 /** A chart is queried again when its width has changed by this factor. */
 const RELOAD_WIDTH_FACTOR = 1.5;
 /** For panels that read their whole range in each live update. */
@@ -44,6 +46,7 @@ export class Panel {
   private range: Range | undefined;
   private marks: Mark[] = [];
   private loadedWidth = 0;
+  private loadedHeight = 0;
   /** When the next live update may start. */
   private pauseEnd = 0;
   private lastElapsed = 0;
@@ -75,7 +78,9 @@ export class Panel {
     const { signal } = this.lifetime;
     const seen = new IntersectionObserver((entries) => { this.isInView = entries.at(-1)?.isIntersecting ?? true; });
     const resized = new ResizeObserver(() => {
-      if (this.range && this.loadedWidth > 0 && this.element.clientWidth > RELOAD_WIDTH_FACTOR * this.loadedWidth) {
+      const { clientWidth, clientHeight } = this.element;
+      const hasRoomForMore = this.spec.type === "state" && this.data?.note !== undefined && clientHeight > this.loadedHeight;
+      if (this.range && this.loadedWidth > 0 && (hasRoomForMore || clientWidth > RELOAD_WIDTH_FACTOR * this.loadedWidth)) {
         void this.load(this.range);
       }
     });
@@ -134,12 +139,15 @@ export class Panel {
     this.running?.abort();
     const running = childController(this.lifetime.signal);
     [this.running, this.range, this.loadedWidth] = [running, range, this.element.clientWidth || DEFAULT_WIDTH];
+    this.loadedHeight = this.element.clientHeight || DEFAULT_HEIGHT;
     this.element.setAttribute("aria-busy", String(previous === undefined));
     const startedAt = performance.now();
     let problem = "";
     try {
-      const data = await this.kind.load(this.spec, { range, width: this.loadedWidth, signal: running.signal }, previous);
-      this.data = running.signal.aborted ? this.data : data;
+      const data = await this.kind.load(this.spec, { range, width: this.loadedWidth, height: this.loadedHeight, signal: running.signal }, previous);
+      // Those of a live update's earlier rows still hold.
+      const warning = [...warningsOf(running.signal)].join("\n") || (data.isIncremental ? previous?.warning : undefined);
+      this.data = running.signal.aborted ? this.data : Object.assign(data, { warning });
     } catch (error) {
       problem = errorMessage(error);
     }
@@ -172,8 +180,8 @@ export class Panel {
   }
 
   /** Rebuilds the notes only on a change, so that an open drop-down list stays open. */
-  private showState({ isEmpty, ranked, note }: PanelData): void {
-    const state = JSON.stringify([isEmpty, ranked, note]);
+  private showState({ isEmpty, ranked, note, warning }: PanelData): void {
+    const state = JSON.stringify([isEmpty, ranked, note, warning]);
     if (this.shownState === state) {
       return;
     }
@@ -184,6 +192,9 @@ export class Panel {
       const order = this.spec.rank ?? "unusual";
       const choice = rank ? select(Object.entries(RANKS), order, (it) => { rank(it as Rank); }, { "aria-label": "Series to show" }) : RANKS[order];
       notes.push(el("span", {}, `${String(ranked.shown)} `, choice, ` of ${formatCount(ranked.total)}`));
+    }
+    if (warning) {
+      notes.push(el("span", { class: "badge warning", role: "note", tabindex: "0", title: warning, "aria-label": warning }, "note"));
     }
     this.notes.replaceChildren(...notes.map((it) => (it instanceof Node ? it : el("span", {}, it))));
     this.message.hidden = !isEmpty;

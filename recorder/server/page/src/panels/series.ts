@@ -2,7 +2,7 @@
 
 import { formatCount } from "../base/format.js";
 import { isDiscrete, isNumeric, resolve } from "../data/fields.js";
-import { type Lines, NO_LINES, queryLines } from "../data/lines.js";
+import { type Lines, MAX_LINES, NO_LINES, queryLines } from "../data/lines.js";
 import { classify, resultLanes, resultLines } from "../data/result.js";
 import { type Lanes, NO_LANES, queryLanes } from "../data/states.js";
 import type { PanelSpec } from "../view/view.js";
@@ -14,6 +14,11 @@ export interface SeriesData extends PanelData {
   states: Lanes;
 }
 
+/** What a panel needs around its lanes, and for the label of each. */
+const LANE_PIXELS = { frame: 84, each: 14 };
+
+const lanesFor = (height: number): number => Math.floor((height - LANE_PIXELS.frame) / LANE_PIXELS.each);
+
 /** Numeric fields become lines, unless the panel shows states. */
 export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous?: SeriesData): Promise<SeriesData> {
   if (spec.sql !== undefined) {
@@ -23,7 +28,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
     const note = numbers.shown < numbers.total ? `the highest ${String(numbers.shown)} of ${formatCount(numbers.total)} series` : statesNote(states);
     return { ...data, numbers, states, note: data.note ?? note };
   }
-  const { range, width, signal } = request;
+  const { range, width, height, signal } = request;
   const columns = await Promise.all(spec.series.map(resolve));
   const other = columns.find((it) => !isNumeric(it) && !isDiscrete(it));
   if (other) {
@@ -32,7 +37,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
   const numeric = spec.type === "state" ? [] : columns.filter(isNumeric);
   const [numbers, states] = await Promise.all([
     queryLines(numeric, { range, buckets: width, rank: spec.rank ?? "unusual", signal }, previous?.numbers),
-    queryLanes(columns.filter((it) => !numeric.includes(it)), range, width / 2, signal),
+    queryLanes(columns.filter((it) => !numeric.includes(it)), range, width / 2, spec.type === "stat" ? MAX_LINES : lanesFor(height), signal),
   ]);
   const isEmpty = [...numbers.lines, ...states.lanes].every(({ times }) => times.length === 0);
   return { numbers, states, isEmpty, isIncremental: numeric.length === columns.length, ranked: rankedOf(numbers), note: statesNote(states) };
