@@ -148,6 +148,7 @@ fn files_with_other_columns_are_not_confused_on_one_topic() {
     site.run("sim csv oven.csv --rate inf --name intruder");
     let stderr = exits_with(0, &interrupt(recorder));
     exits_with(0, &interrupt(tank));
+    assert!(!stderr.contains("without columns"), "{stderr}");
     assert!(stderr.contains("intruder writes csv::Row with other members"), "{stderr}");
     let sql = "SELECT count(*), count(celsius), count(level) FROM rows";
     assert_eq!(site.query("run", sql), "3,2,1");
@@ -174,4 +175,17 @@ fn the_recorders_of_a_launch_file_have_the_columns_at_both_ends_of_a_bridge() {
     for dir in ["run/near", "run/far"] {
         assert_eq!(site.query(dir, "SELECT max(level) FROM rows"), "8", "{dir}");
     }
+}
+
+#[test]
+fn a_recorder_of_a_cluster_says_that_no_type_reaches_it_over_rustdds() {
+    let site = Site::new("rustdds");
+    let port = tidewire_skip::free_port();
+    let recorder = site.start(&format!("record -d run --cluster 127.0.0.1:{port}"));
+    let player = site.start("sim csv tank.csv --rate 20 --loop");
+    site.until_recorded("run", 2);
+    exits_with(0, &interrupt(player));
+    let stderr = exits_with(0, &interrupt(recorder));
+    assert_eq!(stderr.matches("\"rows\" is recorded without columns").count(), 1, "{stderr}");
+    assert!(stderr.contains("--types"), "{stderr}");
 }

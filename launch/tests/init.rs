@@ -74,7 +74,7 @@ fn a_csv_file_of_any_name_is_played_and_its_dashboard_stays() {
     let (name, time) = ("-it's \"${x}\" #1: 水\\\n.csv", "when: ${y} #");
     let rows = "1767258000;70\n1767258001;72\n";
     std::fs::write(dir.path().join(name), format!("{time};Heat\n{rows}")).unwrap();
-    let (mut up, address) = init_and_start(dir.path(), &["--time", time, "--", name], "speed:=1");
+    let (mut up, address) = init_and_start(dir.path(), &["--time", time, "--", name], "rate:=inf");
     let mut lines = BufReader::with_capacity(1, up.stderr.as_mut().unwrap()).lines();
     let mut prints = |words: &str| lines.any(|line| line.unwrap().contains(words));
     assert!(prints("when its sources end") && prints("stays up until Ctrl-C"));
@@ -127,4 +127,50 @@ fn boards_are_checked_alone_and_with_their_launch_file() {
             serde_json::from_slice(&run(dir.path(), &["check", "--json", file]).stdout).unwrap();
         assert_eq!(json["ok"], false);
     }
+}
+
+#[test]
+fn what_is_no_csv_file_is_told_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("x.mcap"), b"\x89MCAP0\r\n\x01\0\0\0").unwrap();
+    std::fs::write(dir.path().join("x.jsonl"), "{\"time\": 1, \"a\": 2}\n").unwrap();
+    for (code, args, words) in [
+        (1, &["init", "x.mcap"][..], "tidewire replay -d x.mcap"),
+        (1, &["init", "x.jsonl"], "tidewire import x.jsonl"),
+        (1, &["init", "."], "is a folder"),
+        (2, &["init", "plant", "--time-format", "ms"], "--time-format is for a CSV file"),
+    ] {
+        let stderr = exits_with(code, &run(dir.path(), args));
+        assert!(stderr.contains(words), "{stderr}");
+    }
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 2);
+}
+
+#[test]
+fn a_played_file_fits_80_columns_and_its_query_shows_when_an_anomaly_began() {
+    let dir = tempfile::tempdir().unwrap();
+    let level = |row: u32| row * 7919 % 13 + if (1500..1540).contains(&row) { 900 } else { 0 };
+    let row = |row| format!("2020-02-01 00:{:02}:{:02},{}\n", row / 60, row % 60, level(row));
+    let rows: String = (0..2000).map(row).collect();
+    std::fs::write(dir.path().join("tank.csv"), format!("time,level\n{rows}")).unwrap();
+    let shell = |line: &str| {
+        let mut shell = std::process::Command::new("sh");
+        let line = format!("tidewire() {{ \"$0\" \"$@\"; }}; {line}");
+        shell.args(["-c", &line, env!("CARGO_BIN_EXE_tidewire")]).env_remove("COLUMNS");
+        let output = shell.current_dir(&dir).output().unwrap();
+        let all = exits_with(0, &output) + &text(&output.stdout);
+        assert!(all.lines().all(|line| line.chars().count() <= 80), "{all}");
+        all
+    };
+    let domain = free_domain();
+    let played = shell(&format!("tidewire sim csv tank.csv --rate inf --domain {domain}"));
+    assert!(played.contains("warning: tank.csv: ") && !played.contains("WARN"), "{played}");
+    shell("tidewire init tank.csv");
+    let up =
+        format!("tidewire up tank.yaml rate:=inf domain:={domain} -o recordings/tank-of-a-day");
+    let shown = shell(&up);
+    let query =
+        &shown[shown.find("  tidewire query").unwrap()..shown.find("  tidewire replay").unwrap()];
+    let table = shell(query);
+    assert!(table.contains("2020-"), "{shown}{table}");
 }

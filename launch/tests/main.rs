@@ -9,4 +9,5 @@ mod init;
 mod maintenance;
 mod on_a_bus;
 mod pretrained;
+mod time_range;
 mod up;

@@ -218,6 +218,7 @@ fn the_commands_to_try_next_work_as_printed() {
     let output = cli(&["up", text(&file), "--for", "2s", "-o", text(&out)]).succeeds();
     assert!(output.out.contains("sample counts match"), "{output}");
     let next = output.out.split("Try next:\n").nth(1).unwrap_or_else(|| panic!("{output}"));
+    let next = next.replace("\\\n    ", "");
     let commands: Vec<&str> =
         next.lines().map(str::trim).filter(|line| line.starts_with("tidewire ")).collect();
     assert_eq!(commands.len(), 3, "{output}");

@@ -265,9 +265,24 @@ pub fn forecast_recorded_with(
     setup: &ForecastSetup,
     stats: &Arc<DetectStats>,
 ) -> Result<Vec<Forecast>, DetectError> {
+    forecast_recorded_between(dir, types, options, setup, (None, None), stats)
+}
+
+/// [`forecast_recorded_with`] from the samples from `start` until `end`, in ns since the Unix epoch.
+///
+/// # Errors
+/// As [`forecast_recorded_with`].
+pub fn forecast_recorded_between(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: &ForecastNodeOptions,
+    setup: &ForecastSetup,
+    (start, end): (Option<i64>, Option<i64>),
+    stats: &Arc<DetectStats>,
+) -> Result<Vec<Forecast>, DetectError> {
     let empty = Forecasters::new(options.steps, setup.zone.clone());
-    let all = Selection { sources: Vec::new(), points: None, start: None, end: None };
-    let mut topics = read(dir, types, options, all, stats, &empty)?;
+    let part = Selection { sources: Vec::new(), points: None, start, end };
+    let mut topics = read(dir, types, options, part, stats, &empty)?;
     let mut fields = Vec::new();
     for series in topics.iter_mut().flat_map(|topic| topic.series.values_mut()) {
         series.rows.check_grid();

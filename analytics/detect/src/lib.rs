@@ -44,7 +44,8 @@ pub use error::DetectError;
 pub use event::{Detection, Events, Phase};
 pub use forecast::{
     ForecastNodeOptions, ForecastSetup, GridSeries, forecast, forecast_recorded,
-    forecast_recorded_with, forecast_sample, forecast_with, recorded_series,
+    forecast_recorded_between, forecast_recorded_with, forecast_sample, forecast_with,
+    recorded_series,
 };
 pub use history::{scan, scan_explained, scan_incidents};
 pub use lane::Lane;

@@ -3,10 +3,15 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Once, OnceLock};
 
 use tidewire_bus::{BACKEND_VARIABLE, Backend};
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::{Format, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::registry::LookupSpan;
 
 /// The program and arguments that run `tidewire`, if it is embedded in another program.
 static SELF_COMMAND: OnceLock<Vec<OsString>> = OnceLock::new();
@@ -83,8 +88,39 @@ fn log(verbose: u8) {
         .with_env_filter(filter)
         .with_writer(super::screen::log)
         .with_ansi(colours)
+        .event_format(LogFormat)
         .try_init()
         .ok();
+}
+
+static WARNS_PLAINLY: AtomicBool = AtomicBool::new(false);
+
+/// Prints logged warnings like a command's own, without time and module.
+pub fn warn_plainly() {
+    WARNS_PLAINLY.store(true, Ordering::Relaxed);
+}
+
+struct LogFormat;
+
+impl<S, N> FormatEvent<S, N> for LogFormat
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> std::fmt::Result {
+        if *event.metadata().level() != Level::WARN || !WARNS_PLAINLY.load(Ordering::Relaxed) {
+            return Format::default().format_event(context, writer, event);
+        }
+        let mut text = "warning: ".to_owned();
+        context.format_fields(Writer::new(&mut text), event)?;
+        super::output::note(&text);
+        Ok(())
+    }
 }
 
 /// Tidewire's folder under an XDG base directory: the one that `variable` names, else `default` in the home folder.

@@ -1,5 +1,6 @@
 //! Parses durations and times on the command line.
 
+use std::path::Path;
 use std::time::Duration;
 
 use tidewire_text::duration::parse_duration;
@@ -25,6 +26,14 @@ impl Range {
             return Err(Usage("the time range is empty: --to is not after --from".into()));
         }
         Ok((self.from, self.to))
+    }
+
+    /// Refuses a range in a command that reads no recording.
+    pub fn needs(self, recording: Option<&Path>) -> Result<(), Usage> {
+        if recording.is_none() && self.from.or(self.to).is_some() {
+            return Err(Usage("--from and --to select from a recording: name it with -d".into()));
+        }
+        Ok(())
     }
 }
 

@@ -49,6 +49,36 @@ pub fn lines(line: &str, first: usize, rest: usize) -> Vec<&str> {
     out
 }
 
+/// Breaks a long command with backslashes: outside quotes, and not between an option and its value.
+pub fn continued(command: &str, columns: usize) -> String {
+    const BREAK: &str = " \\\n    ";
+    const INDENT: usize = 4;
+    let (mut breaks, mut quote, mut word) = (Vec::new(), None, 0);
+    for (at, c) in command.char_indices() {
+        match (quote, c) {
+            (None, '\'' | '"') if !command[..at].ends_with('\\') => quote = Some(c),
+            (Some(open), _) if c == open => quote = None,
+            (None, ' ') => {
+                let is_value = command[word..].starts_with('-') && !command[at..].starts_with(" -");
+                breaks.extend((at > word && !is_value).then_some(at));
+                word = at + 1;
+            }
+            _ => {}
+        }
+    }
+    let (mut text, mut start, mut room) = (String::new(), 0, columns);
+    while width(command[start..].lines().next().unwrap_or_default()) > room {
+        let fits = |at: &&usize| **at > start && width(&command[start..**at]) + 2 <= room;
+        let Some(&at) = breaks.iter().rfind(fits).or_else(|| breaks.iter().find(|at| **at > start))
+        else {
+            break;
+        };
+        text.extend([&command[start..at], BREAK]);
+        (start, room) = (at + 1, columns.saturating_sub(INDENT));
+    }
+    text + &command[start..]
+}
+
 /// As much of a line as fits, in whole words.
 pub fn shorten(line: &str, columns: usize) -> String {
     if width(line) <= columns {
@@ -140,6 +170,14 @@ mod tests {
             }
         }
         assert_eq!(wrap("a lone ` does not hold", 10), "a lone `\n  does not\n  hold");
+    }
+
+    #[test]
+    fn a_command_is_continued_only_outside_quotes() {
+        assert_eq!(
+            continued("ab -d 'it'\\''s a b' c", 8),
+            "ab \\\n    -d 'it'\\''s a b' \\\n    c"
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use clap::Command;
 
 use crate::base::output::DEFAULT_COLUMNS;
-use crate::base::wrap::{self, width};
+use crate::base::wrap;
 
 /// Every command, under the task that it serves.
 pub const GROUPS: [(&str, &[&str]); 9] = [
@@ -73,36 +73,9 @@ fn fit(text: &str) -> String {
     }
     let fit = |line: &String| match is_prose(line) {
         true => wrap::lines(line, DEFAULT_COLUMNS, DEFAULT_COLUMNS).join("\n"),
-        false => continued(line),
+        false => wrap::continued(line, DEFAULT_COLUMNS),
     };
     lines.iter().map(fit).collect::<Vec<_>>().join("\n")
-}
-
-/// Breaks a long example with backslashes: outside quotes, and not between an option and its value.
-fn continued(example: &str) -> String {
-    const BREAK: &str = " \\\n    ";
-    const INDENT: usize = 4;
-    let (mut breaks, mut quote, mut word) = (Vec::new(), None, 0);
-    for (at, c) in example.char_indices() {
-        match (quote, c) {
-            (None, '\'' | '"') => quote = Some(c),
-            (Some(open), _) if c == open => quote = None,
-            (None, ' ') => {
-                let is_value = example[word..].starts_with('-') && !example[at..].starts_with(" -");
-                breaks.extend((at > word && !is_value).then_some(at));
-                word = at + 1;
-            }
-            _ => {}
-        }
-    }
-    let (mut text, mut start, mut room) = (String::new(), 0, DEFAULT_COLUMNS);
-    while width(&example[start..]) > room {
-        let fits = |at: &&usize| **at > start && width(&example[start..**at]) + 2 <= room;
-        let Some(&at) = breaks.iter().rfind(fits) else { break };
-        text.extend([&example[start..at], BREAK]);
-        (start, room) = (at + 1, DEFAULT_COLUMNS - INDENT);
-    }
-    text + &example[start..]
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ use crate::base::output::{self, Reader};
     after_help = "Examples:\n  tidewire demo\n  tidewire topic echo vibration --domain 42\n  \
                   tidewire record -d run1 --for 10s\n  tidewire query -d run1 'SELECT * FROM vibration LIMIT 5'\n  \
                   tidewire serve -d run1    # the dashboard, on http://127.0.0.1:8080\n\n\
-                  In every command -d names the recording, --from and --to a time range, and --rate the pace.\n\
+                  Where a command has them, -d names the recording, --from and --to a time range, and --rate the pace.\n\
                   Exit codes: 0 success, 1 failure, 2 wrong usage."
 )]
 pub struct Cli {

@@ -18,7 +18,7 @@ pub static KIND: Kind = Kind {
     command: Some("sim csv"),
     params: Params::keys,
     takes_types: true,
-    check: |params| params::check::<csv::Options>(params).map(drop),
+    check: |params| options(params).map(drop),
     run,
     stop_phase: Phase::Source,
     resources: Profile::new(Class::Record, UrgentThread::Unknown),
@@ -45,8 +45,11 @@ params::declare! {
         pub point: String => optional(Text)
             .help("Collection point [default: the node's full name]"),
         /// Playback speed factor; `inf`: as fast as possible
-        #[arg(short = 'r', long = "rate", alias = "speed", value_name = "FACTOR", default_value_t = 1.0, value_parser = speed)]
-        pub speed: f64 => optional(Float).help("Playback speed factor; 0: as fast as possible"),
+        #[arg(short = 'r', long = "rate", alias = "speed", value_name = "FACTOR", default_value = "1", value_parser = rate)]
+        pub rate: String => optional(Text),
+        /// Older spelling of `rate`, with 0 for `inf`
+        #[arg(skip)]
+        pub speed: Option<f64> => optional(Float),
         /// Start over at the end
         #[arg(long)]
         pub r#loop: bool => optional(Bool),
@@ -114,11 +117,32 @@ impl CsvFormat {
     }
 }
 
-/// JSON has no infinity, so the node takes 0 for it.
-fn speed(text: &str) -> Result<f64, &'static str> {
+/// Text, since JSON has no infinity. The older `--speed` spells that as 0.
+fn rate(text: &str) -> Result<String, &'static str> {
     let factor = text.parse::<f64>().ok().filter(|factor| *factor >= 0.0);
-    let factor = factor.ok_or("write a playback speed factor, such as 10, or `inf`")?;
-    Ok(if factor == f64::INFINITY { 0.0 } else { factor })
+    let factor = factor.ok_or(RATE_REMEDY)?;
+    Ok(if factor == 0.0 { f64::INFINITY } else { factor }.to_string())
+}
+
+const RATE_REMEDY: &str = "write a playback speed factor above 0, such as 10, or `inf`";
+
+/// The player's options, whose `speed` is 0 for no pauses.
+pub fn options(params: &Value) -> Result<csv::Options, String> {
+    let mut params = params.as_object().cloned().unwrap_or_default();
+    if let Some(rate) = params.remove("rate") {
+        let text = rate.as_str().map_or_else(|| rate.to_string(), str::to_owned);
+        let factor = text.parse::<f64>().ok().filter(|factor| *factor > 0.0);
+        let factor = factor.ok_or_else(|| format!("`rate` cannot be `{text}`: {RATE_REMEDY}"))?;
+        let speed = if factor.is_finite() { factor } else { 0.0 };
+        if params.insert("speed".into(), speed.into()).is_some() {
+            return Err("`speed` is the older spelling of `rate`: leave it out".into());
+        }
+    }
+    let options: csv::Options = params::check(&params.into())?;
+    if options.speed < 0.0 {
+        return Err(format!("`speed` cannot be `{}`: write 0 or more", options.speed));
+    }
+    Ok(options)
 }
 
 fn stamp<S: Serializer>(now: &bool, to: S) -> Result<S::Ok, S::Error> {
@@ -134,10 +158,33 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let (participant, wiring, stats) = simulator::connect(spec, counts)?;
     Ok(csv::run(
         &participant,
-        &params::parse(spec)?,
+        &params::validated(spec, options(&spec.params))?,
         &bus::registry(&spec.types)?,
         &wiring,
         stop.flag(),
         &stats,
     )?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_pace_is_a_rate_or_the_older_speed() {
+        let speed = |params: Value| options(&params).map(|it| it.speed);
+        assert_eq!(speed(json!({})), Ok(1.0));
+        assert_eq!(
+            [speed(json!({"rate": "2.5"})), speed(json!({"speed": 2.5}))],
+            [Ok(2.5), Ok(2.5)]
+        );
+        assert_eq!([speed(json!({"rate": "inf"})), speed(json!({"speed": 0}))], [Ok(0.0), Ok(0.0)]);
+        for wrong in ["-1", "0", "-inf", "NaN", "fast"] {
+            assert!(speed(json!({"rate": wrong})).unwrap_err().contains("`inf`"), "{wrong}");
+        }
+        assert!(speed(json!({"speed": -1})).is_err());
+        assert!(speed(json!({"speed": 1, "rate": "2"})).is_err());
+    }
 }

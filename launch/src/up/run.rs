@@ -55,8 +55,10 @@ pub struct Display {
     pub quiet: bool,
     /// Nothing comes before the links to the dashboards.
     pub links_first: bool,
-    /// The steps of the resource manager, and what a host does not allow it.
+    /// How many steps the resource manager made, and what a host does not allow it.
     pub resources: bool,
+    /// Each of those steps.
+    pub steps: bool,
 }
 
 /// Where a node ran last, and as what.

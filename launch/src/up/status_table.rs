@@ -64,7 +64,7 @@ impl StatusTable {
         let new = (supervisor.changes - std::mem::replace(&mut self.changes, supervisor.changes))
             as usize;
         let last = |count| {
-            let count = if self.display.resources { count } else { 0 };
+            let count = if self.display.steps { count } else { 0 };
             supervisor.steps.iter().take(count).rev().map(step).collect::<String>()
         };
         let text = if self.screen.live() {

@@ -13,6 +13,7 @@ use tidewire_types::event::Forecast;
 use super::chart::{Chart, Page, Prediction, page, terminal};
 use super::series::{self, Table};
 use crate::base::output::{self, count};
+use crate::base::time::Range;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
@@ -40,6 +41,8 @@ pub struct Args {
     /// Recording: only this topic or table (repeatable)
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
+    #[command(flatten)]
+    pub range: Range,
     /// CSV file: also try a small neural network, which takes some seconds to train
     #[arg(long)]
     pub network: bool,
@@ -66,6 +69,7 @@ fn cost(text: &str) -> Result<f64, String> {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    args.range.needs(args.dir.as_deref())?;
     match (&args.file, &args.dir) {
         (Some(file), _) => of_file(file, args, json),
         (None, Some(dir)) => of_recording(dir, args, json),
@@ -362,15 +366,17 @@ fn object(next: &Forecast) -> Json {
 
 fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
-    let setup = args.setup()?;
+    let (times, options, setup) = (args.range.times()?, args.options(), args.setup()?);
     let dir = &import_cache::folder(dir, json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
-    let all = tidewire_detect::forecast_recorded_with(dir, &types, &args.options(), &setup, &stats)
-        .with_context(|| format!("cannot scan {}", dir.display()))?;
+    let all =
+        tidewire_detect::forecast_recorded_between(dir, &types, &options, &setup, times, &stats)
+            .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
+        let more = if times == (None, None) { "record for longer" } else { "widen the time range" };
         anyhow::bail!(
-            "{} has too little data for a forecast: record for longer, or use a shorter --every",
+            "{} has too little data for a forecast: {more}, or use a shorter --every",
             dir.display()
         );
     }

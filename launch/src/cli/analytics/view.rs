@@ -7,6 +7,7 @@ use tidewire_replay::ReplayOptions;
 use tidewire_viewer::Recorded;
 
 use crate::base::bus::Network;
+use crate::base::time::Range;
 use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
 use crate::cli::foreground;
 use crate::kinds::params::Declared;
@@ -30,6 +31,8 @@ pub struct Args {
     #[arg(short, long, value_name = "FACTOR", default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
     #[command(flatten)]
+    pub range: Range,
+    #[command(flatten)]
     pub params: view::Params,
     #[command(flatten)]
     pub names: crate::cli::bus::ros::Names,
@@ -47,6 +50,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         .into());
     }
     let path = args.dir.as_ref().or(args.old_dir.as_ref());
+    args.range.needs(path.map(PathBuf::as_path))?;
     let dir =
         path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
     let name = path.map(|path| {
@@ -90,7 +94,10 @@ fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> any
         !args.params.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
     };
     let types = args.bus.registry()?;
-    let unknown = Recorded { sees: &sees, types, ..Recorded::all(name) }.save(&recording, file)?;
+    let (from, to) = args.range.times()?;
+    let times = from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to.saturating_sub(1));
+    let unknown =
+        Recorded { sees: &sees, types, times, ..Recorded::all(name) }.save(&recording, file)?;
     let mut note = format!("wrote {}", file.display());
     if unknown > 0 {
         note.push_str(&format!(
@@ -114,11 +121,14 @@ fn play(
 ) -> anyhow::Result<()> {
     // Fail before a viewer opens: a folder that is not a recording is the likeliest error.
     tidewire_store::StoreReader::open(dir)?;
+    let (from, to) = args.range.times()?;
     std::thread::scope(|scope| {
         let viewer = scope.spawn(|| kinds::run(spec, stop, counts));
         stop.wait_or(|| viewer.is_finished() || counts.get().ready);
         if !viewer.is_finished() && !stop.is_set() {
             let options = ReplayOptions {
+                from,
+                to,
                 rate: args.rate,
                 keep_timestamps: true,
                 wait: 10.0,

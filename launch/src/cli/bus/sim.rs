@@ -4,7 +4,7 @@ use serde_json::json;
 use tidewire_sim::fault::Plan;
 
 use super::{csv_preview, written};
-use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output, process};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::kind::Kind;
 use crate::kinds::params::Declared;
@@ -96,7 +96,8 @@ fn simulate(
 fn play(args: Csv, json: bool) -> anyhow::Result<()> {
     let (name, params) = (csv::KIND.name, args.params.to_params()?);
     if let Some(rows) = args.head {
-        return csv_preview::run(serde_json::from_value(params)?, &args.bus, rows, json);
+        let options = csv::options(&params).map_err(anyhow::Error::msg)?;
+        return csv_preview::run(options, &args.bus, rows, json);
     }
     let csv::Params { file, topic, r#loop: repeats, .. } = &args.params;
     let mut doing =
@@ -110,6 +111,7 @@ fn play(args: Csv, json: bool) -> anyhow::Result<()> {
 }
 
 fn source(spec: &NodeSpec, activity: &Activity, json: bool) -> anyhow::Result<()> {
+    process::warn_plainly();
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);

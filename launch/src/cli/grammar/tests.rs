@@ -66,12 +66,16 @@ fn every_time_range_takes_the_same_forms() {
         "delete -d r --table t",
         "detect -d r",
         "export -d r -o f",
+        "forecast -d r",
         "replay -d r",
         "stream SQL",
         "train -d r -t t -o f",
+        "view -d r",
     ];
     for (path, command) in commands() {
-        for option in command.get_arguments().filter_map(Arg::get_long) {
+        for option in
+            command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(Arg::get_long)
+        {
             if !["from", "to"].contains(&option) {
                 continue;
             }

@@ -43,7 +43,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         )
     })?;
     let is_verbose = tracing::enabled!(tracing::Level::INFO);
-    let display = Display { quiet: json, links_first: true, resources: is_verbose };
+    let display =
+        Display { quiet: json, links_first: true, resources: is_verbose, steps: is_verbose };
     let has_user = !json && std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     up::launch(&launch.join("demo.yaml"), &output, &args.run, display, has_user)
 }

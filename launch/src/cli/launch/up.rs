@@ -9,6 +9,7 @@ use tidewire_store::{StoreReader, TopicSummary};
 
 use super::{dashboard, latency, verdict};
 use crate::base::output::{self, count, paint, plain, shell_word};
+use crate::base::wrap::continued;
 use crate::base::{Activity, AlreadyReported, Stop, time};
 use crate::up::file_staging::Folders;
 use crate::up::load;
@@ -19,11 +20,15 @@ use crate::up::supervisor::STEPS;
 
 const DAY_S: i64 = 86_400;
 
+/// The `time` of an anomaly is that of its publication, and all its columns are too wide for most terminals.
+const ANOMALIES: &str = "SELECT to_timestamp_nanos(start_ns) AS start, point, topic, score\n     \
+                         FROM anomaly ORDER BY start LIMIT 10";
+
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire up launch/demo.yaml\n  tidewire up launch/demo.yaml --for 0\n  \
                   tidewire up launch/demo.yaml --for 10s --json\n  tidewire up launch/demo.yaml rate:=8000 -o /data/run1\n\n\
-                  Exit code 1 if a node failed and a restart did not help, or if the counts of written, received, recorded and queried samples differ."
+                  -v shows the steps of the resource manager. Exit code 1 if a node failed and a restart did not help, or if the counts of written, received, recorded and queried samples differ."
 )]
 pub struct Args {
     /// The launch file
@@ -67,7 +72,8 @@ pub struct Run {
 /// Runs the launch file and prints the summary.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
-    let display = Display { quiet: json, links_first: false, resources: true };
+    let steps = tracing::enabled!(tracing::Level::INFO);
+    let display = Display { quiet: json, links_first: false, resources: true, steps };
     launch(&args.file, &output, &args.run, display, args.keep_dashboard)
 }
 
@@ -249,14 +255,18 @@ fn print_next(outcome: &Outcome, graph: &Graph) {
         let topic = summary.topics.iter().filter(|b| b.site == *site).max_by_key(|b| b.recorded);
         let topic = topic.map_or("vibration", |b| b.topic.as_str());
         let anomaly = summary.topics.iter().any(|b| b.site == *site && b.topic == "anomaly");
-        let table = plain(if anomaly { "anomaly" } else { topic });
-        // All columns of an anomaly are too wide for most terminals.
-        let columns = if anomaly { "time, point, topic, score" } else { "*" };
-        let sql = shell_word(&format!("SELECT {columns} FROM \"{table}\" LIMIT 10"));
-        output::say(&format!(
-            "\nTry next:\n  tidewire query -d {dir} {sql}\n  \
-             tidewire replay -d {dir} --domain {domain}{interfaces}{replay_offsets}\n  tidewire view -d {dir}{rate}"
-        ));
+        let sql = match anomaly {
+            true => ANOMALIES.to_owned(),
+            false => format!("SELECT * FROM \"{}\" LIMIT 10", plain(topic)),
+        };
+        output::say("\nTry next:");
+        for command in [
+            format!("query -d {dir} {}", shell_word(&sql)),
+            format!("replay -d {dir} --domain {domain}{interfaces}{replay_offsets}"),
+            format!("view -d {dir}{rate}"),
+        ] {
+            output::print(&(continued(&format!("  tidewire {command}"), output::columns()) + "\n"));
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use tidewire_store::volumes::RemoteVolumes;
 use super::verify;
 use crate::base::output::{self, bytes};
 use crate::base::shards::{SECRET_ENV, secret};
-use crate::base::{AlreadyReported, Progress};
+use crate::base::{AlreadyReported, Progress, time};
 
 /// How long a backup waits for a moment at which no rows move between groups.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,8 +30,10 @@ pub struct BackupArgs {
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
     /// Where the backups are: a folder, or s3://bucket/prefix
-    #[arg(long, alias = "to", value_name = "PLACE")]
-    pub repository: String,
+    #[arg(long, required = true, value_name = "PLACE")]
+    repository: Option<String>,
+    #[arg(long = "to", hide = true, value_name = "PLACE", conflicts_with = "repository")]
+    old_repository: Option<String>,
     /// Of a cluster with several groups, back up only the share in this folder
     #[arg(long)]
     pub own_group: bool,
@@ -84,7 +86,15 @@ fn in_groups(backup: &Backup) -> String {
 }
 
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
-    let (repository, mut line) = (Repository::open(&args.repository)?, Progress::new(json));
+    let old = args.old_repository.as_deref();
+    if let Some(name) = old.filter(|it| time::instant(it).is_ok() && !Path::new(it).exists()) {
+        output::note(&format!(
+            "warning: --to is the older spelling of --repository here, so this backs up everything into a new folder \
+             `{name}`; for a time range use `tidewire export`"
+        ));
+    }
+    let place = args.repository.as_deref().or(old).unwrap_or_default();
+    let (repository, mut line) = (Repository::open(place)?, Progress::new(json));
     let (dir, secret) = (&args.dir, secret().unwrap_or_default());
     let client = BackupClient::of(dir, &secret)?;
     let lag = client.as_ref().map(|client| catch_up(client, dir)).transpose()?.flatten();

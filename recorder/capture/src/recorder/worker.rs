@@ -192,6 +192,9 @@ impl Worker {
                 .and(noted)
                 .err();
             let undescribed = self.describe(index, &info).err();
+            if undescribed.is_none() {
+                self.warn_if_untyped(index, &info);
+            }
             if let Some(cluster_feed) = &mut self.cluster_feed {
                 self.topics[index]
                     .take_meta()
@@ -229,6 +232,22 @@ impl Worker {
                 info.name
             )),
             _ => Ok(()),
+        }
+    }
+
+    /// Warns once that a topic has no columns. That is no problem in the counters, since its bytes are recorded.
+    fn warn_if_untyped(&mut self, index: usize, info: &TopicInfo) {
+        let topic = &self.topics[index];
+        if topic.ty.is_some() || topic.lacks_type || info.writers.is_empty() {
+            return;
+        }
+        let warning = format!(
+            "topic \"{}\" is recorded without columns, since its type {} is unknown: give its definition with --types, \
+             or run its writer and the recorder on Cyclone DDS",
+            info.name, topic.stats.type_name
+        );
+        if self.reported.insert(warning.clone()) {
+            tracing::warn!("{warning}");
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidewire_store::files::{Files, OsFiles, replace};
 use tidewire_yaml::{Source, Unreadable};
@@ -31,11 +32,15 @@ fn paths(folder: &Path) -> Result<Vec<PathBuf>, ApiError> {
 }
 
 pub fn read(path: &Path) -> Result<Board, String> {
+    parse(&source(path)?)
+}
+
+pub fn source(path: &Path) -> Result<Arc<Source>, String> {
     if path.metadata().is_ok_and(|file| file.len() > MAX_BOARD_BYTES as u64) {
         return Err(format!("{} is too large for a board", path.display()));
     }
     match Source::read(path) {
-        Ok(source) => parse(&source),
+        Ok(source) => Ok(source),
         Err(Unreadable::System(error)) => Err(format!("{}: {error}", path.display())),
         Err(Unreadable::Text(problem)) => Err(problem.to_string()),
     }

@@ -11,6 +11,7 @@
 //!
 //! `parse` and `panel` read that text. It is kept in a [`folder`] of files, or [in the recording](SavedBoards).
 
+mod check;
 pub mod folder;
 mod panel;
 mod parse;
@@ -38,7 +39,7 @@ const MAX_BOARDS: usize = 500;
 /// # Errors
 /// The file cannot be read, or all its errors, each with its position and a remedy.
 pub fn check_board(path: &Path) -> Result<usize, String> {
-    folder::read(path).map(|board| board.panels.len())
+    check::check(&folder::source(path)?)
 }
 
 fn too_many() -> ApiError {

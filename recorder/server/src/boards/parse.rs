@@ -14,9 +14,6 @@ use super::{Board, Time, Variable};
 /// # Errors
 /// All errors, each with its position and a remedy.
 pub fn parse(source: &Arc<Source>) -> Result<Board, String> {
-    let describe = |problems: Vec<tidewire_yaml::Problem>| {
-        problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n\n")
-    };
     let root = read(source, Content::Settings("write `charts:` with one chart in it"))
         .map_err(describe)?;
     let mut problems = Problems::default();
@@ -25,6 +22,10 @@ pub fn parse(source: &Arc<Source>) -> Result<Board, String> {
         Some(board) if problems.is_empty() => Ok(board),
         _ => Err(describe(problems.into_vec())),
     }
+}
+
+pub fn describe(problems: Vec<tidewire_yaml::Problem>) -> String {
+    problems.into_iter().map(|it| it.to_string()).collect::<Vec<_>>().join("\n\n")
 }
 
 fn board(root: &Node, problems: &mut Problems) -> Option<Board> {

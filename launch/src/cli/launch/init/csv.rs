@@ -24,10 +24,16 @@ pub fn stem(file: &Path) -> String {
     stem.strip_suffix(".csv").unwrap_or(&stem).to_owned()
 }
 
-/// Reads `csv` as its node will, so that a file that cannot be played fails here.
-pub fn launch_file(csv: &Path, format: &CsvFormat, target: &Path) -> anyhow::Result<String> {
+/// The CSV options that the user has set.
+pub fn given(format: &CsvFormat) -> anyhow::Result<Map<String, Value>> {
     let mut given: Map<String, Value> = serde_json::from_value(format.to_params()?)?;
     given.retain(|_, value| value != "");
+    Ok(given)
+}
+
+/// Reads `csv` as its node will, so that a file that cannot be played fails here.
+pub fn launch_file(csv: &Path, format: &CsvFormat, target: &Path) -> anyhow::Result<String> {
+    let given = given(format)?;
     let options: Options = serde_json::from_value(given.clone().into())?;
     let options = Options { file: csv.to_owned(), ..options };
     let preview = Preview::new(&options, &TypeRegistry::new(), 0)?;
@@ -38,14 +44,14 @@ pub fn launch_file(csv: &Path, format: &CsvFormat, target: &Path) -> anyhow::Res
     let path = path.to_str().with_context(|| {
         format!("{} cannot be named in a launch file: rename it in UTF-8", csv.display())
     })?;
-    let (file, topic, speed) = (quoted(path), topic(&stem(csv)), speed(&preview));
+    let (file, topic, rate) = (quoted(path), topic(&stem(csv)), rate(&preview));
     let mut text = format!(
         r#"# Plays a CSV file, records it, and watches it for anomalies.
-# Set an argument on the command line: speed:=1 port:=8080
+# Set an argument on the command line: rate:=1 port:=8080
 version: 1
 
 args:
-  speed: {{default: {speed}, help: "times faster than recorded; 0: no pauses"}}
+  rate: {{default: "{rate}", help: "times faster than recorded; inf: no pauses"}}
   domain: {{default: 11, help: "DDS domain"}}
   port: {{default: 0, help: "port of the dashboard; 0: a free one"}}
 
@@ -86,7 +92,7 @@ nodes:
     params:
       file: {file}
       topic: \"{topic}\"
-      speed: \"${{speed}}\"
+      rate: \"${{rate}}\"
 "
     )?;
     for (key, value) in &given {
@@ -120,13 +126,13 @@ fn topic(stem: &str) -> String {
     }
 }
 
-/// A speed at which the file takes 5 to 30 s, or longer if it has very many rows.
-fn speed(preview: &Preview) -> f64 {
+/// A rate at which the file takes 5 to 30 s, or longer if it has very many rows.
+fn rate(preview: &Preview) -> f64 {
     let rows = preview.samples as f64;
     let seconds = (rows / 100.0).clamp(5.0, 30.0).max(rows / 20_000.0);
     let span = preview.span.1.saturating_sub(preview.span.0) as f64 / 1e9;
     // Two significant digits.
-    format!("{:.1e}", span / seconds).parse().ok().filter(|speed| *speed > 0.0).unwrap_or(1.0)
+    format!("{:.1e}", span / seconds).parse().ok().filter(|rate| *rate > 0.0).unwrap_or(1.0)
 }
 
 /// A scalar that a launch file reads back as `text`, without substitution.

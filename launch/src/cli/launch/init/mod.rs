@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow};
 use serde_json::json;
 
-use crate::base::Remedy;
 use crate::base::output::{self, plain, shell_word};
+use crate::base::{Remedy, Usage};
+use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 
 const TEMPLATES: [(&str, &str); 2] =
@@ -39,7 +40,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let name = template.map_or_else(|| csv::stem(&args.source), |(name, _)| (*name).to_owned());
     let file = args.output.clone().unwrap_or_else(|| format!("{name}.yaml").into());
     let (text, options) = match template {
-        Some((_, text)) => ((*text).to_owned(), "--for 0"),
+        Some((_, text)) => {
+            if let Some(key) = csv::given(&args.csv_format)?.keys().next() {
+                let option = key.replace('_', "-");
+                let what = format!("--{option} is for a CSV file: leave it out of `init {name}`");
+                return Err(Usage(what).into());
+            }
+            ((*text).to_owned(), "--for 0")
+        }
         None => {
             check_source(&args.source, &file)?;
             (csv::launch_file(&args.source, &args.csv_format, &file)?, "--for 0 --keep-dashboard")
@@ -58,6 +66,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 fn check_source(source: &Path, launch_file: &Path) -> anyhow::Result<()> {
+    let word = shell_word(&source.to_string_lossy());
+    if source.is_dir() {
+        return Err(anyhow!("{} is a folder", source.display())).remedy(format!(
+            "name a CSV file, or play a recording with `tidewire replay -d {word}`"
+        ));
+    }
+    if import_cache::is_other(source) {
+        return Err(anyhow!("{} is not a CSV file", source.display())).remedy(format!(
+            "make it a recording with `tidewire import {word} -d DIR`, or play it with `tidewire replay -d {word}`"
+        ));
+    }
     if !source.is_file() {
         let names = TEMPLATES.map(|(name, _)| name);
         let remedy = match tidewire_idl::nearest(&source.to_string_lossy(), names) {
