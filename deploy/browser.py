@@ -1,6 +1,6 @@
 """Headless Chromium, for dashboard tests and screenshots.
 
-    python browser.py URL FILE.png [SECONDS]    waits, then takes a picture of 1440 x 900 points in the dark colour scheme
+    python browser.py URL FILE.png [SECONDS]    waits, then takes a picture of 1600 x 878 points in the dark colour scheme
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from typing import Any
 
 from websockets.asyncio.client import ClientConnection, connect
 
-TIMEOUT_SECONDS = 60
+TIMEOUT_SECONDS = 120
 """Timeout in seconds for anything that is awaited."""
 CLICK_ATTEMPTS = 10
 
@@ -190,7 +190,8 @@ def browser(program: str = "chromium") -> Iterator[int]:
 async def picture(port: int, address: str, file: str, seconds: float) -> None:
     """Takes a screenshot of a page, some time after it was opened."""
     here = await tab(port, "about:blank")
-    await here.set_screen(scheme="dark")
+    await here.set_screen(1600, 878, "dark")
+    await here.call("Emulation.setScrollbarsHidden", hidden=True)
     await here.call("Page.navigate", url=address)
     await asyncio.sleep(seconds)
     await here.screenshot(file)

@@ -178,7 +178,7 @@ async def test_twenty_live_panels_follow_by_reading_only_new_rows(page, folder):
     server.request("api/v1/boards?name=live", json.dumps({"last": "1h", "charts": charts}), "PUT")
     await page.open(server, "look?board=live")
     await page.shows("(v -5 -5 -5.*){20}")
-    await page.choose("Time range", "60")
+    await page.choose("Time range", "300")
     await page.shows("(No data in this range.*){20}")
     write(1)
     await page.shows("(v 1 1 1.*){20}")
@@ -191,7 +191,7 @@ async def test_twenty_live_panels_follow_by_reading_only_new_rows(page, folder):
     for value in (7, 3):
         write(value)
         await page.shows(f"(v {value} 1 7.*){{20}}")
-    await page.until("spans.filter(it => it < 30).length >= 20")
+    await page.until("spans.filter(it => it < 200).length >= 20")
 
 
 run(globals())

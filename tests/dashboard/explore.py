@@ -3,14 +3,18 @@
 import io
 import json
 import math
+import os
+import pathlib
 import random
+import subprocess
+import sys
 import time
 import urllib.parse
 
 from mcap_ros2.writer import Writer
 from PIL import Image
 from rosbags.typesys import Stores, get_typestore
-from support import SECOND, START, Server, css, run, tidewire
+from support import ROOT, SECOND, START, Server, css, run, start, tidewire
 
 SEARCH = "Search tables, fields and tags"
 
@@ -18,17 +22,17 @@ SEARCH = "Search tables, fields and tags"
 async def test_the_hot_host_of_two_thousand_is_found_in_three_actions(page, folder):
     server = Server(folder)
     noise = random.Random(1)
-    start = (int(time.time()) - 300) * SECOND
     for step in range(30):
-        # Other hosts have higher peaks, and one has no value at all in the end.
+        # Another host has a higher peak.
         usage = [85 if host == 1733 else 99 if (host, step) == (7, 3) else 20 + host % 17 for host in range(2010)]
-        server.write(f"cpu,host=host{host} usage={it + noise.random():.2f} {start + step * 10 * SECOND}" for host, it in enumerate(usage))
+        server.write(f"cpu,host=host{host} usage={it + noise.random():.2f} {START + step * 10 * SECOND}" for host, it in enumerate(usage))
     await page.open(server)
     await page.fill(SEARCH, "cpu")
     await page.enter()
     await page.shows("2,004 others", ".legend")
     assert (await page.texts(".legend tbody tr"))[0].startswith("host1733 85.")
     await page.shows("6 .* of 2,010", ".notes")
+    assert await page.js("[...document.querySelectorAll('.legend, .legend span')].every(it => it.closest('thead') || it.scrollWidth <= it.clientWidth)")
     await page.check_accessibility()
     await page.click("Only host1733")
     await page.shows(r"^series last min max usage 85\.\d+ 85\.\d+ 85\.\d+ ?$", ".legend")
@@ -41,14 +45,17 @@ async def test_the_hot_host_of_two_thousand_is_found_in_three_actions(page, fold
     await page.fill(SEARCH, "HOST1999")
     await page.enter()
     await page.shows("host1999", ".chip")
+    # A stat shows last values, and ranks by them.
+    await page.open(server, f"look?from={START // 1000}&to={START // 1000 + 10**9}&chart=" + json.dumps({"type": "stat", "rank": "highest", "series": [["cpu", "usage"]]}))
+    await page.shows("^host1733 85", ".stats")
 
 
 def robot_bag(path):
-    """Ten seconds of joints from two writers, and of two cameras that are red, and blue from the fifth second on."""
+    """Ten seconds of joints from two writers, frames, a lidar, and two cameras that are red, and blue from the fifth second on."""
     store = get_typestore(Stores.ROS2_JAZZY)
     with open(path, "wb") as file, Writer(file) as bag:
-        names = [f"sensor_msgs/msg/{name}" for name in ("JointState", "Image", "CompressedImage")]
-        joints, raw, compressed = (bag.register_msgdef(name, store.generate_msgdef(name, ros_version=2)[0]) for name in names)
+        names = [f"sensor_msgs/msg/{name}" for name in ("JointState", "Image", "CompressedImage", "LaserScan")] + ["tf2_msgs/msg/TFMessage"]
+        joints, raw, compressed, scan, tf = (bag.register_msgdef(name, store.generate_msgdef(name, ros_version=2)[0]) for name in names)
         for step in range(100):
             at = START + step * SECOND // 10
             header = {"stamp": {"sec": at // SECOND, "nanosec": at % SECOND}, "frame_id": "base"}
@@ -56,6 +63,9 @@ def robot_bag(path):
             arm = {"name": ["hip", "knee's"][::order], "position": [math.sin(step / 9), step / 100][::order]}
             bag.write_message("/joint_states", joints, {"header": header, **arm}, at, at)
             bag.write_message("/joint_states", joints, {"header": header, "name": ["finger"], "position": [0.02]}, at + 1000, at + 1000)
+            frames = [{"child_frame_id": name, "transform": {"translation": {"x": x + step}}} for name, x in (("a", 0), ("b", 500))][::order]
+            bag.write_message("/tf", tf, {"transforms": frames}, at, at)
+            bag.write_message("/scan", scan, {"header": header, "range_max": 30, "ranges": [step + it for it in range(360)]}, at, at)
             picture = Image.new("RGB", (32, 24), "red" if step < 50 else "blue")
             layout = {"width": 32, "height": 24, "step": 96, "encoding": "bgr8"}
             bag.write_message("/camera", raw, {"header": header, **layout, "data": picture.tobytes("raw", "BGR")}, at, at)
@@ -84,6 +94,12 @@ async def test_a_joint_is_plotted_by_name_and_a_recording_is_played(page, folder
     await page.enter()
     await page.until("document.querySelectorAll('.legend tbody tr').length === 4")
 
+    await page.open(server, "look?table=/tf")
+    await page.shows(r"transforms\[b\].transform.translation.x 599 m 500 m 599 m")
+    await page.open(server, "look?table=/scan")
+    await page.shows(r"ranges\[330\] 429 m 330 m 429 m")
+    assert await page.texts(".panel h3") == ["/scan ranges", "/scan"]
+
     pixel = f"[...{css('.image canvas')}.getContext('2d').getImageData(3, 3, 1, 1).data].join()"
     for topic in ("/camera", "/camera/compressed"):
         await page.open(server, f"look?table={topic}")
@@ -102,12 +118,29 @@ async def test_a_joint_is_plotted_by_name_and_a_recording_is_played(page, folder
     await page.check_accessibility()
 
 
+async def test_a_real_ros_robot_is_in_the_graph_and_its_camera_on_the_page(page, folder):
+    server = Server(folder / "run", "--ros", "--domain", "36", command="record")
+    python = pathlib.Path(sys.prefix, "ros-kilted/bin/python")
+    environment = os.environ | {"ROS_DOMAIN_ID": "36", "ROS_LOG_DIR": str(folder), "FASTDDS_BUILTIN_TRANSPORTS": "UDPv4"}
+    robot = start([python, "-B", ROOT / "tests/interop/ros/nodes.py", "robot"], env=environment, stdin=subprocess.PIPE)
+    robot.stdin.write(b"publish /imu /camera\n")
+    robot.stdin.flush()
+    await page.open(server)
+    await page.shows("/robot", ".graph")
+    await page.shows("/camera .*[1-9].* /imu .*[1-9]", ".rates")
+    await page.open(server, "look?table=/camera")
+    await page.shows("1920 × 1080 rgb8", ".image")
+    await page.open(server, "look?table=/imu")
+    await page.shows(r"linear_acceleration.x \S+ m/s²")
+
+
 async def test_numbers_have_units_and_prefixes_and_times_a_zone(page, folder):
     (folder / "rules.yaml").write_text("rules:\n  - {table: pump, field: pressure, convert: {from: bar, to: kPa}}\n")
     server = Server(folder / "run", "--rules", folder / "rules.yaml")
-    server.write(f"pump pressure={15 + step / 10},bytes={9 * 10**9 + step * 10**8}i,price={12345.25 + step / 100},idle=0 {START + step * SECOND}" for step in range(11))
+    server.write(f"pump pressure={15 + step / 10},bytes={9 * 10**9 + step * 10**8}i,price={12345.25 + step / 100},idle=0,order={START + 40 * step}i {START + step * SECOND}" for step in range(11))
     await page.open(server, "look?table=pump")
     await page.shows("pressure 1.6 MPa 1.5 MPa 1.6 MPa")
+    await page.shows("order 1.766 E")
     await page.shows("bytes 10 G 9 G 10 G")
     await page.shows("price 12345.35 12345.25 12345.35")
     assert (await page.texts(".panel h3"))[-1] == "pump idle"

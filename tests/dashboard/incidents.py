@@ -2,10 +2,12 @@
 
 import json
 import random
+import urllib.parse
 
 from support import START, Server, css, run, spawn, tidewire
 
 BUS = ["--domain", "37", "--interface", "lo"]
+TIME = [("from", START // 1000), ("to", START // 1000 + 1400 * 10**6)]
 FAULTS = {600: 5, 1000: 20}
 """The rows at which the pressure jumps, and by how much."""
 
@@ -49,7 +51,7 @@ async def test_an_incident_leads_to_its_cause_and_is_acknowledged(page, folder):
     assert sorted((it["verdict"], it["note"]) for it in listed) == [("acknowledged", ""), ("acknowledged", "<b>Valve</b> replaced")]
 
     # Only the fields that took part have marks.
-    await page.open(server, "look?table=press")
+    await page.open(server, "look?" + urllib.parse.urlencode([*TIME, *[("chart", json.dumps([["press", it]])) for it in ("pressure", "speed")]]))
     await page.shows("press7 · ", "[aria-label='press pressure'] .marks")
     await page.shows("speed", "[aria-label='press speed'] .legend")
     assert await page.texts("[aria-label='press speed'] .marks a") == []

@@ -7,33 +7,20 @@ from mcap_ros2.writer import Writer
 from support import SECOND, START, Server, css, run, tidewire
 
 EDITOR = f"{css('.sql-editor')}.shadowRoot"
-TEXT = (
-    f"[...{EDITOR}.querySelectorAll('.cm-line')].map(it => it.textContent).join('\\n')"
-)
+TEXT = f"[...{EDITOR}.querySelectorAll('.cm-line')].map(it => it.textContent).join('\\n')"
 OPTIONS = f"[...{EDITOR}.querySelectorAll('.cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) .cm-completionLabel')].map(it => it.textContent)"
 CTRL = 2
 
 
 def plant(folder):
     with open(folder / "robot.mcap", "wb") as file, Writer(file) as bag:
-        accel = bag.register_msgdef(
-            "robot_msgs/msg/Imu",
-            f"geometry_msgs/Vector3 accel\n{'=' * 80}\nMSG: geometry_msgs/Vector3\nfloat64 x",
-        )
+        accel = bag.register_msgdef("robot_msgs/msg/Imu", f"geometry_msgs/Vector3 accel\n{'=' * 80}\nMSG: geometry_msgs/Vector3\nfloat64 x")
         bag.write_message("/imu", accel, {"accel": {"x": 9.5}}, START, START)
     tidewire("import", folder / "robot.mcap", "-d", folder / "run")
     server = Server(folder / "run")
-    server.write(
-        f"plant/vibration,point=pump{step % 2} x={step % 8},Peak\\ value=1 {START + step * SECOND}"
-        for step in range(100)
-    )
-    server.write(
-        f"current,point=pump{step % 2} amperes={step} {START + step * SECOND}"
-        for step in range(50)
-    )
-    server.write(
-        [f'<b> order=9007199254740993i,text="<script>alert(1)</script>" {START}']
-    )
+    server.write(f"plant/vibration,point=pump{step % 2} x={step % 8},Peak\\ value=1 {START + step * SECOND}" for step in range(100))
+    server.write(f"current,point=pump{step % 2} amperes={step} {START + step * SECOND}" for step in range(50))
+    server.write([f'<b> order=9007199254740993i,text="<script>alert(1)</script>" {START}'])
     server.write([f"Füllstand\\ Tank level=5 {START}"], "Werk Süd")
     return server
 
@@ -71,9 +58,7 @@ async def submit(page, text):
 
 
 async def underlined(page):
-    return await page.until(
-        f"[...{EDITOR}.querySelectorAll('.cm-lintRange-error')].map(it => it.textContent).join('')"
-    )
+    return await page.until(f"[...{EDITOR}.querySelectorAll('.cm-lintRange-error')].map(it => it.textContent).join('')")
 
 
 async def test_names_are_completed_and_errors_underlined(page, folder):
@@ -88,41 +73,19 @@ async def test_names_are_completed_and_errors_underlined(page, folder):
     await page.press("Tab", 9)
     assert await page.js("document.activeElement.innerText") == "Run"
 
-    assert (
-        await completed(page, 'SELECT level FROM "Werk Sü')
-        == 'SELECT level FROM "Werk Süd.Füllstand Tank"'
-    )
-    assert (
-        await completed(page, 'SELECT "Pea| FROM "plant/vibration"')
-        == 'SELECT "Peak value" FROM "plant/vibration"'
-    )
-    assert (
-        await completed(page, 'SELECT ord| FROM "<b>"') == 'SELECT "order" FROM "<b>"'
-    )
+    assert await completed(page, 'SELECT level FROM "Werk Sü') == 'SELECT level FROM "Werk Süd.Füllstand Tank"'
+    assert await completed(page, 'SELECT "Pea| FROM "plant/vibration"') == 'SELECT "Peak value" FROM "plant/vibration"'
+    assert await completed(page, 'SELECT ord| FROM "<b>"') == 'SELECT "order" FROM "<b>"'
     assert await completed(page, "SELECT * FROM /im") == 'SELECT * FROM "/imu"'
-    assert (
-        await completed(page, 'SELECT i.accel.| FROM "/imu" i')
-        == 'SELECT i."accel.x" FROM "/imu" i'
-    )
+    assert await completed(page, 'SELECT i.accel.| FROM "/imu" i') == 'SELECT i."accel.x" FROM "/imu" i'
     await page.press("Enter", 13, CTRL)
     await page.shows("9.5", ".rows")
     assert await completed(page, "SELECT time_wei") == "SELECT time_weighted_avg()"
     joined = 'FROM current c JOIN "plant/vibration" AS v ON true'
-    assert sorted(await options(page, f"SELECT c.| {joined}")) == [
-        "amperes",
-        "point",
-        "time",
-    ]
-    assert sorted(await options(page, f"SELECT v.| {joined}")) == [
-        "Peak value",
-        "point",
-        "time",
-        "x",
-    ]
+    assert sorted(await options(page, f"SELECT c.| {joined}")) == ["amperes", "point", "time"]
+    assert sorted(await options(page, f"SELECT v.| {joined}")) == ["Peak value", "point", "time", "x"]
     offered = await options(page, "SELECT extract(epoch FROM |) FROM current")
-    assert "amperes" in offered and not {"x", "level", "current"} & set(offered), (
-        offered
-    )
+    assert "amperes" in offered and not {"x", "level", "current"} & set(offered), offered
 
     await submit(page, "SELECT amperes,\n  ampers FROM current")
     await page.shows('no column "ampers"', ".work > .problem")
@@ -139,16 +102,9 @@ async def test_the_examples_run_and_the_tree_writes_names(page, folder):
     await page.click("Examples")
     await page.shows("plant/vibration beside current", ".side")
     for at, title in enumerate(await page.texts(".side .examples strong")):
-        await page.click_on(
-            f"document.querySelectorAll('.side .examples button')[{at}]"
-        )
-        await page.until(
-            f"/row/.test({css('.outcome')}.innerText) || {css('.work > .problem')}.innerText"
-        )
-        assert (
-            await page.texts(".work > .problem"),
-            len(await page.texts(".rows td")) > 0,
-        ) == ([""], True), title
+        await page.click_on(f"document.querySelectorAll('.side .examples button')[{at}]")
+        await page.until(f"/row/.test({css('.outcome')}.innerText) || {css('.work > .problem')}.innerText")
+        assert (await page.texts(".work > .problem"), len(await page.texts(".rows td")) > 0) == ([""], True), title
 
     await page.click("Tables")
     await write(page, "SELECT")
@@ -167,19 +123,12 @@ async def test_results_are_exact_and_become_files_and_panels(page, folder):
     await page.open(plant(folder), link('SELECT "order", text FROM "<b>"'))
     await page.shows(r"9007199254740993 <script>alert\(1\)</script>", ".rows")
     assert await page.texts("main script, main b") == []
-    await page.js(
-        "URL.createObjectURL = blob => { blob.text().then(text => { window.saved = text }); return 'data:,' }"
-    )
+    await page.js("URL.createObjectURL = blob => { blob.text().then(text => { window.saved = text }); return 'data:,' }")
     await page.click("Download")
     await page.click("CSV")
-    assert (await page.until("window.saved")).startswith(
-        "order,text\n9007199254740993,"
-    )
+    assert (await page.until("window.saved")).startswith("order,text\n9007199254740993,")
 
-    await submit(
-        page,
-        "SELECT time_weighted_avg(amperes) FROM current WHERE extract(second FROM time) < 30",
-    )
+    await submit(page, "SELECT time_weighted_avg(amperes) FROM current WHERE extract(second FROM time) < 30")
     await page.shows("time", ".note")
     await submit(page, "SELECT sum(value % 7) FROM generate_series(1, 1000000000000)")
     await page.shows("Running", ".outcome")
@@ -208,9 +157,7 @@ async def test_results_are_exact_and_become_files_and_panels(page, folder):
 async def test_only_run_modifies_data_and_queries_are_kept(page, folder):
     server = plant(folder)
     await page.open(server, "ask")
-    await page.js(
-        """localStorage.setItem('tidewire-questions', '[["influxql", "SELECT max(amperes) FROM current GROUP BY point"]]')"""
-    )
+    await page.js("""localStorage.setItem('tidewire-questions', '[["influxql", "SELECT max(amperes) FROM current GROUP BY point"]]')""")
     await page.open(server, link("DROP MEASUREMENT current", "influxql"))
     await page.shows("runs only when you press Run")
     page.allow_errors("405")
@@ -219,10 +166,7 @@ async def test_only_run_modifies_data_and_queries_are_kept(page, folder):
     await page.click("Run")
     await page.shows(r"point time max pump0 \S+ 48 pump1 \S+ 49", ".rows")
 
-    assert (
-        await completed(page, "SELECT level FROM Werk")
-        == 'SELECT level FROM "Werk Süd".."Füllstand Tank"'
-    )
+    assert await completed(page, "SELECT level FROM Werk") == 'SELECT level FROM "Werk Süd".."Füllstand Tank"'
     await page.click("Run")
     await page.shows(r"time level \S+ 5", ".rows")
 

@@ -36,10 +36,15 @@ def tidewire(*arguments):
     return done.stdout
 
 
-def spawn(*arguments):
-    """Starts the command. It is killed when the test ends."""
-    processes.append(subprocess.Popen([os.environ["TIDEWIRE"], *map(str, arguments)], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
+def start(command, **options):
+    """Starts a program. It is killed when the test ends."""
+    processes.append(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
     return processes[-1]
+
+
+def spawn(*arguments):
+    """Starts the command."""
+    return start([os.environ["TIDEWIRE"], *map(str, arguments)], stdin=subprocess.DEVNULL)
 
 
 def free_port():

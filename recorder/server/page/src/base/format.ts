@@ -6,7 +6,7 @@ const NO_PREFIX = PREFIXES.indexOf("");
 const SI_UNIT = /^([nµmkMGT]?)(A|Ah|V|VA|var|W|Wh|J|Hz|Pa|N|N·m|m|s|Ω|B|B\/s|bit|bit\/s)$/;
 const SYMBOLS = new Map([["degC", "°C"], ["degF", "°F"], ["deg", "°"], ["percent", "%"], ["ohm", "Ω"], ["us", "µs"], ["bytes", "B"]]);
 /** Other numbers get a prefix from this size on. */
-const MIN_PREFIXED = 1e5;
+const MIN_PREFIXED = 1e6;
 const MIN_DECIMAL = 1e-4;
 const MAX_DIGITS = 15;
 

@@ -64,7 +64,15 @@ export function formatTime(time: number, length = 19): string {
   return new Date(ms + zoneOffset(ms)).toISOString().slice(0, length).replace("T", " ");
 }
 
-/** The same, without the date if that is today. */
+/** With milliseconds, and with the offset from UTC if the clocks show that time twice. */
+export function formatExactTime(time: number): string {
+  const [ms, hour] = [time / 1000, 3_600_000];
+  const offset = zoneOffset(ms);
+  const isRepeated = zoneOffset(ms + hour) < offset || zoneOffset(ms - hour) > offset;
+  return formatTime(time, 23) + (isRepeated ? ` UTC${offset < 0 ? "" : "+"}${String(offset / hour)}` : "");
+}
+
+/** As `formatTime`, without the date if that is today. */
 export function formatRecentTime(time: number, length = 19): string {
   const text = formatTime(time, length);
   return text.startsWith(formatTime(now(), 10)) ? text.slice(11) : text;

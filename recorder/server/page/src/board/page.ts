@@ -8,6 +8,7 @@ import { type Mark, queryMarks } from "../data/marks.js";
 import { searchEvents } from "../explore/search.js";
 import type { Match } from "../explore/matches.js";
 import { eventSection } from "../incidents/events.js";
+import type { Panel } from "../panels/panel.js";
 import { boardUrl } from "../view/url.js";
 import { currentRange, type PanelSpec, type View } from "../view/view.js";
 import { editPanel, withBoundTags } from "./editor.js";
@@ -46,7 +47,8 @@ export function showBoard(root: HTMLElement, view: View, signal: AbortSignal): v
     const range = currentRange(state.view.time);
     try {
       marks = await queryMarks(range, signal);
-      panels.all.forEach((panel) => { panel.setMarks(marks); });
+      // A live panel draws them with its next update.
+      panels.all.forEach((panel) => { panel.setMarks(marks, typeof state.view.time !== "number"); });
       patch(events, ...eventSection(marks, state.view.panels.flatMap(({ series }) => series.map(({ table }) => table))));
     } catch (error) {
       report(signal.aborted ? "" : errorMessage(error));
@@ -63,9 +65,14 @@ export function showBoard(root: HTMLElement, view: View, signal: AbortSignal): v
     panels.load();
     if (typeof time === "number") {
       const { min, perPanel, max } = LIVE_INTERVAL_MS;
+      const advance = (panel: Panel): void => {
+        if (!own.aborted) {
+          panel.advance(currentRange(time));
+        }
+      };
       poll(() => Math.min(max, Math.max(min, perPanel * panels.all.length, (time * 1000) / LIVE_STEPS)), () => {
-        const range = currentRange(time);
-        panels.all.forEach((panel) => { panel.advance(range); });
+        // One after the other, so that no frame draws them all and their queries do not queue.
+        panels.all.forEach((panel, at) => setTimeout(() => { advance(panel); }, at * perPanel));
       }, own);
       poll(MARKS_INTERVAL_MS, () => loadMarks(own), own);
     } else {

@@ -2,7 +2,7 @@
 
 import { button, el, select } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { formatTime, type Range, SECOND } from "../base/time.js";
+import { formatExactTime, type Range, SECOND } from "../base/time.js";
 import { cursor } from "../charts/cursor.js";
 
 const RATES = [0.1, 0.25, 0.5, 1, 2, 5, 10, 60, 600, 3600, 86_400];
@@ -64,7 +64,7 @@ export class Playback {
     const { from, to } = this.range;
     const position = cursor.position ?? to;
     this.slider.value = String((SLIDER_STEPS * (position - from)) / (to - from));
-    this.clock.textContent = formatTime(position, 23);
+    this.clock.textContent = formatExactTime(position);
     this.slider.setAttribute("aria-valuetext", this.clock.textContent);
   }
 }

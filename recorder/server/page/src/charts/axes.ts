@@ -20,6 +20,8 @@ const LABEL_GAP = 8;
 /** Most labels fit into this, so that the time axes of a column of panels line up. */
 const MIN_AXIS_WIDTH = 58;
 const MAX_LANE_CHARS = 22;
+/** Ticks on a narrower axis would be closer than floating-point numbers are. */
+const MIN_RELATIVE_SPAN = 1e-12;
 const DAY = 86_400;
 
 /** An axis for values from `min` to `max`, with a margin. */
@@ -27,7 +29,7 @@ export function valueAxis(min: number, max: number, unit = ""): Axis {
   if (!(min <= max)) {
     return { min: 0, max: 1, unit };
   }
-  const margin = (max - min) / 14 || Math.abs(max) / 10 || 1;
+  const margin = min < max ? Math.max((max - min) / 14, MIN_RELATIVE_SPAN * Math.abs(max)) : Math.abs(max) / 10 || 1;
   return { min: min >= 0 ? Math.max(0, min - margin) : min - margin, max: max + margin, unit };
 }
 

@@ -2,7 +2,7 @@
 
 import { el } from "../base/dom.js";
 import { formatDuration } from "../base/format.js";
-import { formatTime, indexAt, now, type Range, SECOND } from "../base/time.js";
+import { formatExactTime, indexAt, now, type Range, SECOND } from "../base/time.js";
 import { seriesLabels } from "../data/lines.js";
 import type { Mark } from "../data/marks.js";
 import type { Lane } from "../data/states.js";
@@ -63,7 +63,7 @@ export class LaneChart {
         const [since, state] = [lane?.times[at], lane?.states[at]];
         return !lane || since === undefined || state === undefined
           ? []
-          : [el("p", {}, `${formatTime(since, 23)}, for ${formatDuration((endOf(lane, at) - since) / SECOND)}`), tooltipRow(labels[index] ?? "", state, this.colorOf(state))];
+          : [el("p", {}, `${formatExactTime(since)}, for ${formatDuration((endOf(lane, at) - since) / SECOND)}`), tooltipRow(labels[index] ?? "", state, this.colorOf(state))];
       },
     });
   }

@@ -41,8 +41,8 @@ export class Legend {
     el("table", {}, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, el("span", { class: "unseen" }, "series")), this.head, ...["min", "max"].map((name) => el("th", { scope: "col", class: "number" }, name)))), this.body),
   );
   private entries: (LegendEntry & { min: number; max: number })[] = [];
-  /** The characters of the longest entry so far. It does not shrink, so that a live chart keeps its layout. */
-  private widest = 0;
+  /** The characters of the longest texts so far. They do not shrink, so that a live chart keeps its layout. */
+  private widest = { name: 0, value: 0 };
   private thresholds: number[] = [];
 
   /** `isolate` shows one line alone, or all again. `filter` narrows the board to a line's series. */
@@ -79,10 +79,10 @@ export class Legend {
       ),
     );
     patch(this.body, ...rows);
+    const longest = (...columns: number[]): number => Math.max(0, ...rows.flatMap(({ cells }) => columns.map((at) => cells[at]?.textContent.length ?? 0)));
     // The last value is about as long as the others.
-    const characters = Math.max(0, ...rows.map(({ cells }) => Math.min(MAX_NAME_CHARS, cells[0]?.textContent.length ?? 0) + 3 * Math.max(...[2, 3].map((at) => cells[at]?.textContent.length ?? 0))));
-    this.widest = Math.max(this.widest, characters);
-    this.element.style.setProperty("--characters", String(this.widest));
+    this.widest = { name: Math.max(this.widest.name, Math.min(MAX_NAME_CHARS, longest(0))), value: Math.max(this.widest.value, longest(2, 3)) };
+    Object.entries(this.widest).forEach(([name, count]) => { this.element.style.setProperty(`--${name}-characters`, String(count)); });
     this.showCurrent();
   }
 

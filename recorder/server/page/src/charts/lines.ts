@@ -2,7 +2,7 @@
 
 import { el } from "../base/dom.js";
 import { formatValue, unitSymbol } from "../base/format.js";
-import { formatTime, indexAt, type Range } from "../base/time.js";
+import { formatExactTime, indexAt, type Range } from "../base/time.js";
 import { type Line, seriesLabels, valueRange } from "../data/lines.js";
 import type { Mark } from "../data/marks.js";
 import type { Tags } from "../data/sql.js";
@@ -105,7 +105,7 @@ function paintLine({ ctx, x, y }: Canvas, { line, color: name, isRight }: Legend
     outline.moveTo(x(times[start] ?? 0), y(highs[start] ?? 0, side));
     for (let at = start; at < end; at += 1) {
       to(at, highs);
-      if (end - start === 1 || times.length <= MAX_DRAWN_POINTS) {
+      if (end - start === 1 || (times.length <= MAX_DRAWN_POINTS && line.others === undefined)) {
         const [left, top] = [x(times[at] ?? 0), y(highs[at] ?? 0, side)];
         dots.roundRect(left - 2, top - 2, 4, 4 + y(lows[at] ?? 0, side) - top, 2);
       }
@@ -150,5 +150,5 @@ function tooltip(entries: LegendEntry[], time: number): Node[] {
     return at < 0 ? [] : [tooltipRow(label, from === to ? to : `${from} to ${to}`, color)];
   });
   const newest = Math.max(...entries.map(({ line }) => line.times[indexAt(line.times, time)] ?? -Infinity));
-  return rows.length > 0 ? [el("p", {}, formatTime(newest, 23)), ...rows] : [];
+  return rows.length > 0 ? [el("p", {}, formatExactTime(newest)), ...rows] : [];
 }

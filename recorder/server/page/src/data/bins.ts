@@ -20,7 +20,7 @@ export interface Cell {
 
 /** At most about `limit` bins of a round width for the values from `min` to `max`. */
 export function binsFor(min: number, max: number, limit: number, areIntegers: boolean): Bins {
-  const least = Math.max((max - min) / limit || Math.abs(max) / 100 || 1, areIntegers ? 1 : Math.abs(max) * 1e-12);
+  const least = Math.max((max - min) / limit || Math.abs(max) / 100 || 1, areIntegers ? 1 : 0, Math.abs(max) * 1e-11);
   const unit = 10 ** Math.floor(Math.log10(least));
   const width = unit * ([1, 2, 5].find((it) => it * unit >= least) ?? 10);
   const start = Math.floor(min / width) * width;

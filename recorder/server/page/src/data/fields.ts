@@ -47,8 +47,12 @@ const SAMPLES_WITH_ELEMENTS = 10;
 /** A longer list, such as a map, is not fetched for its elements. */
 const MAX_LIST_BYTES = 100_000;
 const MAX_NAMED_ELEMENTS = 200;
-/** Further elements are not offered, but can be typed. */
-const MAX_INDEXED_ELEMENTS = 16;
+/** Of a longer list, so many evenly spaced elements are offered. The others can be typed. */
+const MAX_INDEXED_ELEMENTS = 12;
+/** The member that names a transform in `/tf`. */
+const FRAME = "child_frame_id";
+/** A frame is looked for among so many transforms of a message. */
+const MAX_TRANSFORMS = 40;
 
 export const isNumeric = ({ type }: { type: Field["type"] }): boolean => type === "float" || type === "integer";
 export const isDiscrete = ({ type }: { type: Field["type"] }): boolean => type === "string" || type === "boolean";
@@ -57,6 +61,8 @@ export function unitOf(table: Table, field: Field, name = field.name): string {
   const known = COMMON_ROS_TYPE.test(table.type ?? "") ? ROS_UNITS.find(([pattern]) => pattern.test(name) || pattern.test(field.name)) : undefined;
   return field.unit ?? known?.[1] ?? "";
 }
+
+const hasFrames = ({ type }: Table): boolean => type === "tf2_msgs/msg/TFMessage";
 
 function namesOf(table: Table, list: Field): Field | undefined {
   const parent = list.name.slice(0, list.name.lastIndexOf(".") + 1);
@@ -75,9 +81,13 @@ export function columnOf(table: Table, ref: FieldRef): Column | undefined {
     return undefined;
   }
   const [path, names] = [ref.field.slice(list.name.length), namesOf(table, list)];
+  const [, frame, member = ""] = /^\[(.+)\](\.transform\.(?:translation|rotation)\.[xyzw])$/.exec(path) ?? [];
   let element: string;
   if (/^\[-?\d+\](\[-?\d+\]|\.\w+)*$/.test(path)) {
     element = identifier(list.name) + path.replace(/\w*[^\W\d]\w*/g, identifier);
+  } else if (hasFrames(table) && frame !== undefined) {
+    const elements = Array.from({ length: MAX_TRANSFORMS }, (_, at) => `${identifier(list.name)}[${String(at)}]`);
+    element = `CASE ${elements.map((it) => `WHEN ${it}.${FRAME} = ${literal(frame)} THEN ${it}${member}`).join(" ")} END`;
   } else if (names && path.endsWith("]")) {
     element = `lookup(${identifier(names.name)}, ${identifier(list.name)}, ${literal(path.slice(1, -1))})`;
   } else {
@@ -108,21 +118,42 @@ export async function resolveNumbers(refs: FieldRef[]): Promise<Column[]> {
   return columns;
 }
 
-/** The numeric elements of a table's lists in its newest samples, by list. `isNamed` if they have names, as joints do. */
-export async function listElements(table: Table, signal: AbortSignal): Promise<{ list: string; isNamed: boolean; fields: string[] }[]> {
+/** The numeric elements of a list. `isNamed` if they have names, as joints do. */
+interface Elements {
+  list: string;
+  isNamed: boolean;
+  fields: string[];
+}
+
+/** The elements of a table's lists in its newest samples. */
+export async function listElements(table: Table, signal: AbortSignal): Promise<Elements[]> {
   const lists = table.fields.filter(({ type }) => type === "list");
   if (lists.length === 0) {
     return [];
   }
   const columns = lists.map(({ name }) => identifier(name)).map((it) => `CASE WHEN octet_length(${it}) <= ${String(MAX_LIST_BYTES)} THEN ${it} ELSE '[0]' END AS ${it}`).join(", ");
-  const limit = lists.some((list) => namesOf(table, list)) ? SAMPLES_WITH_ELEMENTS : 1;
+  const limit = hasFrames(table) || lists.some((list) => namesOf(table, list)) ? SAMPLES_WITH_ELEMENTS : 1;
   const texts = await queryRows(`SELECT ${columns} FROM ${table.sql} ORDER BY time DESC LIMIT ${String(limit)}`, signal);
   const rows = texts.map((row): Row => Object.fromEntries(Object.entries(row).map(([name, text]) => [name, typeof text === "string" ? JSON.parse(text) : text])));
+  if (hasFrames(table)) {
+    return frameElements(rows.flatMap((row) => (row["transforms"] ?? []) as Row[]));
+  }
   return lists.map((list) => {
     const names = namesOf(table, list);
     const named = names ? [...new Set(rows.flatMap((row) => namedElements(row, list.name, names.name)))].slice(0, MAX_NAMED_ELEMENTS) : [];
     return { list: list.name, isNamed: named.length > 0, fields: named.length > 0 ? named : numericPaths(list.name, rows[0]?.[list.name]).slice(0, MAX_NAMED_ELEMENTS) };
   }).filter(({ fields }) => fields.length > 0);
+}
+
+/** The translation and the rotation of each frame. */
+function frameElements(transforms: Row[]): Elements[] {
+  const frames = [...new Set(transforms.flatMap((it) => (typeof it[FRAME] === "string" ? [it[FRAME]] : [])))].sort();
+  return frames.flatMap((frame) =>
+    [["translation", "xyz"], ["rotation", "xyzw"]].map(([member = "", axes = ""]) => {
+      const list = `transforms[${frame}].transform.${member}`;
+      return { list, isNamed: true, fields: axes.split("").map((axis) => `${list}.${axis}`) };
+    }),
+  );
 }
 
 function namedElements(row: Row, list: string, names: string): string[] {
@@ -136,7 +167,8 @@ function namedElements(row: Row, list: string, names: string): string[] {
 
 function numericPaths(path: string, value: unknown): string[] {
   if (Array.isArray(value)) {
-    return value.slice(0, MAX_INDEXED_ELEMENTS).flatMap((it, at) => numericPaths(`${path}[${String(at)}]`, it));
+    const stride = Math.ceil(value.length / MAX_INDEXED_ELEMENTS);
+    return value.flatMap((it, at) => (at % stride === 0 ? numericPaths(`${path}[${String(at)}]`, it) : []));
   }
   if (typeof value === "object" && value !== null) {
     return path.endsWith(".header") || !path.includes("[") ? [] : Object.entries(value).flatMap(([key, it]) => numericPaths(`${path}.${key}`, it));

@@ -45,6 +45,8 @@ export interface LineQuery {
   rank: Rank;
   /** Take each bucket's last value in place of its minimum and maximum. */
   isSampled?: boolean;
+  /** Rank series by their last value, and leave out the band. */
+  byLast?: boolean;
   signal: AbortSignal;
 }
 
@@ -81,9 +83,9 @@ export async function queryLines(columns: Column[], query: LineQuery, previous?:
 }
 
 /** All series of a group if they fit, else the first by rank. Each field nominates series in turn. */
-async function choose({ columns }: ColumnGroup, allColumns: number, { range, rank, signal }: LineQuery): Promise<Ranking> {
+async function choose({ columns }: ColumnGroup, allColumns: number, query: LineQuery): Promise<Ranking> {
   const [fit, ranked] = [MAX_LINES, RANKED_LINES].map((lines) => Math.max(1, Math.floor(lines / allColumns))) as [number, number];
-  const rankings = await Promise.all(columns.map((column) => rankSeries(column, range, rank, fit, false, signal)));
+  const rankings = await Promise.all(columns.map((column) => rankSeries(column, { ...query, limit: fit })));
   const inTurn = Array.from({ length: fit }, (_, at) => rankings.flatMap(({ series }) => series.slice(at, at + 1))).flat();
   const series = [...new Map(inTurn.map((tags) => [JSON.stringify(tags), tags])).values()];
   const total = Math.max(series.length, ...rankings.map((it) => it.total));
@@ -104,7 +106,7 @@ async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: Lin
       readBuckets(group, query, step, condition, { bySeries: true, hasLast }),
       // `last` would keep rollups and block statistics from serving the buckets.
       hasLast ? [] : readLast(group, query, condition),
-      others > 0 && !query.isSampled ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
+      others > 0 && !query.isSampled && !query.byLast ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
     ]);
     const bySeries = Map.groupBy([...rows, ...lastRows], (row) => JSON.stringify(tagsOfRow(group.table, row)));
     return group.columns.flatMap((column, at) => [

@@ -20,8 +20,18 @@ const ORDER: Record<Rank, string> = {
   unusual: "greatest(abs(_high - _usual_high), abs(_low - _usual_low), 3 * abs(_mean - _usual_mean)) DESC",
 };
 
+export interface RankQuery {
+  range: Range;
+  rank: Rank;
+  limit: number;
+  /** Rank by the last value alone. */
+  byLast?: boolean | undefined;
+  signal: AbortSignal;
+}
+
 /** Ranks the series that have values in a range. Ties are in the order of tags. */
-export async function rankSeries(column: Column, range: Range, rank: Rank, limit: number, skipsNonFinite: boolean, signal: AbortSignal): Promise<Ranking> {
+export async function rankSeries(column: Column, query: RankQuery, skipsNonFinite = false): Promise<Ranking> {
+  const { range, rank, limit, byLast, signal } = query;
   const { table, ref } = column;
   const { columns, aliases, keys } = tagColumns(table);
   if (table.tags.every((tag) => Object.hasOwn(ref.tags, tag))) {
@@ -29,7 +39,7 @@ export async function rankSeries(column: Column, range: Range, rank: Rank, limit
   }
   const value = skipsNonFinite ? finite(column.sql) : column.sql;
   const statistics = [["min", "low"], ["max", "high"], ["avg", "mean"]] as const;
-  const own = statistics.map(([aggregate, name]) => `CAST(${aggregate}(${value}) AS DOUBLE) AS _${name}`);
+  const own = statistics.map(([aggregate, name]) => `CAST(${byLast ? "last" : aggregate}(${value}) AS DOUBLE) AS _${name}`);
   const usual = statistics.map(([, name]) => `median(_${name}) OVER () AS _usual_${name}`);
   const rows = await queryRows(
     `SELECT * FROM (SELECT *, count(*) OVER () AS _total, ${usual.join(", ")}
@@ -39,7 +49,7 @@ export async function rankSeries(column: Column, range: Range, rank: Rank, limit
   );
   // JSON has null for NaN and infinities, which would decide the order.
   if (!skipsNonFinite && rows.some((row) => row["_mean"] === null)) {
-    return rankSeries(column, range, rank, limit, true, signal);
+    return rankSeries(column, query, true);
   }
   return { series: rows.map((row) => tagsOfRow(table, row)), total: Number(rows[0]?.["_total"] ?? 0) };
 }

@@ -38,9 +38,11 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
   const hasValue = `${sql} IS NOT NULL`;
   const series = (value: string, within: Range, rest: string, ...conditions: string[]): string =>
     `SELECT ${[...columns, value].join(", ")} ${rowsOf(table, ref.tags, within, hasValue, ...conditions)} ${rest}`;
-  // Those with the most states come first. A series that has not changed in the range still has a state.
+  // Those in the rarest state come first, then those with the most states. A series that has not changed in the range still has a state.
   const first = (within: Range): string =>
-    `SELECT *, count(*) OVER () AS _total FROM (${series(`count(DISTINCT ${sql}) AS _count`, within, groupBy(keys))}) ORDER BY ${["_count DESC", ...aliases].join(", ")} LIMIT ${String(limit)}`;
+    `SELECT *, count(*) OVER () AS _total, count(*) OVER (PARTITION BY _state) AS _alike
+     FROM (${series(`count(DISTINCT ${sql}) AS _count, last(${sql}) AS _state`, within, groupBy(keys))})
+     ORDER BY ${["_alike", "_count DESC", "_state DESC", ...aliases].join(", ")} LIMIT ${String(limit)}`;
   const earlier = { from: range.from - 10 * (range.to - range.from), to: range.from };
   let ranked = await queryRows(first(range), signal);
   if (!ranked.some((row) => row["_count"])) {
@@ -49,7 +51,8 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
   if (ranked.length === 0) {
     return NO_LANES;
   }
-  const chosen = ranked.map((row) => tagsOfRow(table, row)).sort(byTags);
+  const total = Number(ranked[0]?.["_total"]);
+  const chosen = ranked.map((row) => tagsOfRow(table, row)).sort((a, b) => (total > limit ? 0 : byTags(a, b)));
   const condition = `(${chosen.map((tags) => `(${hasTags(table, tags)})`).join(" OR ")})`;
   // The first and last time of each value in each bucket, so that a short state is kept.
   const times = `${sql} AS _state, ${micros("min(time)")} AS _first, ${micros("max(time)")} AS _last`;
@@ -64,7 +67,7 @@ async function queryColumn(column: Column, shown: Range, step: number, limit: nu
     const events = (bySeries.get(JSON.stringify(tags)) ?? []).flatMap((row) => ["_first", "_last"].map((key): [number, string] => [Number(row[key] ?? range.from), formatCell(row["_state"])]));
     return toLane(seriesId(column, tags), events);
   });
-  return { lanes, total: Number(ranked[0]?.["_total"]), isTruncated };
+  return { lanes, total, isTruncated };
 }
 
 /** A lane from times with their states, in any order. */

@@ -29,7 +29,9 @@ export async function defaultPanels(table: Table, tags: Tags, range: Range, sign
   const groups = [...Map.groupBy(fields, vectorOf).values()];
   const changes = (group: Field[]): boolean => group.some(({ name }) => changing.has(name));
   const order = (group: Field[]): number => 2 * Number(!changes(group)) + Number(group.every(isDiscrete));
-  const charts = groups.sort((a, b) => order(a) - order(b)).map((group) => panel(group.every(isDiscrete) ? "state" : "line", group.slice(0, MAX_LINES).map(({ name }) => name)));
+  // A topic's sample shows its constants.
+  const hasChanges = lists.length > 0 || groups.some(changes);
+  const charts = groups.filter((it) => table.kind !== "topic" || !hasChanges || changes(it)).sort((a, b) => order(a) - order(b)).map((group) => panel(group.every(isDiscrete) ? "state" : "line", group.slice(0, MAX_LINES).map(({ name }) => name)));
   const position = fields.find(({ name }) => /(^|\.)position\.x$/.test(name))?.name;
   const path = position ? [position, position.replace(/x$/, "y")] : ["longitude", "latitude"];
   const all = [
@@ -41,7 +43,7 @@ export async function defaultPanels(table: Table, tags: Tags, range: Range, sign
 }
 
 async function changingFields(table: Table, tags: Tags, fields: Field[], range: Range, signal: AbortSignal): Promise<Set<string>> {
-  if (fields.length < 2) {
+  if (fields.length === 0) {
     return new Set();
   }
   const checks = fields.map(({ name }, at) => `min(${identifier(name)}) <> max(${identifier(name)}) AS _${String(at)}`);

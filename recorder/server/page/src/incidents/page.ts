@@ -2,7 +2,7 @@
 
 import { el, patch, select } from "../base/dom.js";
 import { poll } from "../base/poll.js";
-import { errorMessage } from "../base/server.js";
+import { errorMessage, token } from "../base/server.js";
 import { type Incident, machineOf, queryIncidents } from "../data/incidents.js";
 import { queryMarks } from "../data/marks.js";
 import { showIncident } from "./detail.js";
@@ -29,7 +29,10 @@ export function incidentsPage(root: HTMLElement, parameters: URLSearchParams, si
     const isWanted = (it: Incident): boolean =>
       (status.value === "all" || isOpen(it)) && [machineOf(it), it.kind, describeSignals(it.fields), it.note, it.id].join(" ").toLowerCase().includes(text);
     const shown = all?.incidents.filter(isWanted) ?? [];
-    const none = all?.incidents.length === 0 ? ["There are no incidents. A detector reports them: ", el("code", {}, "tidewire detect"), ", or a node of the kind detect."] : ["No incident matches."];
+    const why = token.get()
+      ? ["There are no incidents, or this token lacks ", el("code", {}, "--read incident"), "."]
+      : ["There are no incidents. A detector reports them: ", el("code", {}, "tidewire detect"), ", or a node of the kind detect."];
+    const none = all?.incidents.length === 0 ? why : ["No incident matches."];
     const rest = shown.length > MAX_LISTED || all?.more ? [el("p", { class: "quiet" }, "These are the newest. The table incident has all.")] : [];
     patch(list, shown.length > 0 ? incidentTable(shown.slice(0, MAX_LISTED)) : el("p", { class: "quiet" }, ...none), ...rest);
   };

@@ -8,7 +8,7 @@ export const HISTORY_BUCKETS = 60;
 export const HISTORY_STEP = 2 * SECOND;
 /** Rates are means over this time, since the launcher reports its counters only now and then. */
 const RATE_WINDOW = 5 * SECOND;
-const MIN_PREFIXED_RATE = 1e5;
+const MIN_PREFIXED_RATE = 1e6;
 
 /** Rates by the start of their bucket. */
 export type Buckets = Map<number, number>;

@@ -76,5 +76,5 @@ export function health(status: Status): HTMLElement[] {
   if (problems.length > 0) {
     return [el("ul", { class: "problems" }, ...problems.map((text) => el("li", {}, text)))];
   }
-  return [metrics && tables ? el("p", { class: "well" }, el("strong", {}, "Healthy"), el("span", {}, summary(status, metrics))) : el("p", {}, el("span", {}, "Loading …"))];
+  return [metrics && tables ? el("p", { class: "well" }, el("strong", {}, "Server healthy"), el("span", {}, summary(status, metrics))) : el("p", {}, el("span", {}, "Loading …"))];
 }

@@ -2,7 +2,7 @@
 
 import { el } from "../base/dom.js";
 import { formatCount, formatDuration, formatValue } from "../base/format.js";
-import { formatTime, parseTime, SECOND } from "../base/time.js";
+import { formatExactTime, parseTime, SECOND } from "../base/time.js";
 import { valueAxis } from "../charts/axes.js";
 import { color } from "../charts/colors.js";
 import { marksOf } from "../charts/marks.js";
@@ -43,7 +43,7 @@ async function fieldCandles(spec: PanelSpec, { range: shown, width, signal }: Lo
   }
   const step = stepFor(shown, width / PIXELS_PER_CANDLE);
   const range = aligned(shown, step);
-  const { series: [tags], total } = await rankSeries(first, range, spec.rank ?? "highest", 1, false, signal);
+  const { series: [tags], total } = await rankSeries(first, { range, rank: spec.rank ?? "highest", limit: 1, signal });
   const prices = ["first", "max", "min", "last"].map((aggregate, at) => `${aggregate}(${finite((columns[at] ?? first).sql)}) AS _${PRICES[at] ?? ""}`);
   const rows = tags ? await queryRows(`SELECT ${micros(bucket(step))} AS _time, ${prices.join(", ")} ${rowsOf(first.table, tags, range)} GROUP BY ${bucket(step)} ORDER BY _time`, signal) : [];
   const candles = rows.flatMap((row) => toCandle(Number(row["_time"]), PRICES.map((name) => row[`_${name}`])));
@@ -89,7 +89,7 @@ export const candlestick: PanelKind<Candles> = {
           },
           tooltip(time) {
             const candle = candles.find((it) => it.time <= time && time < it.time + step);
-            return candle ? [el("p", {}, `${formatTime(candle.time, 23)}, ${formatDuration(step / SECOND)}`), ...PRICES.map((name) => tooltipRow(name, format(candle[name])))] : [];
+            return candle ? [el("p", {}, `${formatExactTime(candle.time)}, ${formatDuration(step / SECOND)}`), ...PRICES.map((name) => tooltipRow(name, format(candle[name])))] : [];
           },
         });
       },

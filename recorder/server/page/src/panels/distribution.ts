@@ -2,7 +2,7 @@
 
 import { el, patch } from "../base/dom.js";
 import { formatCount, formatValue } from "../base/format.js";
-import { formatTime } from "../base/time.js";
+import { formatExactTime } from "../base/time.js";
 import { type Axis, valueAxis } from "../charts/axes.js";
 import { color, seriesColor } from "../charts/colors.js";
 import { Plot } from "../charts/plot.js";
@@ -132,7 +132,7 @@ export const heatmap: PanelKind<Distribution> = {
           },
           tooltip(time, value) {
             const cell = cells.find((it) => it.bin === binAt(bins, value) && it.time <= time && time < it.time + pitch);
-            return cell ? [el("p", {}, formatTime(cell.time, 23)), tooltipRow(binLabel(data, cell.bin), formatCount(cell.count))] : [];
+            return cell ? [el("p", {}, formatExactTime(cell.time)), tooltipRow(binLabel(data, cell.bin), formatCount(cell.count))] : [];
           },
         });
       },

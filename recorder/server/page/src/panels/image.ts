@@ -1,7 +1,7 @@
 /** The latest image of a camera. */
 
 import { el } from "../base/dom.js";
-import { formatTime, parseTime } from "../base/time.js";
+import { formatExactTime, parseTime } from "../base/time.js";
 import { cursor } from "../charts/cursor.js";
 import { latestRow } from "../data/latest.js";
 import { requireTable, type Table } from "../data/schema.js";
@@ -73,7 +73,7 @@ export const image: PanelKind<Image> = {
       if (shown === data) {
         canvas.hidden = !bitmap;
         [canvas.width, canvas.height] = [bitmap?.width ?? 1, bitmap?.height ?? 1];
-        caption.textContent = bitmap ? `${formatTime(data.time, 23)}, ${String(bitmap.width)} × ${String(bitmap.height)} ${data.layout?.encoding ?? ""}` : "";
+        caption.textContent = bitmap ? `${formatExactTime(data.time)}, ${String(bitmap.width)} × ${String(bitmap.height)} ${data.layout?.encoding ?? ""}` : "";
         canvas.setAttribute("aria-label", `The image of ${caption.textContent}`);
         if (bitmap) {
           canvas.getContext("2d")?.drawImage(bitmap, 0, 0);

@@ -103,7 +103,7 @@ export class Panel {
   /** Moves a live panel on. It skips the query while the last one runs, and for a while after a slow one. */
   advance(range: Range): void {
     this.range = range;
-    if (this.isInView && !this.running && performance.now() >= this.pauseEnd) {
+    if (this.isInView && !this.lifetime.signal.aborted && !this.running && performance.now() >= this.pauseEnd) {
       void this.run(range, this.data);
     } else if (this.isInView) {
       this.draw();
@@ -116,9 +116,9 @@ export class Panel {
     this.draw();
   }
 
-  setMarks(marks: Mark[]): void {
+  setMarks(marks: Mark[], drawsNow = true): void {
     this.marks = marks;
-    if (!this.running) {
+    if (drawsNow && !this.running) {
       this.draw();
     }
   }

@@ -2,7 +2,7 @@
 
 import { el, patch, scrolling } from "../base/dom.js";
 import { formatCell, formatCount, formatSi, unitSymbol } from "../base/format.js";
-import { formatTime, parseTime } from "../base/time.js";
+import { formatExactTime, parseTime } from "../base/time.js";
 import { cursor } from "../charts/cursor.js";
 import { unitOf } from "../data/fields.js";
 import { latestRow } from "../data/latest.js";
@@ -49,7 +49,7 @@ export const sample: PanelKind<Sample> = {
     return {
       element: scrolling("Sample", list),
       draw({ time, entries }) {
-        const all = time === undefined ? entries : [["time", formatTime(time, 23)], ...entries];
+        const all = time === undefined ? entries : [["time", formatExactTime(time)], ...entries];
         patch(list, ...all.flatMap(([name = "", value = ""]) => [el("dt", {}, name), el("dd", {}, value)]));
       },
     };

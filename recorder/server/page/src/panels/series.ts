@@ -36,7 +36,7 @@ export async function loadSeries(spec: PanelSpec, request: LoadRequest, previous
   }
   const numeric = spec.type === "state" ? [] : columns.filter(isNumeric);
   const [numbers, states] = await Promise.all([
-    queryLines(numeric, { range, buckets: width, rank: spec.rank ?? "unusual", signal }, previous?.numbers),
+    queryLines(numeric, { range, buckets: width, rank: spec.rank ?? "unusual", byLast: spec.type === "stat", signal }, previous?.numbers),
     queryLanes(columns.filter((it) => !numeric.includes(it)), range, width / 2, spec.type === "stat" ? MAX_LINES : lanesFor(height), signal),
   ]);
   const isEmpty = [...numbers.lines, ...states.lanes].every(({ times }) => times.length === 0);

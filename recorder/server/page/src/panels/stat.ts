@@ -26,7 +26,7 @@ export const stat: PanelKind<SeriesData> = {
       // The rows of a statement may have no times.
       const time = spec.sql === undefined ? cursor.time : undefined;
       const tile = (label: string, text: string, level = "", ...behind: Node[]): HTMLElement =>
-        el("div", {}, ...behind, el("span", { title: label }, label), el("strong", { class: level }, text || "–"));
+        el("div", {}, ...behind, el("span", { title: label }, label), el("strong", { class: level, style: `--characters: ${String(text.length || 1)}` }, text || "–"));
       const lines = styled(numbers?.lines ?? []).filter(({ line }) => line.others === undefined).map(({ line, label, color }) => {
         const [value, [min, max]] = [valueAt(line, time), valueRange([line])];
         const level = reachedColor(value, spec.thresholds);

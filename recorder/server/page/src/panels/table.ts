@@ -2,7 +2,7 @@
 
 import { type Child, el, patch, scrolling, table as htmlTable } from "../base/dom.js";
 import { formatCell, formatCount, formatValue } from "../base/format.js";
-import { formatTime, parseTime } from "../base/time.js";
+import { formatExactTime, parseTime } from "../base/time.js";
 import { reachedColor } from "../charts/colors.js";
 import { type ColumnGroup, groupColumns, isNumeric, resolve } from "../data/fields.js";
 import { byTags, rankSeries } from "../data/ranking.js";
@@ -21,6 +21,7 @@ const MAX_SERIES_ROWS = 100;
 const MAX_SHOWN_ROWS = 500;
 /** Asks for six significant digits, so that prices differ. */
 const SPREAD_SHARE = 1e-3;
+const MAX_WITH_CENTS = 1e6;
 
 export const table: PanelKind<TableData> = {
   height: 4,
@@ -41,7 +42,7 @@ export const table: PanelKind<TableData> = {
         const cell = (value: unknown, at: number): Child => {
           const unit = units[at];
           const time = parseTime(value);
-          return typeof value === "number" && typeof unit === "string" ? formatValue(value, unit, SPREAD_SHARE * Math.abs(value)) : Number.isNaN(time) || String(value).length <= 10 ? formatCell(value) : formatTime(time, 23);
+          return typeof value === "number" && typeof unit === "string" ? formatValue(value, unit, Math.min(SPREAD_SHARE * Math.abs(value), Math.abs(value) < MAX_WITH_CENTS ? 1 : Infinity)) : Number.isNaN(time) || String(value).length <= 10 ? formatCell(value) : formatExactTime(time);
         };
         const shown = htmlTable("Values", columns, rows.map((row) => row.map(cell)));
         rows.forEach((row, at) => {
@@ -87,7 +88,7 @@ interface Value {
 
 async function groupRows({ table, tags, columns }: ColumnGroup, statistics: string[], spec: PanelSpec, { range, signal }: LoadRequest): Promise<{ values: Value[]; total: number }> {
   const numeric = columns.find(isNumeric);
-  const ranking = numeric && (await rankSeries(numeric, range, spec.rank ?? "unusual", MAX_SERIES_ROWS, false, signal));
+  const ranking = numeric && (await rankSeries(numeric, { range, rank: spec.rank ?? "unusual", limit: MAX_SERIES_ROWS, byLast: true, signal }));
   const isCut = ranking !== undefined && ranking.total > ranking.series.length;
   const condition = isCut ? `(${ranking.series.map((it) => `(${hasTags(table, it)})`).join(" OR ")})` : "true";
   const series = tagColumns(table);

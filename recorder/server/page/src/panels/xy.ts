@@ -2,7 +2,7 @@
 
 import { el, patch } from "../base/dom.js";
 import { formatValue } from "../base/format.js";
-import { formatTime, indexAt } from "../base/time.js";
+import { formatExactTime, indexAt } from "../base/time.js";
 import { valueAxis } from "../charts/axes.js";
 import { color, seriesColor } from "../charts/colors.js";
 import { cursor } from "../charts/cursor.js";
@@ -103,7 +103,7 @@ export const xy: PanelKind<XyData> = {
             const [width, height] = [horizontal.max - horizontal.min, vertical.max - vertical.min];
             const points = paths.flatMap((path) => path.xs.map((x, at) => ({ path, at, distance: Math.hypot((x - left) / width, ((path.ys[at] ?? 0) - top) / height) })));
             const { path, at = 0 } = points.reduce<(typeof points)[number] | undefined>((best, it) => (it.distance < (best?.distance ?? 0.05) ? it : best), undefined) ?? {};
-            const head = hasTimes && path ? formatTime(path.times[at] ?? 0, 23) : (path?.label ?? "");
+            const head = hasTimes && path ? formatExactTime(path.times[at] ?? 0) : (path?.label ?? "");
             return path ? [el("p", {}, head), tooltipRow(across.name, formatValue(path.xs[at], across.unit, width)), tooltipRow(path.label, formatValue(path.ys[at], up.unit, height))] : [];
           },
         });
