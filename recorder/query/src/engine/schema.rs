@@ -126,10 +126,10 @@ fn describe(
 }
 
 fn kind(column: &Field) -> &'static str {
+    let is_json = column.metadata().contains_key(JSON_MARK);
     match column.data_type() {
-        _ if column.metadata().contains_key(JSON_MARK) => {
-            if crate::source::lists::list_type(column).is_some() { "list" } else { "other" }
-        }
+        _ if is_json && crate::source::lists::list_type(column).is_some() => "list",
+        _ if is_json => "other",
         ty if ty.is_floating() => "float",
         ty if ty.is_integer() => "integer",
         ty if ty.is_string() => "string",

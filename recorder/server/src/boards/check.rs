@@ -1,4 +1,4 @@
-//! Finds the mistakes that spoil one panel. The server still shows such a board, so that the panel can be corrected there.
+//! Finds the errors that spoil one panel. The server still shows such a board, so that the panel can be corrected there.
 
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_a_panel_have_their_line() {
+    fn errors_in_a_panel_have_their_line() {
         for (chart, words) in [
             ("{table: t, fields: f, tags: {point: $pmup}}", "did you mean `$pump`"),
             ("[{table: t, fields: f, tags: {point: $pmup}}]", "no variable `$pmup`"),

@@ -74,7 +74,8 @@ fn recorders_merge_their_boards_and_the_later_change_wins() {
     assert_eq!((titles(&b), of_b.export()), (json!([["x", "B"]]), of_a.export()));
 
     let large = format!("{BOARD}{}", "#".repeat(250_000));
-    let saved = (0..20).map(|at| a.put(&format!("/api/v1/boards?name={at}"), &large));
+    let saved: Vec<_> =
+        (0..20).map(|at| a.put(&format!("/api/v1/boards?name={at}"), &large)).collect();
     saved.last().unwrap().assert_error(409, "4 MiB");
 }
 

@@ -26,7 +26,7 @@ use crate::kinds::detect;
                   Anomalies that are close in time are shown as one incident: see `tidewire incident`.\n\
                   Live, anomalies are published on --output, and incidents on `incident`.",
     mut_arg("from", of_recording),
-    mut_arg("to", of_recording)
+    mut_arg("to", |to| of_recording(to))
 )]
 pub struct Args {
     #[command(flatten)]
