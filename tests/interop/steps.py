@@ -1,4 +1,4 @@
-"""Waits until the page at argument 1 shows the text of argument 2."""
+"""Waits until the resource steps on the page at argument 1 have the text of argument 2."""
 
 import asyncio
 import json
@@ -9,6 +9,7 @@ from browser import browser, tab
 
 async def main(port, page, text):
     here = await tab(port, page)
+    await here.click("Resource steps")
     await here.until(f"document.body.innerText.includes({json.dumps(text)})")
     assert not here.errors, here.errors
 
