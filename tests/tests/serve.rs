@@ -30,7 +30,7 @@ fn the_commands_to_try_work_as_printed() {
     let mut serve =
         tidewire(&["serve", "-d", text(&dir.path().join("run")), "--http", "localhost:0"]);
     let mut serve = Child::spawn(serve.stderr(std::fs::File::create(&log).unwrap()));
-    let lines = await_log(&log, "/query\n");
+    let lines = await_log(&log, "1h\"}'\n").replace("\\\n", "");
     let commands: Vec<&str> = lines.lines().filter(|line| line.starts_with("  curl ")).collect();
     assert_eq!(commands.len(), 2, "{lines}");
     let responses = commands
