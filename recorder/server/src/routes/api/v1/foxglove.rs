@@ -44,7 +44,8 @@ pub async fn get(
     request: Request,
 ) -> Result<Response, ApiError> {
     let is_recording = || {
-        shared.store.shards().is_some()
+        shared.embedding.bus.is_some()
+            || shared.store.shards().is_some()
             || !shared.store.has_topics()
             || shared.store.stats().topics.iter().any(|it| it.samples > 0)
     };
