@@ -82,9 +82,6 @@ class Server:
     def write(self, lines, database="tidewire"):
         self.request("api/v2/write?" + urllib.parse.urlencode({"bucket": database}), "\n".join(lines))
 
-    def sql(self, statement):
-        return json.loads(self.request("api/v1/sql?" + urllib.parse.urlencode({"q": statement})))
-
 
 def css(selector):
     return f"document.querySelector({json.dumps(selector)})"

@@ -181,7 +181,7 @@ impl ShmDomain {
     }
 
     /// Tells the participants of this host the type of this one's writers of `topic`. Call it before
-    /// such a writer appears in any discovery, so that whoever sees the writer finds its type.
+    /// such a writer appears in any discovery, so that a reader that sees the writer finds its type.
     ///
     /// # Errors
     /// [`ShmError::NoMemory`] if `/dev/shm` is full.

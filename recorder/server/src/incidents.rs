@@ -15,7 +15,7 @@ use tidewire_store::{DATABASE, Kind, POLICY, Store, TableName, Value};
 use crate::bus::{INCIDENTS, Review};
 use crate::response::ApiError;
 use crate::routes::Shared;
-use crate::running_queries::{quote_name, quote_text};
+use crate::running_queries::quote_text;
 
 /// The row table of reviews. Tokens need write access to this name.
 pub const REVIEWS: &str = "incident_review";
@@ -83,7 +83,7 @@ impl Tables {
         Ok(REQUIRED_COLUMNS.into_iter().all(has).then(|| Self {
             is_topic: incidents.table.is_none(),
             has_notes: has("note"),
-            reviews: reviews.map(|it| quote_name(&it.name)),
+            reviews: reviews.map(|it| tidewire_text::quote_identifier(&it.name)),
             writers: shared.embedding.bus.as_ref().map(|bus| bus.writers(INCIDENTS)),
         }))
     }

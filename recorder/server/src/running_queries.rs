@@ -131,11 +131,6 @@ impl Rows {
     }
 }
 
-/// A table or column as SQL names it.
-pub fn quote_name(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// A string literal of SQL.
 pub fn quote_text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))

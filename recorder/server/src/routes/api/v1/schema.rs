@@ -10,7 +10,7 @@ use crate::auth::{Authorized, Read};
 use crate::embedding::Units;
 use crate::request::Parameters;
 use crate::response::{self, ApiError};
-use crate::running_queries::{CancelOnDrop, quote_name};
+use crate::running_queries::CancelOnDrop;
 
 const DEFAULT_VALUES: usize = 100;
 const MAX_VALUES: usize = 10_000;
@@ -58,7 +58,7 @@ impl Table {
             Field { name: field.name, kind: field.kind, unit }
         });
         Self {
-            sql: quote_name(&name),
+            sql: tidewire_text::quote_identifier(&name),
             kind: if table.is_some() { "table" } else { "topic" },
             type_name: type_name.map(|name| ros_type(&name).unwrap_or(name)),
             alias: ros_topic(&name).filter(|_| table.is_none()).map(str::to_owned),
