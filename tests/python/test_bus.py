@@ -1,6 +1,8 @@
 import asyncio
 import gc
 import json
+import os
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -53,6 +55,24 @@ def test_rustdds_carries_samples_too_and_reports_that_it_knows_no_types(start, d
             bus.reader("valve", timeout=TIMEOUT)
         reader = bus.reader("valve", tidewire.load(ROOT / "tests/interop/works.idl").works.Valve, reliable=True)
         assert [reader.recv(TIMEOUT).data.opened for _ in range(3)] == [0, -1, -2]
+
+
+def test_rustdds_receives_after_its_process_was_stopped(start, domain):
+    listener = start(
+        "-c",
+        "import sys, tidewire\n"
+        "bus = tidewire.Participant(dds='rustdds')\n"
+        "reader = bus.reader('valve', tidewire.load(sys.argv[1]).works.Valve, reliable=True)\n"
+        "print('ready', flush=True)\n"
+        "print([reader.recv(30).data.opened for _ in range(3)], flush=True)",
+        ROOT / "tests/interop/works.idl",
+    )
+    assert listener.line() == "ready"
+    listener.process.send_signal(signal.SIGSTOP)
+    os.waitpid(listener.process.pid, os.WUNTRACED)
+    listener.process.send_signal(signal.SIGCONT)
+    start(PEER, "pub", domain, "valve", "Valve", 3)
+    assert listener.line() == "[0, -1, -2]"
 
 
 def mapping_of(array):

@@ -3,35 +3,28 @@
 //! RustDDS keeps received samples even after they are taken, and evicts the oldest once the cache
 //! is full. So the cache is memory that is never released, and also the buffer until the receive
 //! thread runs: a sample evicted before then is lost, even if acknowledged. There is one cache per
-//! topic and participant. It can grow, but never shrinks.
+//! topic and participant. It can grow, but never shrinks. Of a fragmented sample it holds only a
+//! placeholder ([`crate::fragments`]).
 
 /// The limits of a cache, except in bursts.
-const MAX_BYTES: usize = 16 << 20;
+pub(crate) const MAX_BYTES: usize = 16 << 20;
 const MAX_SAMPLES: usize = 8192;
 
-/// The minimum capacity, whatever the sample size.
-const MIN_SAMPLES: usize = 16;
+/// Larger samples are always fragmented.
+const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 
 /// The capacity while the sample size is unknown: four times our writers' send window.
 const DEFAULT_SAMPLES: i32 = 1024;
-
-/// ROS 2 types whose samples are unbounded, and usually take megabytes.
-const LARGE_TYPES: [&str; 4] = [
-    "sensor_msgs::msg::dds_::Image_",
-    "sensor_msgs::msg::dds_::CompressedImage_",
-    "sensor_msgs::msg::dds_::PointCloud2_",
-    "nav_msgs::msg::dds_::OccupancyGrid_",
-];
 
 /// Each received sample justifies this many slots, of at most twice the largest size.
 const SLOTS_PER_SEEN_SAMPLE: usize = 32;
 
 /// The limits of a cache after the receive thread has fallen that far behind.
-const BURST_BYTES: usize = 128 << 20;
+pub(crate) const BURST_BYTES: usize = 128 << 20;
 const BURST_SAMPLES: usize = 1 << 16;
 
 /// What a sample takes beside its payload.
-const OVERHEAD: usize = 256;
+pub(crate) const OVERHEAD: usize = 256;
 
 /// The capacity of a topic's cache in samples, and the statistics that determine it.
 #[derive(Debug)]
@@ -46,11 +39,6 @@ impl CacheSize {
     /// For payloads of `payload` bytes, if that is known.
     pub fn new(payload: Option<usize>) -> Self {
         Self { samples: payload.map_or(DEFAULT_SAMPLES, ordinary), seen: 0, largest: 0 }
-    }
-
-    /// The same for a type. The cache never shrinks, so it starts small where samples are likely to be large.
-    pub fn of_type(type_name: &str, payload: Option<usize>) -> Self {
-        Self::new(payload.or(LARGE_TYPES.contains(&type_name).then_some(MAX_BYTES)))
     }
 
     pub fn samples(&self) -> i32 {
@@ -69,8 +57,7 @@ impl CacheSize {
             .map_or(0, |log| SLOTS_PER_SEEN_SAMPLE << log);
         let usual = ordinary(2 * self.largest).min(justified as i32);
         // Next time there may be four times as many.
-        let burst_limit =
-            (BURST_BYTES / (self.largest + OVERHEAD)).clamp(MIN_SAMPLES, BURST_SAMPLES);
+        let burst_limit = (BURST_BYTES / footprint(self.largest)).min(BURST_SAMPLES);
         let wanted = usual.max((4 * waited).min(burst_limit) as i32);
         if wanted <= self.samples {
             return None;
@@ -81,7 +68,12 @@ impl CacheSize {
 }
 
 fn ordinary(payload: usize) -> i32 {
-    (MAX_BYTES / (payload + OVERHEAD)).clamp(MIN_SAMPLES, MAX_SAMPLES) as i32
+    (MAX_BYTES / footprint(payload)).min(MAX_SAMPLES) as i32
+}
+
+/// What a sample of at most `payload` bytes can take in the cache.
+fn footprint(payload: usize) -> usize {
+    payload.min(MAX_DATAGRAM_BYTES) + OVERHEAD
 }
 
 #[cfg(test)]
@@ -93,10 +85,8 @@ mod tests {
         let cache_size = |payload| CacheSize::new(Some(payload)).samples();
         assert_eq!(
             [cache_size(16), cache_size(4096), cache_size(1 << 20), cache_size(1 << 30)],
-            [8192, 3855, 16, 16]
+            [8192, 3855, 255, 255]
         );
-        let mut camera = CacheSize::of_type(LARGE_TYPES[0], None);
-        assert_eq!((camera.grown(1, 6 << 20), camera.grown(1000, 6 << 20)), (None, Some(21)));
     }
 
     #[test]
@@ -127,8 +117,8 @@ mod tests {
         assert_eq!(cache_size.grown(4000, 64), Some(16_000));
         assert_eq!(cache_size.grown(100_000, 64), Some(1 << 16));
         let mut cache_size = CacheSize::new(Some(1 << 20));
-        assert_eq!(cache_size.grown(4, 1 << 20), None);
-        assert_eq!(cache_size.grown(20, 1 << 20), Some(80));
-        assert_eq!(cache_size.grown(1000, 1 << 20), Some(127));
+        assert_eq!(cache_size.grown(60, 1 << 20), None);
+        assert_eq!(cache_size.grown(100, 1 << 20), Some(400));
+        assert_eq!(cache_size.grown(1000, 1 << 20), Some(2040));
     }
 }

@@ -38,7 +38,7 @@ fn octets(parameter: &[u8]) -> Vec<u8> {
 }
 
 /// Whether this is a built-in discovery endpoint (RTPS 2.5, 9.3.1.2), which we hide.
-fn builtin(guid: &Guid) -> bool {
+pub(crate) fn builtin(guid: &Guid) -> bool {
     guid.0[15] & 0xc0 != 0
 }
 

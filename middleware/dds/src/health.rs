@@ -31,6 +31,10 @@ impl Threads {
         (result, Self(Self::running().difference(&before).copied().collect()))
     }
 
+    pub fn ids(&self) -> impl Iterator<Item = u32> {
+        self.0.iter().copied()
+    }
+
     /// Whether all of them still run.
     pub fn alive(&self) -> bool {
         self.0.is_empty() || self.0.is_subset(&Self::running())

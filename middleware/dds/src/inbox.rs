@@ -8,13 +8,13 @@ use std::task::Waker;
 
 use parking_lot::{Mutex, MutexGuard};
 use tidewire_idl::Guid;
-use tidewire_transport::dds::{DdsSample, Discovered, Sink};
+use tidewire_transport::dds::{DdsSample, Discovered};
 use tidewire_transport::{Counter, Prefix};
 
 use crate::cache::CacheSize;
 use crate::inner::Inner;
 use crate::notifier::{Notifier, Siblings};
-use crate::payload::with_sink;
+use crate::payload::{Context, is_evicted};
 use crate::poll::Command;
 use crate::reader::Port;
 
@@ -188,7 +188,7 @@ struct Drained {
 
 pub(crate) struct Entry {
     pub port: Port,
-    pub sink: Arc<dyn Sink>,
+    pub context: Arc<Context>,
     pub topic: String,
     pub type_name: String,
     /// The capacity of the receive cache, and the function that grows it.
@@ -213,8 +213,8 @@ impl Entry {
     ) -> Drained {
         let mut batch = std::mem::take(&mut self.parked);
         let parked = batch.len();
-        let Self { port, sink, topic, .. } = self;
-        let armed = with_sink(sink, || port.take(&mut batch, topic, notifier));
+        let Self { port, context, topic, .. } = self;
+        let armed = context.enter(|| port.take(&mut batch, topic, notifier));
         let waited = batch.len() - parked;
         if batch.is_empty() {
             return Drained { found: false, armed };
@@ -223,7 +223,7 @@ impl Entry {
         if let Some(cache_size) = self.cache_size.grown(waited, largest) {
             (self.grow)(cache_size);
         }
-        for sample in batch {
+        for sample in batch.into_iter().filter(|sample| !is_evicted(&sample.payload)) {
             if !self.parked.is_empty()
                 || poller.is_some_and(|own| !self.is_known(&sample.writer, own, discovered))
             {
@@ -231,12 +231,12 @@ impl Entry {
                 continue;
             }
             if self.is_ours(&sample.writer, discovered) {
-                self.sink.deliver(sample);
+                self.context.sink.deliver(sample);
             } else {
                 self.foreign.add(1);
             }
         }
-        self.sink.flush();
+        self.context.sink.flush();
         Drained { found: waited > 0, armed }
     }
 

@@ -10,6 +10,7 @@ use mio::Registry;
 use parking_lot::{Mutex, RwLock};
 use tidewire_transport::dds::{DdsEvent, Discovered, Waiters};
 
+use crate::fragments::Fragments;
 use crate::inbox::Inbox;
 use crate::notifier::Siblings;
 use crate::pacing::Pacing;
@@ -28,6 +29,7 @@ pub(crate) struct Inner {
     waker: mio::Waker,
     pub timer: PollTimer,
     pub pacing: Pacing,
+    pub fragments: Arc<Fragments>,
     waiters: OnceLock<Weak<dyn Waiters>>,
     /// The readers that woken threads must drain, and that the next waiter must re-arm.
     fired: Mutex<VecDeque<Weak<Inbox>>>,
@@ -48,6 +50,7 @@ impl Inner {
             waker: mio::Waker::new(registry, WAKE)?,
             timer: PollTimer::new(registry, TIMER)?,
             pacing: Pacing::default(),
+            fragments: Arc::default(),
             waiters: OnceLock::new(),
             fired: Mutex::default(),
             topics: Mutex::default(),

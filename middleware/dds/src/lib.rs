@@ -17,6 +17,7 @@
 mod cache;
 mod deprecated;
 mod discovery;
+mod fragments;
 mod guard;
 mod health;
 mod inbox;
@@ -24,12 +25,15 @@ mod inner;
 mod key;
 mod keyed;
 mod notifier;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod overrides;
 mod pacing;
 mod participant;
 mod payload;
 mod poll;
 mod qos;
 mod reader;
+mod submessage;
 mod time;
 mod timer;
 mod writer;

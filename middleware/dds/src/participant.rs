@@ -19,7 +19,7 @@ use crate::health::Threads;
 use crate::inbox::{Entry, Inbox};
 use crate::inner::Inner;
 use crate::keyed::KeyedReader;
-use crate::payload::with_sink;
+use crate::payload::Context;
 use crate::poll::{Command, ReceiveThread};
 use crate::qos::{reader_policies, topic_policies, writer_policies};
 use crate::reader::{self, DdsReader};
@@ -56,6 +56,8 @@ impl DdsParticipant {
                 remedy: "use the Cyclone backend (`--dds cyclone`, in builds with `--features cyclone`)",
             });
         }
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        crate::overrides::keep();
         let mut builder = DomainParticipantBuilder::new(options.domain);
         if !options.interfaces.is_empty() {
             builder = builder.with_only_networks(options.interfaces.iter().copied());
@@ -192,9 +194,13 @@ impl DdsParticipant {
             reason: error.to_string(),
         };
         let payload = spec.plain_size.map(|size| size + 4).or(spec.max_payload);
-        let cache_size = CacheSize::of_type(&spec.type_name, payload);
+        let cache_size = CacheSize::new(payload);
         let policies = reader_policies(&spec.qos, cache_size.samples());
         let topic_handle = topic(&self.rust, spec, &policies).map_err(fail)?;
+        let token = self.tokens.fetch_add(1, Ordering::Relaxed);
+        let reliable = spec.qos.reliability.is_reliable();
+        let fragments = self.inner.fragments.reader(token, &spec.topic, reliable);
+        let context = Arc::new(Context { sink, fragments });
         let (made, first) = (Timestamp::now(), self.inner.is_first(&spec.topic));
         let create = || {
             Ok(if spec.keyed {
@@ -220,18 +226,17 @@ impl DdsParticipant {
         // The receive thread checks the samples that arrived since.
         let mut parked = Vec::new();
         if spec.qos.durability == Durability::Volatile && !first {
-            with_sink(&sink, || port.take_new(&mut parked, &spec.topic, made));
+            context.enter(|| port.take_new(&mut parked, &spec.topic, made));
         }
         let siblings = self.inner.siblings(&spec.topic);
         let foreign = Arc::new(Counter::default());
-        let token = self.tokens.fetch_add(1, Ordering::Relaxed);
         let inbox = Inbox::new(
             token,
             &self.inner,
             siblings,
             Entry {
                 port,
-                sink,
+                context,
                 topic: spec.topic.clone(),
                 type_name: spec.type_name.clone(),
                 cache_size,

@@ -6,7 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use rustdds::{Keyed, RepresentationIdentifier, no_key, with_key};
@@ -14,6 +14,7 @@ use tidewire_idl::KeyHash;
 use tidewire_transport::buffer;
 use tidewire_transport::dds::{HEADER, Sink};
 
+use crate::fragments::{self, PLACEHOLDER};
 use crate::key::RawKey;
 
 const ENCODINGS: [RepresentationIdentifier; 17] = [
@@ -40,20 +41,54 @@ const ENCODINGS: [RepresentationIdentifier; 17] = [
 thread_local! {
     static ENCODING: Cell<RepresentationIdentifier> =
         const { Cell::new(RepresentationIdentifier::CDR_LE) };
-    static SINK: RefCell<Option<Arc<dyn Sink>>> = const { RefCell::new(None) };
+    static CONTEXT: RefCell<Option<Arc<Context>>> = const { RefCell::new(None) };
 }
 
-/// Runs `take` with `sink` as the one that knows keys.
-pub(crate) fn with_sink<R>(sink: &Arc<dyn Sink>, take: impl FnOnce() -> R) -> R {
-    struct Unset;
-    impl Drop for Unset {
-        fn drop(&mut self) {
-            SINK.set(None);
+/// What decoding needs to know of the reader.
+pub(crate) struct Context {
+    /// It knows the keys.
+    pub sink: Arc<dyn Sink>,
+    pub fragments: fragments::Reader,
+}
+
+impl Context {
+    /// Runs `take`, which decodes samples of this reader.
+    pub fn enter<R>(self: &Arc<Self>, take: impl FnOnce() -> R) -> R {
+        struct Unset;
+        impl Drop for Unset {
+            fn drop(&mut self) {
+                CONTEXT.set(None);
+            }
         }
+        CONTEXT.set(Some(self.clone()));
+        let _unset = Unset;
+        take()
     }
-    SINK.set(Some(sink.clone()));
-    let _unset = Unset;
-    take()
+}
+
+/// Whether this is the placeholder of a sample that was evicted before the reader took it.
+pub(crate) fn is_evicted(payload: &[u8]) -> bool {
+    payload == PLACEHOLDER
+}
+
+/// The payload with its header, and its key.
+fn decode(
+    body: &[u8],
+    id: RepresentationIdentifier,
+    key_of: impl FnOnce(&dyn Sink, &[u8]) -> KeyHash,
+) -> (Bytes, KeyHash) {
+    CONTEXT.with_borrow(|context| {
+        let payload = if PLACEHOLDER.starts_with(&id.to_bytes()) {
+            match context.as_ref().and_then(|context| context.fragments.take(body)) {
+                Some(payload) => payload,
+                None => return (Bytes::from_static(&PLACEHOLDER), KeyHash::default()),
+            }
+        } else {
+            restore(body, id)
+        };
+        let key = context.as_ref().map(|context| key_of(&*context.sink, &payload));
+        (payload, key.unwrap_or_default())
+    })
 }
 
 /// One data sample, header included.
@@ -113,7 +148,13 @@ impl no_key::DeserializerAdapter<RawData> for RawAdapter {
     type Decoded = RawData;
 
     fn supported_encodings() -> &'static [RepresentationIdentifier] {
-        &ENCODINGS
+        static SUPPORTED: LazyLock<Vec<RepresentationIdentifier>> = LazyLock::new(|| {
+            ENCODINGS
+                .into_iter()
+                .chain(RepresentationIdentifier::from_bytes(&PLACEHOLDER))
+                .collect()
+        });
+        &SUPPORTED
     }
 
     fn transform_decoded(decoded: RawData) -> RawData {
@@ -140,9 +181,8 @@ impl<'de> no_key::Decode<'de, RawData> for RawDecoder {
         body: &'de [u8],
         id: RepresentationIdentifier,
     ) -> Result<RawData, Infallible> {
-        let payload = restore(body, id);
-        let key = SINK.with_borrow(|sink| sink.as_ref().map(|s| s.key_of(&payload)));
-        Ok(RawData { payload, key: key.unwrap_or_default() })
+        let (payload, key) = decode(body, id, |sink, payload| sink.key_of(payload));
+        Ok(RawData { payload, key })
     }
 }
 
@@ -152,9 +192,8 @@ impl<'de> with_key::Decode<'de, RawData, RawKey> for RawDecoder {
         body: &'de [u8],
         id: RepresentationIdentifier,
     ) -> Result<RawKey, Infallible> {
-        let payload = restore(body, id);
-        let hash = SINK.with_borrow(|sink| sink.as_ref().map(|s| s.key_of_disposed(&payload)));
-        Ok(RawKey { hash: hash.unwrap_or_default(), payload })
+        let (payload, hash) = decode(body, id, |sink, payload| sink.key_of_disposed(payload));
+        Ok(RawKey { hash, payload })
     }
 }
 

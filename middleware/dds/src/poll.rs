@@ -14,6 +14,7 @@ use tidewire_idl::Guid;
 use tidewire_transport::dds::{DdsError, DdsEvent};
 
 use crate::discovery::translate;
+use crate::fragments::Interception;
 use crate::guard::Guard;
 use crate::health::Threads;
 use crate::inbox::Inbox;
@@ -59,7 +60,9 @@ impl ReceiveThread {
         poll.registry().register(status.as_status_source_mio1(), STATUS, Interest::READABLE)?;
         let shared = inner.clone();
         let name = name.to_owned();
+        let interception = Interception::new(&threads, &inner.fragments);
         let handle = std::thread::Builder::new().name("tidewire-dds".into()).spawn(move || {
+            let _interception = interception;
             let mut receive =
                 Receive { readers: HashMap::new(), retired: Vec::new(), inner: shared, guard };
             let run = || receive.run(&mut poll, &commands, &status, &threads);
@@ -71,7 +74,7 @@ impl ReceiveThread {
             tracing::error!(participant = name, reason = end, "the DDS backend has stopped");
             let _ = receive.inner.failed.set(end);
             for reader in receive.readers.values() {
-                reader.lock().sink.flush();
+                reader.lock().context.sink.flush();
             }
         })?;
         Ok(Self { inner, handle: Some(handle) })
@@ -166,6 +169,7 @@ impl Receive {
                     reader.notifier.force_check();
                     reader.arrived(&self.inner.discovered);
                 }
+                self.inner.fragments.prune(checked);
                 if !threads.alive() {
                     return Err("a RustDDS thread has died".to_owned());
                 }
@@ -188,6 +192,7 @@ impl Receive {
         for event in events {
             let is_new = self.inner.discovered.lock().apply(&event);
             self.inner.pacing.follow(self.guard.own, &event);
+            self.inner.fragments.follow(&event);
             if !is_new {
                 continue;
             }

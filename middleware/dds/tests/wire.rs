@@ -201,6 +201,38 @@ fn a_late_joiner_finds_every_instance_although_history_is_per_writer() {
 }
 
 #[test]
+fn fragmented_samples_reach_each_reader_of_a_topic_and_a_later_one() {
+    let (a, b) = pair(40);
+    for keyed in [false, true] {
+        let mut spec = EndpointSpec::new(format!("fragments/{keyed}"), "T", keyed);
+        spec.qos = Qos::event();
+        let read = || {
+            let sink = Arc::new(Collect::default());
+            (b.reader(&spec, sink.clone()).unwrap(), sink)
+        };
+        let (early, writer) = ([read(), read()], a.writer(&spec).unwrap());
+        // Around the 1,024 bytes of a fragment, with unfragmented samples between them.
+        let sent = [1024, 8, 1028, 2044, 2048, 12, 70_000, 300_004].map(|size: u32| {
+            let body: Vec<u8> =
+                (0..size / 4).flat_map(|word| (size + word).to_le_bytes()).collect();
+            payload([0, 1], &body)
+        });
+        for payload in &sent {
+            writer.write(payload.clone(), key(payload), 0).unwrap();
+        }
+        let check = |(_, sink): &(_, Arc<Collect>)| {
+            until("all samples", || sink.0.lock().len() >= sent.len());
+            let mut received = sink.0.lock().clone();
+            received.sort_by_key(|sample| sample.sequence);
+            assert!(received.iter().map(|sample| &sample.payload).eq(&sent));
+            assert!(!keyed || received.iter().all(|sample| sample.key == key(&sample.payload)));
+        };
+        early.iter().for_each(check);
+        check(&read());
+    }
+}
+
+#[test]
 fn discovery_names_topics_types_and_policies_of_others() {
     let (a, b) = pair(5);
     let mut spec = EndpointSpec::new("found", "plant::Vibration", true);

@@ -9,7 +9,8 @@ use super::{on, request, stop};
 on_both_releases!(
     names_and_variables_are_those_of_ros,
     nodes_that_send_one_message_and_end_are_recorded,
-    a_camera_takes_bounded_memory
+    a_camera_takes_bounded_memory,
+    a_camera_takes_bounded_memory_on_rustdds
 );
 
 fn names_and_variables_are_those_of_ros(release: &str) {
@@ -65,12 +66,22 @@ fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
     assert_eq!(query(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
 
-/// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/concepts/dds.md`).
 fn a_camera_takes_bounded_memory(release: &str) {
+    record_a_camera(release, "cyclone");
+}
+
+fn a_camera_takes_bounded_memory_on_rustdds(release: &str) {
+    record_a_camera(release, "rustdds");
+}
+
+fn record_a_camera(release: &str, dds: &str) {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let dir = scratch.path().join("run");
     let camera = Peer::ros(release, domain, &["camera"]);
-    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/camera", "-o", text(&dir)]));
+    let recorder = Child::spawn(&mut on(
+        domain,
+        &["record", "--ros", "/camera", "--dds", dds, "-o", text(&dir)],
+    ));
     // 620 MB.
     request(&camera, "publish 100", "published");
     let heap = memory_kib(recorder.pid(), "RssAnon").unwrap();

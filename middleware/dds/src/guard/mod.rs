@@ -7,7 +7,6 @@
 //! the reasons and the remaining risks.
 
 mod assembler;
-mod interrupted;
 #[cfg(test)]
 mod machine;
 mod program;
@@ -41,7 +40,6 @@ pub(crate) struct Guard {
 impl Guard {
     /// Guards the sockets of the participant `own`, which has discovered no peer yet.
     pub fn new(sockets: Sockets, own: Prefix) -> Self {
-        interrupted::keep();
         let mut guard = Self { sockets, own, known: BTreeSet::from([own]), attached: None };
         guard.renew();
         guard

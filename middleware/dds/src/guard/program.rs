@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tidewire_transport::Prefix;
 
 use super::assembler::{Assembler, Instruction, Label, Size, Slot, Test, Verdict};
+use crate::submessage::{DATA_FRAG, HEARTBEAT, INFO_SRC, INFO_TS, NACK_FRAG, PAD};
 
 /// A socket filter on UDP sees the datagram with its header.
 pub(super) const UDP_HEADER: u32 = 8;
@@ -21,13 +22,6 @@ const KIND_SHIFT: u32 = 24;
 /// Flag 0: numbers of this submessage are little-endian.
 const LITTLE_ENDIAN: u32 = 1 << 16;
 const LENGTH: u32 = 0xffff;
-
-pub(super) const PAD: u32 = 0x01;
-pub(super) const HEARTBEAT: u32 = 0x07;
-pub(super) const INFO_TS: u32 = 0x09;
-pub(super) const INFO_SRC: u32 = 0x0c;
-pub(super) const NACK_FRAG: u32 = 0x12;
-pub(super) const DATA_FRAG: u32 = 0x16;
 
 /// `sampleSize` of a DATA_FRAG: after its header extraFlags (2), octetsToInlineQos (2), readerId (4),
 /// writerId (4), writerSN (8), fragmentStartingNum (4), fragmentsInSubmessage (2), fragmentSize (2).
@@ -147,14 +141,14 @@ fn submessage(a: &mut Assembler, senders_matter: bool, ends: [Label; 2], last: b
     a.load_indexed(Size::Word, 0);
     a.keep(HEADER);
     a.shift_right(KIND_SHIFT);
-    a.branch(Test::Equals(DATA_FRAG), fragment, whole);
+    a.branch(Test::Equals(DATA_FRAG.into()), fragment, whole);
     a.here(whole);
-    a.branch(Test::Equals(NACK_FRAG), wanted, other);
+    a.branch(Test::Equals(NACK_FRAG.into()), wanted, other);
     a.here(other);
-    a.branch(Test::Equals(HEARTBEAT), beat, rest);
+    a.branch(Test::Equals(HEARTBEAT.into()), beat, rest);
     a.here(rest);
     if senders_matter {
-        a.branch(Test::Equals(INFO_SRC), source, length);
+        a.branch(Test::Equals(INFO_SRC.into()), source, length);
     } else {
         a.goto(length);
     }
@@ -249,9 +243,9 @@ fn add_length(a: &mut Assembler, last: Label, next: Label) {
     // Length 0 means "up to the end of the message", except for submessages that may be empty.
     a.here(zero);
     a.shift_right(KIND_SHIFT);
-    a.branch(Test::Equals(PAD), empty, maybe_time);
+    a.branch(Test::Equals(PAD.into()), empty, maybe_time);
     a.here(maybe_time);
-    a.branch(Test::Equals(INFO_TS), empty, last);
+    a.branch(Test::Equals(INFO_TS.into()), empty, last);
     a.here(empty);
     a.load_constant(0);
 }

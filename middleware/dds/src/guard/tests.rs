@@ -6,11 +6,12 @@ use tidewire_transport::Prefix;
 
 use super::DEPTHS;
 use super::machine::accepts;
-use super::program::{DATA_FRAG, HEARTBEAT, INFO_SRC, INFO_TS, NACK_FRAG, PAD, guard};
+use super::program::guard;
 use super::sockets::Sockets;
+use crate::submessage::{DATA_FRAG, HEARTBEAT, INFO_SRC, INFO_TS, NACK_FRAG, PAD};
 
 const DATA: u8 = 0x15;
-const FRAGMENT: u8 = DATA_FRAG as u8;
+const FRAGMENT: u8 = DATA_FRAG;
 const FRIEND: Prefix = *b"a known peer";
 const STRANGER: Prefix = *b"nobody knows";
 
@@ -52,20 +53,20 @@ impl Submessages for Vec<u8> {
         let number = |n: u32| if little { n.to_le_bytes() } else { n.to_be_bytes() };
         // Reader, writer and sequence number; one bit, counted once.
         let words = [number(1), number(1 << 31), number(1)].concat();
-        self.add(little, NACK_FRAG as u8, &[&[0; 16], &number(first)[..], &words].concat())
+        self.add(little, NACK_FRAG, &[&[0; 16], &number(first)[..], &words].concat())
     }
 
     fn heartbeat(self, little: bool, last: i64) -> Self {
         let number = |n: u32| if little { n.to_le_bytes() } else { n.to_be_bytes() };
         let sequence = |n: i64| [number((n >> 32) as u32), number(n as u32)].concat();
         let body = [vec![0; 8], sequence(last - 3), sequence(last), number(1).to_vec()].concat();
-        self.add(little, HEARTBEAT as u8, &body)
+        self.add(little, HEARTBEAT, &body)
     }
 }
 
 /// A message of that many empty submessages, for more to follow.
 fn padded(sender: Prefix, submessages: usize) -> Vec<u8> {
-    (0..submessages).fold(message(sender), |message, _| message.add(true, PAD as u8, &[]))
+    (0..submessages).fold(message(sender), |message, _| message.add(true, PAD, &[]))
 }
 
 /// Messages: what they are, whether they pass a filter that looks at `depth` submessages.
@@ -82,9 +83,9 @@ fn cases(depth: usize) -> Vec<(&'static str, bool, Vec<u8>)> {
     ];
     for little in [true, false] {
         let (friend, stranger) = (|| message(FRIEND), || message(STRANGER));
-        let time = |m: Vec<u8>| m.add(little, INFO_TS as u8, &[1; 8]);
-        let source = |m: Vec<u8>| m.add(little, INFO_SRC as u8, &[&[0; 8], &FRIEND[..]].concat());
-        let nothing = |m: Vec<u8>| m.add(little, PAD as u8, &[]).add(little, INFO_TS as u8, &[]);
+        let time = |m: Vec<u8>| m.add(little, INFO_TS, &[1; 8]);
+        let source = |m: Vec<u8>| m.add(little, INFO_SRC, &[&[0; 8], &FRIEND[..]].concat());
+        let nothing = |m: Vec<u8>| m.add(little, PAD, &[]).add(little, INFO_TS, &[]);
         let last = |mut m: Vec<u8>, at: usize| {
             m[at + 2..at + 4].fill(0);
             m
@@ -183,7 +184,7 @@ fn the_kernel_sees_it_as_we_do() {
 fn without_senders_only_giants_are_dropped() {
     let program = guard(None, DEPTHS[0]).unwrap();
     for little in [true, false] {
-        let m = || message(STRANGER).add(little, INFO_SRC as u8, &[0; 20]);
+        let m = || message(STRANGER).add(little, INFO_SRC, &[0; 20]);
         assert!(accepts(&program, &m().fragment(little, 300)));
         assert!(!accepts(&program, &m().fragment(little, 1 << 28)));
         assert!(accepts(&program, &m().wanted(little, 5)));
