@@ -100,7 +100,7 @@ impl Shared {
         }
         let disabled = self.disabled.get().map_or(&[][..], Vec::as_slice);
         let mut sessions = Sessions::new(self.memory.runtime.clone(), disabled)?;
-        rollup::register(&mut sessions.0)?;
+        rollup::register(sessions.state_mut())?;
         Ok(self.sessions.get_or_init(|| sessions))
     }
 

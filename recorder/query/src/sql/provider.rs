@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::{Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
+use futures::future::{BoxFuture, ready};
 
 use super::scan::ScanExec;
 use crate::source::{ScanRequest, TableSource};
@@ -58,7 +58,6 @@ impl fmt::Debug for Provider {
     }
 }
 
-#[async_trait]
 impl TableProvider for Provider {
     fn schema(&self) -> SchemaRef {
         self.columns().1.clone()
@@ -75,13 +74,20 @@ impl TableProvider for Provider {
         Ok(filters.iter().map(|filter| self.table.push_down(filter)).collect())
     }
 
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
+    /// Not an `async fn`, for which rustc takes seconds to prove that the expressions are `Send`.
+    fn scan<
+        'table: 'future,
+        'session: 'future,
+        'projection: 'future,
+        'filters: 'future,
+        'future,
+    >(
+        &'table self,
+        session: &'session dyn Session,
+        projection: Option<&'projection Vec<usize>>,
+        filters: &'filters [Expr],
         limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>> {
         let request = ScanRequest {
             projection: match projection {
                 Some(projection) => projection.iter().map(|at| self.columns().0[*at]).collect(),
@@ -91,6 +97,7 @@ impl TableProvider for Provider {
             limit,
             max_partitions: session.config().target_partitions(),
         };
-        Ok(Arc::new(ScanExec::new(self.table.clone(), session, request)?))
+        let scan = ScanExec::new(self.table.clone(), session, request);
+        Box::pin(ready(scan.map(|scan| Arc::new(scan) as _)))
     }
 }

@@ -1,5 +1,6 @@
 //! The DataFusion sessions of statements.
 
+use std::borrow::BorrowMut;
 use std::sync::Arc;
 
 use datafusion::catalog::{
@@ -20,7 +21,10 @@ use crate::source::TimeRange;
 const CATALOG: &str = "recording";
 
 /// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
-pub(crate) struct Sessions(pub SessionState);
+///
+/// The state's type is erased to save compile time. Otherwise rustc proves `Send` for all of SQL's syntax tree again in each
+/// `async_trait` method that can reach an engine, which takes over a minute for the Flight service.
+pub(crate) struct Sessions(Box<dyn BorrowMut<SessionState> + Send + Sync>);
 
 impl Sessions {
     pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
@@ -41,7 +45,11 @@ impl Sessions {
         let mut state = builder.build();
         limits::register(&mut state)?;
         functions::register(&mut state)?;
-        Ok(Self(state))
+        Ok(Self(Box::new(state)))
+    }
+
+    pub fn state_mut(&mut self) -> &mut SessionState {
+        (*self.0).borrow_mut()
     }
 
     /// A session without tables. `range` is that of a continuous query.
@@ -49,7 +57,7 @@ impl Sessions {
         let (catalogs, catalog) = (MemoryCatalogProviderList::new(), MemoryCatalogProvider::new());
         catalog.register_schema(names::SCHEMA, Arc::new(MemorySchemaProvider::new()))?;
         catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
-        let mut state = self.0.clone();
+        let mut state = SessionState::clone((*self.0).borrow());
         state.register_catalog_list(Arc::new(catalogs));
         state.mark_start_execution();
         functions::register_session(&mut state, range)?;

@@ -7,7 +7,6 @@ mod merge;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -23,6 +22,7 @@ use datafusion::logical_expr::{
     Volatility, binary_expr, cast, lit,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use futures::future::BoxFuture;
 
 use merge::{AsOfJoinExec, Condition, Side};
 
@@ -238,7 +238,6 @@ fn is_of(expr: &Expr, plan: &LogicalPlan) -> bool {
     !columns.is_empty() && columns.into_iter().all(|column| plan.schema().has_column(column))
 }
 
-#[async_trait]
 impl TableProvider for AsOf {
     fn schema(&self) -> SchemaRef {
         self.schema.clone()
@@ -261,12 +260,40 @@ impl TableProvider for AsOf {
         Ok(filters.iter().map(support).collect())
     }
 
-    async fn scan(
+    /// Not an `async fn`, for which rustc takes seconds to prove that the expressions are `Send`.
+    fn scan<
+        'table: 'future,
+        'session: 'future,
+        'projection: 'future,
+        'filters: 'future,
+        'future,
+    >(
+        &'table self,
+        state: &'session dyn Session,
+        projection: Option<&'projection Vec<usize>>,
+        filters: &'filters [Expr],
+        _: Option<usize>,
+    ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>> {
+        self.boxed_join(state, projection, filters)
+    }
+}
+
+impl AsOf {
+    /// With a single lifetime, rustc can reuse its proofs.
+    fn boxed_join<'a>(
+        &'a self,
+        state: &'a dyn Session,
+        projection: Option<&'a Vec<usize>>,
+        filters: &'a [Expr],
+    ) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
+        Box::pin(self.join(state, projection, filters))
+    }
+
+    async fn join(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
-        _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let own: Vec<Expr> = filters.iter().filter_map(|filter| self.own(filter)).collect();
         let across = own.iter().filter_map(|own| self.across(own)).collect::<Vec<_>>();
