@@ -5,7 +5,7 @@
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ErrorKind};
-use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 
 use super::{Cli, help};
 use crate::base::Usage;
@@ -17,6 +17,10 @@ pub fn command() -> Command {
 
 /// Prints help or the version and exits, if that is asked for.
 pub fn parse(args: &[OsString]) -> Result<Cli, Usage> {
+    // Laying out the help of all commands takes longer than parsing, so only help and errors do it.
+    if let Ok(cli) = Cli::try_parse_from(args) {
+        return Ok(cli);
+    }
     let mut root = command();
     let error = match root.try_get_matches_from_mut(args).and_then(|it| Cli::from_arg_matches(&it))
     {
