@@ -7,8 +7,8 @@
 //! placeholder ([`crate::fragments`]).
 
 /// The limits of a cache, except in bursts.
-pub(crate) const MAX_BYTES: usize = 16 << 20;
-const MAX_SAMPLES: usize = 8192;
+const MAX_BYTES: usize = 16 << 20;
+pub(crate) const MAX_SAMPLES: usize = 8192;
 
 /// Larger samples are always fragmented.
 const MAX_DATAGRAM_BYTES: usize = 64 << 10;

@@ -169,7 +169,7 @@ impl Receive {
                     reader.notifier.force_check();
                     reader.arrived(&self.inner.discovered);
                 }
-                self.inner.fragments.prune(checked);
+                self.inner.fragments.tick();
                 if !threads.alive() {
                     return Err("a RustDDS thread has died".to_owned());
                 }

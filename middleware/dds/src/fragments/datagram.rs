@@ -1,11 +1,13 @@
 //! Replaces the payload of each DATA_FRAG in an RTPS message (RTPS 2.5, 9.4.5) by a part of a placeholder.
 
+use std::ops::Range;
+
 use tidewire_idl::Guid;
 use tidewire_transport::Prefix;
 
 use super::SampleId;
 use crate::discovery::builtin;
-use crate::submessage::{DATA_FRAG, HEARTBEAT, INFO_SRC, INFO_TS, PAD};
+use crate::submessage::{DATA_FRAG, GAP, HEARTBEAT, INFO_SRC, INFO_TS, PAD};
 
 /// The encapsulation header of a placeholder, from the vendor-specific range. The sample's id follows it.
 pub(crate) const PLACEHOLDER: [u8; 4] = [0x80, b'T', 0, 0];
@@ -15,6 +17,8 @@ const FRAGMENT_SIZE: usize = PLACEHOLDER.len() + size_of::<SampleId>();
 
 /// The socket filter has the same limit, but cannot check every submessage.
 const MAX_SAMPLE_BYTES: usize = (256 << 20) - 1;
+
+const MAX_GAP_BITS: usize = 256;
 
 const MESSAGE_HEADER: usize = 20;
 const SENDER: usize = 8;
@@ -27,8 +31,13 @@ const PID_SENTINEL: usize = 1;
 // Offsets in a submessage, with its header.
 const LENGTH: usize = 2;
 const SOURCE_PREFIX: usize = 12;
-const HEARTBEAT_WRITER: usize = 8;
-const HEARTBEAT_FIRST: usize = 12;
+// HEARTBEAT and GAP.
+const RANGE_WRITER: usize = 8;
+const RANGE_START: usize = 12;
+const GAP_SET: usize = 20;
+const GAP_BITS: usize = 28;
+const GAP_BITMAP: usize = 32;
+// DATA_FRAG.
 const TO_INLINE_QOS: usize = 6;
 const READER: usize = 8;
 const WRITER: usize = 12;
@@ -64,8 +73,8 @@ pub(super) trait Receiver {
     /// Returns the id of the fragment's sample, or `None` to remove the fragment from the message.
     fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<SampleId>;
 
-    /// The writer has no sample before `first`.
-    fn heartbeat(&mut self, writer: Guid, first: u64);
+    /// The writer will not send these samples again.
+    fn obsolete(&mut self, writer: Guid, sequences: Range<u64>);
 }
 
 /// Rewrites the fragments of user data in place, removes malformed ones, and returns the new length of the message. All else is
@@ -83,12 +92,7 @@ pub(super) fn rewrite(message: &mut [u8], receiver: &mut impl Receiver) -> usize
         let mut kept = length;
         match bytes[0] {
             INFO_SRC => sender = array(bytes, SOURCE_PREFIX).unwrap_or(sender),
-            HEARTBEAT => {
-                let writer = submessage.guid(sender, HEARTBEAT_WRITER);
-                if let Some((writer, first)) = writer.zip(submessage.sequence(HEARTBEAT_FIRST)) {
-                    receiver.heartbeat(writer, first);
-                }
-            }
+            HEARTBEAT | GAP => _ = report_obsolete(submessage, sender, receiver),
             DATA_FRAG if !submessage.guid(sender, WRITER).is_some_and(|guid| builtin(&guid)) => {
                 kept = shrink(bytes, sender, receiver).unwrap_or(0);
             }
@@ -100,6 +104,28 @@ pub(super) fn rewrite(message: &mut [u8], receiver: &mut impl Receiver) -> usize
         (read, written) = (read + length, written + kept);
     }
     written
+}
+
+/// Reports the samples before a HEARTBEAT's first, or those of a GAP.
+fn report_obsolete(
+    submessage: Submessage<'_>,
+    sender: Prefix,
+    receiver: &mut impl Receiver,
+) -> Option<()> {
+    let (writer, start) =
+        (submessage.guid(sender, RANGE_WRITER)?, submessage.sequence(RANGE_START)?);
+    if submessage.0[0] == HEARTBEAT {
+        receiver.obsolete(writer, 0..start);
+        return Some(());
+    }
+    let base = submessage.sequence(GAP_SET)?;
+    receiver.obsolete(writer, start..base);
+    for (bit, sequence) in (0..submessage.number::<4>(GAP_BITS)?.min(MAX_GAP_BITS)).zip(base..) {
+        if submessage.number::<4>(GAP_BITMAP + bit / 32 * 4)? & 1 << (31 - bit % 32) != 0 {
+            receiver.obsolete(writer, sequence..sequence + 1);
+        }
+    }
+    Some(())
 }
 
 /// Hands a DATA_FRAG to the receiver, and returns its new length.

@@ -7,10 +7,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::SampleId;
-use crate::cache::{BURST_BYTES, MAX_BYTES};
-
-/// This many samples may exceed [`MAX_BYTES`].
-const MIN_SAMPLES: usize = 16;
+use crate::cache::{BURST_BYTES, MAX_SAMPLES};
 
 #[derive(Default)]
 pub(super) struct History {
@@ -35,10 +32,6 @@ impl History {
     }
 
     fn is_over_limit(&self) -> bool {
-        match self.samples.len() {
-            0 | 1 => false,
-            2..=MIN_SAMPLES => self.bytes > BURST_BYTES,
-            _ => self.bytes > MAX_BYTES,
-        }
+        self.samples.len() > MAX_SAMPLES || (self.samples.len() > 1 && self.bytes > BURST_BYTES)
     }
 }

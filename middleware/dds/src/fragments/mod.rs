@@ -13,8 +13,8 @@ mod tests;
 mod writer;
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -25,6 +25,7 @@ pub(crate) use self::datagram::PLACEHOLDER;
 use self::datagram::{Fragment, Receiver};
 use self::history::History;
 use self::writer::{Announcement, Writer};
+use crate::cache::BURST_BYTES;
 use crate::health::Threads;
 
 /// Identifies a sample in its placeholder.
@@ -41,7 +42,7 @@ pub(crate) struct Fragments(Mutex<State>);
 struct State {
     writers: HashMap<Guid, Writer>,
     topics: HashMap<String, Topic>,
-    /// The writer and sequence number of each sample. [`Fragments::prune`] removes stale entries.
+    /// The writer and sequence number of each sample. [`Fragments::tick`] removes stale entries.
     index: HashMap<SampleId, (Guid, u64)>,
     last_id: SampleId,
 }
@@ -77,10 +78,22 @@ impl Fragments {
         }
     }
 
-    /// Frees the samples of lost writers and of stalled ones. Call it about once a second.
-    pub fn prune(&self, now: Instant) {
+    /// Advances the timeouts. Call it once a second, after draining the readers.
+    pub fn tick(&self) {
         let State { writers, index, .. } = &mut *self.0.lock();
-        writers.retain(|_, writer| writer.prune(now));
+        writers.values_mut().for_each(Writer::tick);
+        // A writer may return after an outage, and RustDDS does not request again what it has received. So the samples of those
+        // that went last are kept, within one limit.
+        let gone = writers.iter().filter(|(_, writer)| writer.is_gone());
+        let mut gone: Vec<_> = gone.map(|(guid, it)| (it.idle_ticks, it.bytes, *guid)).collect();
+        gone.sort_unstable();
+        let mut kept = 0;
+        for (_, bytes, guid) in gone {
+            kept += bytes;
+            if bytes == 0 || kept > BURST_BYTES {
+                writers.remove(&guid);
+            }
+        }
         index.retain(|id, (guid, sequence)| {
             writers.get(guid).is_some_and(|writer| writer.id_of(*sequence) == Some(*id))
         });
@@ -118,9 +131,9 @@ impl Receiver for &Mutex<State> {
         writer.insert(fragment)
     }
 
-    fn heartbeat(&mut self, writer: Guid, first: u64) {
+    fn obsolete(&mut self, writer: Guid, sequences: Range<u64>) {
         if let Some(writer) = self.lock().writers.get_mut(&writer) {
-            writer.drop_incomplete_before(first);
+            writer.mark_obsolete(sequences);
         }
     }
 }
@@ -142,6 +155,8 @@ impl Reader {
             let writer = writers.get_mut(guid).filter(|writer| writer.may_write(&self.topic))?;
             let sample = writer.sample(*sequence).filter(|sample| sample.id == id)?;
             let payload = sample.take(self.token)?;
+            sample.evictable |=
+                readers.iter().all(|(token, reliable)| !reliable || sample.is_taken_by(*token));
             if readers.keys().all(|token| sample.is_taken_by(*token)) {
                 writer.release(*sequence);
                 if writer.may_be_durable() {

@@ -10,6 +10,10 @@ use super::datagram::Fragment;
 pub(super) struct Sample {
     pub id: SampleId,
     pub size: usize,
+    /// Whether no RELIABLE reader is expected to take it any more.
+    pub evictable: bool,
+    /// The ticks since its writer said that it will not send it again.
+    pub obsolete_ticks: Option<u32>,
     fragment_size: usize,
     content: Content,
     /// The tokens of the readers that have taken it.
@@ -30,7 +34,15 @@ impl Sample {
             received: vec![false; missing],
             missing,
         };
-        Self { id, size, fragment_size: fragment.size, content, taken_by: Vec::new() }
+        Self {
+            id,
+            size,
+            evictable: false,
+            obsolete_ticks: None,
+            fragment_size: fragment.size,
+            content,
+            taken_by: Vec::new(),
+        }
     }
 
     /// Copies the payload. Returns `None` if the fragment contradicts the earlier ones.
@@ -62,10 +74,6 @@ impl Sample {
         let Content::Complete(payload) = &self.content else { return None };
         self.taken_by.push(token);
         Some(payload.clone())
-    }
-
-    pub fn is_taken(&self) -> bool {
-        !self.taken_by.is_empty()
     }
 
     pub fn is_taken_by(&self, token: usize) -> bool {

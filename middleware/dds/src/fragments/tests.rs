@@ -1,11 +1,9 @@
-use std::time::Duration;
-
 use tidewire_qos::{Durability, Qos};
 use tidewire_transport::dds::RemoteEndpoint;
 
-use super::writer::STALL_TIMEOUT;
+use super::writer::{GRACE_TICKS, MAX_STALLED_TICKS};
 use super::*;
-use crate::submessage::{DATA_FRAG, HEARTBEAT, INFO_TS};
+use crate::submessage::{DATA_FRAG, GAP, HEARTBEAT, INFO_TS};
 
 const WRITER: Guid = Guid(*b"some  prefix\0\0\x01\x03");
 const TOPIC: &str = "camera";
@@ -63,6 +61,12 @@ fn heartbeat(first: u32) -> Vec<u8> {
     [&[HEARTBEAT, 1, 28, 0, 0, 0, 0, 0], &WRITER.0[12..], &numbers[..]].concat()
 }
 
+/// A GAP of `range`, and of the numbers from its end on whose bits are set, the highest bit first.
+fn gap(range: Range<u32>, bitmap: u32) -> Vec<u8> {
+    let numbers = [0, range.start, 0, range.end, 32, bitmap].map(u32::to_le_bytes).concat();
+    [&[GAP, 1, 32, 0, 0, 0, 0, 0], &WRITER.0[12..], &numbers[..]].concat()
+}
+
 /// The submessages that RustDDS gets for these.
 fn receive(fragments: &Fragments, submessages: &[u8]) -> Vec<u8> {
     let mut message = [&b"RTPS\x02\x04\x01\x0f"[..], &WRITER.prefix(), submessages].concat();
@@ -103,10 +107,12 @@ fn held(fragments: &Fragments) -> Vec<u64> {
     (1..100).filter(is_held).collect()
 }
 
-fn wait_for_timeout(fragments: &Fragments) {
-    let now = Instant::now();
-    fragments.prune(now);
-    fragments.prune(now + STALL_TIMEOUT + Duration::from_secs(1));
+fn tick(fragments: &Fragments, ticks: u32) {
+    (0..ticks).for_each(|_| fragments.tick());
+}
+
+fn durable() -> Qos {
+    Qos { durability: Durability::TransientLocal, ..Qos::reliable() }
 }
 
 #[test]
@@ -168,8 +174,13 @@ fn malformed_fragments_are_removed() {
 
 #[test]
 fn no_truncated_or_altered_message_panics() {
-    let message =
-        [DataFrag { inline_qos: true, ..FIRST }.bytes(), heartbeat(1), SECOND.bytes()].concat();
+    let message = [
+        DataFrag { inline_qos: true, ..FIRST }.bytes(),
+        heartbeat(1),
+        gap(1..2, 1),
+        SECOND.bytes(),
+    ]
+    .concat();
     for at in 0..message.len() {
         let (fragments, _reader) = matched(Qos::default_reader());
         assert!(receive(&fragments, &message[..at]).len() <= at);
@@ -220,41 +231,93 @@ fn at_the_limit_best_effort_samples_evict_the_oldest() {
 }
 
 #[test]
-fn samples_that_no_reader_takes_block_later_ones_only_until_the_timeout() {
+fn samples_in_a_gap_do_not_block_the_awaited_one() {
+    for gap in [gap(5..6, 0), gap(1..3, 1 << 29)] {
+        let (fragments, _reader) = matched(Qos::reliable());
+        assert!([5, 7, 8].iter().all(|sequence| start(&fragments, *sequence, LARGE).is_some()));
+        assert_eq!(start(&fragments, 6, LARGE), None);
+        receive(&fragments, &gap);
+        assert_eq!(held(&fragments), [5, 7, 8], "the GAP may be for another reader");
+        assert!(start(&fragments, 6, LARGE).is_some());
+        assert_eq!(held(&fragments), [6, 7, 8]);
+    }
+}
+
+#[test]
+fn a_best_effort_reader_takes_nothing_from_a_reliable_one() {
+    let (fragments, reliable) = matched(Qos::reliable());
+    let best_effort = fragments.reader(1, TOPIC, false);
+    let ids = [2, 3, 4].map(|sequence| send(&fragments, sequence, LARGE));
+    assert!(ids.iter().all(|id| best_effort.take(id).is_some()));
+    assert_eq!(start(&fragments, 5, LARGE), None);
+    assert!(reliable.take(&send(&fragments, 1, LARGE)).is_some());
+    assert!(ids.iter().all(|id| reliable.take(id).is_some()));
+}
+
+#[test]
+fn samples_from_before_the_match_are_evicted_once_readers_had_time_to_take_them() {
     let (fragments, _reader) = matched(Qos::reliable());
-    (1..=3).for_each(|sequence| _ = start(&fragments, sequence, LARGE));
-    wait_for_timeout(&fragments);
-    assert_eq!(held(&fragments), [1, 2, 3], "they block nothing yet");
+    (1..=3).for_each(|sequence| _ = send(&fragments, sequence, LARGE));
+    receive(&fragments, &heartbeat(4));
+    tick(&fragments, GRACE_TICKS - 1);
     assert_eq!(start(&fragments, 4, LARGE), None);
-    wait_for_timeout(&fragments);
+    tick(&fragments, 1);
+    assert!(start(&fragments, 4, LARGE).is_some());
+    assert_eq!(held(&fragments), [2, 3, 4]);
+}
+
+#[test]
+fn held_samples_outlast_a_silent_link_but_block_a_writer_only_until_the_timeout() {
+    let (fragments, _reader) = matched(Qos::reliable());
+    (1..=4).for_each(|sequence| _ = start(&fragments, sequence, LARGE));
+    tick(&fragments, 10 * MAX_STALLED_TICKS);
+    for _ in 1..MAX_STALLED_TICKS {
+        assert_eq!((start(&fragments, 4, LARGE), held(&fragments)), (None, vec![1, 2, 3]));
+        tick(&fragments, 1);
+    }
     assert!(start(&fragments, 4, LARGE).is_some());
     assert_eq!(held(&fragments), [4]);
 }
 
 #[test]
-fn samples_of_a_lost_writer_can_be_taken_until_the_timeout() {
+fn samples_of_lost_writers_stay_within_one_limit() {
     let (fragments, reader) = matched(Qos::reliable());
-    let ids = [1, 2].map(|sequence| send(&fragments, sequence, 1 << 16));
+    let ids = [1, 2].map(|sequence| send(&fragments, sequence, LARGE));
     fragments.follow(&DdsEvent::ParticipantLost(WRITER.prefix()));
-    fragments.prune(Instant::now());
+    tick(&fragments, 100);
     assert!(reader.take(&ids[0]).is_some());
-    wait_for_timeout(&fragments);
-    let state = fragments.0.lock();
-    assert!(state.writers.is_empty() && state.index.is_empty());
+    tick(&fragments, 100);
+    // An undiscovered writer counts too.
+    let other = DataFrag {
+        entity: [0, 0, 2, 3],
+        sequence: 9,
+        size: 1 << 15,
+        payload: &[1; 1 << 15],
+        ..FIRST
+    };
+    receive(&fragments, &DataFrag { sample_size: 3 * LARGE, ..other }.bytes());
+    tick(&fragments, GRACE_TICKS);
+    assert_eq!((held(&fragments), fragments.0.lock().index.len()), (vec![9], 1));
 }
 
 #[test]
 fn a_later_reader_gets_the_last_samples_of_a_durable_writer() {
-    for (size, sent, kept) in [(1 << 19, 40, 32), (2 << 20, 20, 16), (LARGE, 4, 3)] {
-        let (fragments, first) =
-            matched(Qos { durability: Durability::TransientLocal, ..Qos::reliable() });
-        let send_and_take = |sequence| {
-            let id = send(&fragments, sequence, size);
-            assert!(first.take(&id).is_some());
-            id
-        };
-        let ids: Vec<_> = (1..=sent).map(send_and_take).collect();
-        let later = fragments.reader(1, TOPIC, true);
-        assert_eq!(ids.iter().rev().take_while(|id| later.take(*id).is_some()).count(), kept);
-    }
+    let (fragments, first) = matched(durable());
+    let ids = [1, 2, 3, 4].map(|sequence| {
+        let id = send(&fragments, sequence, LARGE);
+        assert!(first.take(&id).is_some());
+        id
+    });
+    let later = fragments.reader(1, TOPIC, true);
+    assert_eq!(ids.map(|id| later.take(&id).is_some()), [false, true, true, true]);
+}
+
+#[test]
+fn history_from_before_the_first_reader_reaches_a_later_one_and_blocks_nothing() {
+    let (fragments, first) = matched(durable());
+    assert!(first.take(&send(&fragments, 50, 1 << 16)).is_some());
+    drop(first);
+    let later = fragments.reader(1, TOPIC, true);
+    assert!(later.take(&send(&fragments, 1, 1 << 16)).is_some());
+    assert!([2, 3, 4, 51].iter().all(|sequence| start(&fragments, *sequence, LARGE).is_some()));
 }

@@ -1,7 +1,7 @@
 //! The samples of one remote writer that are incomplete or not yet taken, and their limit in bytes.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::ops::Range;
 
 use tidewire_qos::Durability;
 use tidewire_transport::dds::RemoteEndpoint;
@@ -14,9 +14,11 @@ use crate::cache::{BURST_BYTES, OVERHEAD};
 /// This many samples are held whatever their size: one being taken, and one arriving.
 const MIN_SAMPLES: usize = 2;
 
-/// Samples are freed when their writer is gone or refused for this long without progress. It exceeds the 12 s after which
-/// RustDDS forgets the fragments of an incomplete sample, so that it requests all of them again.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// After this many ticks with refusals and without progress, the held samples are dropped, so that no writer stalls for good.
+pub(super) const MAX_STALLED_TICKS: u32 = 15;
+
+/// An obsolete sample that is complete may be evicted after this many ticks. By then readers have taken it, if they ever will.
+pub(super) const GRACE_TICKS: u32 = 2;
 
 /// What discovery says of a writer.
 pub(super) struct Announcement {
@@ -43,13 +45,14 @@ pub(super) struct Writer {
     pub announcement: Option<Announcement>,
     /// By sequence number.
     samples: BTreeMap<u64, Sample>,
-    bytes: usize,
-    /// All readers are past this sequence number.
+    pub bytes: usize,
+    /// The highest sequence number that all readers have taken.
     released: u64,
-    /// Whether a sample was refused since the last progress.
+    /// Whether a sample was refused since the last tick.
     refused: bool,
-    /// When [`prune`](Self::prune) first ran after the last progress.
-    idle_since: Option<Instant>,
+    /// The ticks since the last progress, and those of them with a refusal.
+    pub idle_ticks: u32,
+    stalled_ticks: u32,
 }
 
 impl Writer {
@@ -61,7 +64,6 @@ impl Writer {
         self.announcement.as_ref().is_none_or(|announcement| announcement.durable)
     }
 
-    /// Its complete samples stay for a while, since readers may not have taken them yet.
     pub fn lose(&mut self) {
         if let Some(announcement) = &mut self.announcement {
             announcement.lost = true;
@@ -69,8 +71,14 @@ impl Writer {
         self.progress();
     }
 
+    /// Whether it is lost or undiscovered, and readers have had time to take its samples.
+    pub fn is_gone(&self) -> bool {
+        self.idle_ticks >= GRACE_TICKS && self.announcement.as_ref().is_none_or(|it| it.lost)
+    }
+
+    /// Whether no reader can need this sample again. A durable writer repeats its history for each new one.
     pub fn is_released(&self, sequence: u64) -> bool {
-        sequence <= self.released
+        sequence <= self.released && !self.may_be_durable()
     }
 
     pub fn id_of(&self, sequence: u64) -> Option<SampleId> {
@@ -81,25 +89,26 @@ impl Writer {
         self.samples.get_mut(&sequence)
     }
 
-    /// Starts the sample of `fragment`. At the limit, a `reliable` sample is refused and will be sent again, unless the held
-    /// samples wait for it. Otherwise the oldest are evicted.
+    /// Starts the sample of `fragment`, after evicting others at the limit. If they are `reliable` and still needed, it is
+    /// refused instead and will be sent again, unless they all wait for it.
     pub fn admit(&mut self, id: SampleId, fragment: &Fragment<'_>, reliable: bool) -> Option<()> {
         let bytes = fragment.sample_size + OVERHEAD;
-        while self.samples.len() >= MIN_SAMPLES
-            && self.bytes + bytes > BURST_BYTES
-            && let Some((&oldest, sample)) = self.samples.first_key_value()
-        {
-            if !reliable || sample.is_taken() {
-                self.remove(oldest);
-            } else if fragment.sequence < oldest {
+        while self.samples.len() >= MIN_SAMPLES && self.bytes + bytes > BURST_BYTES {
+            let mut evictable = self.samples.iter().filter(|(_, it)| !reliable || it.evictable);
+            if let Some((&sequence, _)) = evictable.next() {
+                self.remove(sequence);
+            } else if self.samples.range(..fragment.sequence).next().is_none() {
                 break;
             } else {
                 self.refused = true;
                 return None;
             }
         }
+        let mut sample = Sample::new(id, fragment);
+        // RustDDS never delivers a repetition of what its cache still has.
+        sample.evictable = fragment.sequence <= self.released;
         self.bytes += bytes;
-        self.samples.insert(fragment.sequence, Sample::new(id, fragment));
+        self.samples.insert(fragment.sequence, sample);
         Some(())
     }
 
@@ -122,27 +131,34 @@ impl Writer {
         self.progress();
     }
 
-    /// Frees the samples that the writer can no longer complete.
-    pub fn drop_incomplete_before(&mut self, first: u64) {
-        let incomplete = self.samples.extract_if(..first, |_, sample| !sample.is_complete());
-        self.bytes -= incomplete.map(|(_, sample)| sample.size + OVERHEAD).sum::<usize>();
+    /// Notes that the writer will not send these samples again. They stay until the limit, since that may concern other readers.
+    pub fn mark_obsolete(&mut self, sequences: Range<u64>) {
+        if sequences.is_empty() {
+            return;
+        }
+        for (_, sample) in self.samples.range_mut(sequences) {
+            sample.evictable |= !sample.is_complete();
+            sample.obsolete_ticks.get_or_insert(0);
+        }
     }
 
-    /// Frees the samples if they block newer ones and no reader takes them. Returns whether the writer is still of interest.
-    pub fn prune(&mut self, now: Instant) -> bool {
-        let idle = now.saturating_duration_since(*self.idle_since.get_or_insert(now));
-        if idle < STALL_TIMEOUT {
-            return true;
+    pub fn tick(&mut self) {
+        for sample in self.samples.values_mut() {
+            if let Some(ticks) = &mut sample.obsolete_ticks {
+                *ticks = ticks.saturating_add(1);
+                sample.evictable |= *ticks >= GRACE_TICKS;
+            }
         }
-        if self.refused {
+        self.idle_ticks = self.idle_ticks.saturating_add(1);
+        self.stalled_ticks += u32::from(std::mem::take(&mut self.refused));
+        if self.stalled_ticks >= MAX_STALLED_TICKS {
             (self.samples, self.bytes) = (BTreeMap::new(), 0);
             self.progress();
         }
-        self.announcement.as_ref().is_some_and(|announcement| !announcement.lost)
     }
 
     fn progress(&mut self) {
-        (self.refused, self.idle_since) = (false, None);
+        (self.idle_ticks, self.stalled_ticks) = (0, 0);
     }
 
     fn remove(&mut self, sequence: u64) {
