@@ -51,6 +51,8 @@ const FIXED_FIELDS: usize = 36;
 /// Consecutive fragments of a sample, all within its bounds.
 pub(super) struct Fragment<'a> {
     pub writer: Guid,
+    /// The entity id of the reader that they are for, or zeros for all.
+    pub reader: [u8; 4],
     pub sequence: u64,
     /// Counted from 0.
     pub first: usize,
@@ -67,11 +69,25 @@ impl Fragment<'_> {
     pub fn total(&self) -> usize {
         self.sample_size.div_ceil(self.size)
     }
+
+    /// Whether its submessage has the space for [`Replacement::Whole`].
+    pub fn can_carry_whole(&self) -> bool {
+        self.payload.len() >= FRAGMENT_SIZE && self.total() <= u16::MAX.into()
+    }
+}
+
+/// What RustDDS gets for a fragment, with the id of its sample.
+pub(super) enum Replacement {
+    /// The same fragment of the placeholder.
+    Part(SampleId),
+    /// All fragments at once, for a sample that was complete already. A part would open a buffer that never completes, and
+    /// with 128 of those RustDDS drops each new sample.
+    Whole(SampleId),
 }
 
 pub(super) trait Receiver {
-    /// Returns the id of the fragment's sample, or `None` to remove the fragment from the message.
-    fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<SampleId>;
+    /// Returns `None` to remove the fragment from the message.
+    fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<Replacement>;
 
     /// The writer will not send these samples again.
     fn obsolete(&mut self, writer: Guid, sequences: Range<u64>);
@@ -131,16 +147,25 @@ fn report_obsolete(
 /// Hands a DATA_FRAG to the receiver, and returns its new length.
 fn shrink(bytes: &mut [u8], sender: Prefix, receiver: &mut impl Receiver) -> Option<usize> {
     let (fragment, start) = Submessage(bytes).fragment(sender)?;
-    let id = receiver.fragment(&fragment)?;
-    let (first, total) = (fragment.first, fragment.total());
+    let (mut first, mut count, total) = (fragment.first, fragment.count, fragment.total());
     // A sample's last fragment can be shorter.
-    let end = bytes.len().min(start + fragment.count * FRAGMENT_SIZE);
+    let end = bytes.len().min(start + count * FRAGMENT_SIZE);
+    let id = match receiver.fragment(&fragment)? {
+        Replacement::Whole(id) => {
+            // RustDDS does not check that the payload fills them.
+            (first, count) = (0, total);
+            id
+        }
+        Replacement::Part(id) => id,
+    };
     if first == 0 {
         bytes[start..start + FRAGMENT_SIZE]
             .copy_from_slice(&[PLACEHOLDER, id.to_le_bytes()].concat());
     }
     // Length 0 becomes explicit. It fits, since a datagram has less than 64 KiB.
     put::<2>(bytes, LENGTH, end - SUBMESSAGE_HEADER);
+    put::<4>(bytes, FIRST_FRAGMENT, first + 1);
+    put::<2>(bytes, FRAGMENT_COUNT, count);
     put::<2>(bytes, SIZE, FRAGMENT_SIZE);
     put::<4>(bytes, SAMPLE_SIZE, total * FRAGMENT_SIZE);
     Some(end)
@@ -189,7 +214,19 @@ impl<'a> Submessage<'a> {
         let start = self.payload_offset()?;
         let payload = self.0.get(start..)?.get(..(count * size).min(sample_size - first * size))?;
         let (writer, sequence) = (self.guid(sender, WRITER)?, self.sequence(SEQUENCE)?);
-        Some((Fragment { writer, sequence, first, count, size, sample_size, payload }, start))
+        Some((
+            Fragment {
+                writer,
+                reader: array(self.0, READER)?,
+                sequence,
+                first,
+                count,
+                size,
+                sample_size,
+                payload,
+            },
+            start,
+        ))
     }
 
     fn payload_offset(self) -> Option<usize> {

@@ -22,7 +22,7 @@ use tidewire_idl::Guid;
 use tidewire_transport::dds::DdsEvent;
 
 pub(crate) use self::datagram::PLACEHOLDER;
-use self::datagram::{Fragment, Receiver};
+use self::datagram::{Fragment, Receiver, Replacement};
 use self::history::History;
 use self::writer::{Announcement, Writer};
 use crate::cache::BURST_BYTES;
@@ -107,11 +107,11 @@ impl Fragments {
 }
 
 impl Receiver for &Mutex<State> {
-    fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<SampleId> {
+    fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<Replacement> {
         let State { writers, topics, index, last_id } = &mut *self.lock();
         let writer = writers.entry(fragment.writer).or_default();
         if writer.is_released(fragment.sequence) {
-            return Some(RELEASED);
+            return writer.repeat(RELEASED, fragment);
         }
         if writer.id_of(fragment.sequence).is_none() {
             let reliable = match &writer.announcement {

@@ -201,8 +201,14 @@ fn a_sample_is_freed_when_all_readers_have_it_and_a_repeated_fragment_takes_no_m
     assert!(first.take(&id).is_some());
     assert_eq!(start(&fragments, 1, 1 << 16), Some(id));
     assert!(second.take(&id).is_some());
-    // It is passed on, so that RustDDS can acknowledge it.
-    assert_eq!(start(&fragments, 1, 1 << 16), Some([0; 4]));
+    // RustDDS gets it again, at once and once per tick, so that each of its readers can acknowledge it.
+    let repeated =
+        DataFrag { first: 2, size: 1 << 15, sample_size: 1 << 16, payload: &[1; 1 << 15], ..FIRST };
+    assert_eq!(receive(&fragments, &repeated.bytes()), [0; 0]);
+    fragments.tick();
+    let whole =
+        DataFrag { count: 2, size: 8, sample_size: 16, payload: b"\x80T\0\0\0\0\0\0", ..FIRST };
+    assert_eq!(receive(&fragments, &repeated.bytes()), whole.bytes());
     assert_eq!((held(&fragments), first.take(&id)), (vec![], None));
 }
 

@@ -7,7 +7,7 @@ use tidewire_qos::Durability;
 use tidewire_transport::dds::RemoteEndpoint;
 
 use super::SampleId;
-use super::datagram::Fragment;
+use super::datagram::{Fragment, Replacement};
 use super::sample::Sample;
 use crate::cache::{BURST_BYTES, OVERHEAD};
 
@@ -48,6 +48,8 @@ pub(super) struct Writer {
     pub bytes: usize,
     /// The highest sequence number that all readers have taken.
     released: u64,
+    /// The sample and reader that RustDDS last got whole. Further fragments of it are dropped, until the next tick.
+    repeated: Option<(u64, [u8; 4])>,
     /// Whether a sample was refused since the last tick.
     refused: bool,
     /// The ticks since the last progress, and those of them with a refusal.
@@ -113,13 +115,28 @@ impl Writer {
     }
 
     /// Adds a fragment to its admitted sample.
-    pub fn insert(&mut self, fragment: &Fragment<'_>) -> Option<SampleId> {
+    pub fn insert(&mut self, fragment: &Fragment<'_>) -> Option<Replacement> {
         let sample = self.samples.get_mut(&fragment.sequence)?;
-        let (id, complete) = (sample.insert(fragment), sample.is_complete());
-        if !complete {
-            self.progress();
+        let was_complete = sample.is_complete();
+        let id = sample.insert(fragment)?;
+        if was_complete {
+            return self.repeat(id, fragment);
         }
-        id
+        self.progress();
+        Some(Replacement::Part(id))
+    }
+
+    /// Handles a fragment of a sample that is or was complete. A local reader may still have to acknowledge it.
+    pub fn repeat(&mut self, id: SampleId, fragment: &Fragment<'_>) -> Option<Replacement> {
+        let repeated = Some((fragment.sequence, fragment.reader));
+        if self.repeated == repeated {
+            return None;
+        }
+        if !fragment.can_carry_whole() {
+            return Some(Replacement::Part(id));
+        }
+        self.repeated = repeated;
+        Some(Replacement::Whole(id))
     }
 
     /// Frees the samples up to `sequence`, which all readers have taken.
@@ -143,6 +160,7 @@ impl Writer {
     }
 
     pub fn tick(&mut self) {
+        self.repeated = None;
         for sample in self.samples.values_mut() {
             if let Some(ticks) = &mut sample.obsolete_ticks {
                 *ticks = ticks.saturating_add(1);
