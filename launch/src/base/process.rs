@@ -75,8 +75,10 @@ fn open_more_files() {
 fn log(verbose: u8) {
     let level = ["warn", "info", "debug"][usize::from(verbose.min(2))];
     // Silences false alarms of dependencies. RustDDS's writer logs an error when the sample that announces us to Cyclone DDS has no reader,
-    // and its sockets leave groups that they never joined. openraft logs every attempt to reach a stopped recorder.
-    let others = "error,openraft=off,rustdds::rtps::writer=off,rustdds::network::udp_listener=off";
+    // and its sockets leave groups that they never joined. Its reader logs one when more than 256 fragments are missing.
+    // openraft logs every attempt to reach a stopped recorder.
+    let others = "error,openraft=off,rustdds::rtps::writer=off,rustdds::network::udp_listener=off,\
+                  rustdds::structure::sequence_number=off";
     let own = "qos graph sim viewer bus dds cyclone shm bridge ingress table store capture replay query client server detect \
                alert models stream cluster tiers resources agent";
     let own: String = own.split(' ').map(|name| format!(",tidewire_{name}={level}")).collect();

@@ -31,7 +31,7 @@ use crate::health::Threads;
 /// Identifies a sample in its placeholder.
 type SampleId = u32;
 
-/// The id of a sample that all readers have taken.
+/// The id in a placeholder that stands for no sample, since all readers are past it.
 const RELEASED: SampleId = 0;
 
 /// The fragmented samples of one participant.
@@ -110,8 +110,8 @@ impl Receiver for &Mutex<State> {
     fn fragment(&mut self, fragment: &Fragment<'_>) -> Option<Replacement> {
         let State { writers, topics, index, last_id } = &mut *self.lock();
         let writer = writers.entry(fragment.writer).or_default();
-        if writer.is_released(fragment.sequence) {
-            return writer.repeat(RELEASED, fragment);
+        if let Some(id) = writer.id_of_released(fragment.sequence) {
+            return writer.repeat(id, fragment);
         }
         if writer.id_of(fragment.sequence).is_none() {
             let reliable = match &writer.announcement {
@@ -158,7 +158,7 @@ impl Reader {
             sample.evictable |=
                 readers.iter().all(|(token, reliable)| !reliable || sample.is_taken_by(*token));
             if readers.keys().all(|token| sample.is_taken_by(*token)) {
-                writer.release(*sequence);
+                writer.release(*sequence, id);
                 if writer.may_be_durable() {
                     history.push(id, payload.clone());
                 }

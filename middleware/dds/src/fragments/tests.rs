@@ -207,7 +207,7 @@ fn a_sample_is_freed_when_all_readers_have_it_and_a_repeated_fragment_takes_no_m
     assert_eq!(receive(&fragments, &repeated.bytes()), [0; 0]);
     fragments.tick();
     let whole =
-        DataFrag { count: 2, size: 8, sample_size: 16, payload: b"\x80T\0\0\0\0\0\0", ..FIRST };
+        DataFrag { count: 2, size: 8, sample_size: 16, payload: b"\x80T\0\0\x01\0\0\0", ..FIRST };
     assert_eq!(receive(&fragments, &repeated.bytes()), whole.bytes());
     assert_eq!((held(&fragments), first.take(&id)), (vec![], None));
 }
@@ -322,6 +322,8 @@ fn a_later_reader_gets_the_last_samples_of_a_durable_writer() {
 fn history_from_before_the_first_reader_reaches_a_later_one_and_blocks_nothing() {
     let (fragments, first) = matched(durable());
     assert!(first.take(&send(&fragments, 50, 1 << 16)).is_some());
+    start(&fragments, 50, 1 << 16);
+    assert_eq!(held(&fragments), [0; 0], "the last sample is not reassembled twice");
     drop(first);
     let later = fragments.reader(1, TOPIC, true);
     assert!(later.take(&send(&fragments, 1, 1 << 16)).is_some());

@@ -6,9 +6,9 @@ use std::ops::Range;
 use tidewire_qos::Durability;
 use tidewire_transport::dds::RemoteEndpoint;
 
-use super::SampleId;
 use super::datagram::{Fragment, Replacement};
 use super::sample::Sample;
+use super::{RELEASED, SampleId};
 use crate::cache::{BURST_BYTES, OVERHEAD};
 
 /// This many samples are held whatever their size: one being taken, and one arriving.
@@ -46,8 +46,9 @@ pub(super) struct Writer {
     /// By sequence number.
     samples: BTreeMap<u64, Sample>,
     pub bytes: usize,
-    /// The highest sequence number that all readers have taken.
+    /// The highest sequence number that all readers have taken, and that sample's id.
     released: u64,
+    released_id: SampleId,
     /// The sample and reader that RustDDS last got whole. Further fragments of it are dropped, until the next tick.
     repeated: Option<(u64, [u8; 4])>,
     /// Whether a sample was refused since the last tick.
@@ -78,9 +79,12 @@ impl Writer {
         self.idle_ticks >= GRACE_TICKS && self.announcement.as_ref().is_none_or(|it| it.lost)
     }
 
-    /// Whether no reader can need this sample again. A durable writer repeats its history for each new one.
-    pub fn is_released(&self, sequence: u64) -> bool {
-        sequence <= self.released && !self.may_be_durable()
+    /// The id of a sample that need not be reassembled again. A durable writer repeats its history for each new reader.
+    pub fn id_of_released(&self, sequence: u64) -> Option<SampleId> {
+        if sequence == self.released {
+            return Some(self.released_id);
+        }
+        (sequence < self.released && !self.may_be_durable()).then_some(RELEASED)
     }
 
     pub fn id_of(&self, sequence: u64) -> Option<SampleId> {
@@ -140,8 +144,8 @@ impl Writer {
     }
 
     /// Frees the samples up to `sequence`, which all readers have taken.
-    pub fn release(&mut self, sequence: u64) {
-        self.released = self.released.max(sequence);
+    pub fn release(&mut self, sequence: u64, id: SampleId) {
+        (self.released, self.released_id) = (self.released, self.released_id).max((sequence, id));
         while let Some((&oldest, _)) = self.samples.range(..=sequence).next() {
             self.remove(oldest);
         }
