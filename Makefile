@@ -8,6 +8,8 @@ FOR ?= 60
 # CYCLONE=no builds on RustDDS alone, without cmake, a C++ compiler and OpenSSL.
 CYCLONE ?= yes
 FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
+# Build scripts run the IDL compiler, which would otherwise be optimised for them.
+CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
 .PHONY: help demo build package wheel release-check test fuzz oracle soak day lint manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
@@ -53,8 +55,8 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	cargo fmt --all --check
 	cargo fetch --locked --quiet
 	cargo deny --offline --log-level error check licenses bans sources
-	cargo clippy --locked --profile demo --workspace --all-targets -- -D warnings
-	cargo clippy --locked --profile demo -p tidewire-bus -p tidewire-bench -p tidewire-unify --all-targets -- -D warnings
+	$(CLIPPY) --workspace -- -D warnings
+	$(CLIPPY) -p tidewire-bus -p tidewire-bench -p tidewire-unify -- -D warnings
 
 manual: setup-manual ## build the manual as a website with search
 	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/manual"

@@ -3,12 +3,14 @@
 # those of `make build`. A profile cannot say this: it has one level for a crate and its tests.
 shopt -s extglob
 case " $* " in
-*" analytics/novelty/src/lib.rs "*) level="-C opt-level=s" ;; # its unit tests score millions of values
-*" --test "* | *"examples/"*".rs "*) level="-C opt-level=0" ;;
+*" analytics/novelty/src/lib.rs "*) level=s ;; # its unit tests score millions of values
+*" --test "* | *"examples/"*".rs "*) level=0 ;;
 # These take longer to optimise than their tests take to run.
-*" --crate-name tidewire "* | *" --crate-name tidewire_"@(query|server|bridge|bench|soak|tests|viewer|graph|alert)" "*)
-  level="-C opt-level=0" ;;
-*" opt-level="*) level="-C opt-level=s" ;;
-*) level= ;; # runs while building
+*" --crate-name tidewire "* | *" --crate-name tidewire_"@(query|server|bridge|bench|soak|tests|viewer|graph|alert)" "* | \
+  *" --crate-name tidewire_"@(files|flux|rules|backup|resources)" "*) level=0 ;;
+*" codegen-units=1 "*) level=s ;;
+*) level=0 ;; # runs while building
 esac
-exec "$@" $level -C debug-assertions=on -C overflow-checks=on
+# Tests start thousands of processes, and a position-independent one relocates megabytes first.
+[[ " $* " != *" "@(--test|--crate-type bin)" "* ]] || set -- "$@" -C relocation-model=static
+exec "$@" -C opt-level=$level -C debug-assertions=on -C overflow-checks=on

@@ -2,6 +2,7 @@
 # Runs the tests, after `make test` has installed what they need.
 #   deploy/test.sh                  all of them
 #   deploy/test.sh ARGUMENT...      those that these arguments of `cargo nextest run` select: -p tidewire-store crash::
+# With TIDEWIRE_LINT set, the full run includes `make lint`, on the CPU time that the tests leave.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source deploy/stage.sh
@@ -15,12 +16,20 @@ export RUSTC_WORKSPACE_WRAPPER
 [[ -e $RUSTC_WORKSPACE_WRAPPER ]] || install -D deploy/test-rustc.sh "$RUSTC_WORKSPACE_WRAPPER"
 # The binary of `make build` is back in its place afterwards.
 binary=$CARGO_TARGET_DIR/demo/tidewire
-if ln -f "$binary" "$binary.kept" 2>/dev/null; then
-  trap '[[ $binary -ef $binary.kept ]] && rm "$binary.kept" || mv -f "$binary.kept" "$binary"' EXIT
-fi
+ln -f "$binary" "$binary.kept" 2>/dev/null || true
+work=$(mktemp -d)
+clean_up() {
+  [[ -z ${background:-} ]] || kill -- "-$background" 2>/dev/null || true
+  rm -rf "$work"
+  [[ -e $binary.kept ]] || return 0
+  if [[ $binary -ef $binary.kept ]]; then rm "$binary.kept"; else mv -f "$binary.kept" "$binary"; fi
+}
+trap clean_up EXIT
+# NumPy's threads spin in every Python peer.
+export OPENBLAS_NUM_THREADS=1
 
 runner=(--config "target.'cfg(unix)'.runner='$PWD/deploy/isolate.sh'")
-nextest() { cargo nextest run --locked --config-file .ci/nextest.toml --cargo-profile demo "${runner[@]}" "$@"; }
+nextest() { cargo nextest run --config-file .ci/nextest.toml "${runner[@]}" "$@"; }
 # Tests have no network to fetch these programs' crates.
 neighbours() { for example in rustdds cyclonedds-rs; do deploy/example.sh $example >/dev/null; done; }
 if (($#)); then
@@ -30,16 +39,42 @@ if (($#)); then
   *" -p "*) ;;
   *) crates=(--workspace); neighbours ;;
   esac
-  nextest "${crates[@]}" "$@"
+  nextest --locked --cargo-profile demo "${crates[@]}" "$@"
   exit
 fi
 
-on() { TIDEWIRE_DDS=$1 nextest --workspace --profile "$1"; }
-stage "build tests" cargo test --locked --profile demo --workspace --no-run --quiet
+build() {
+  cargo nextest list --locked --cargo-profile demo --workspace --cargo-quiet --list-type binaries-only --message-format json \
+    >"$work/binaries.json"
+  cargo metadata --locked --format-version 1 >"$work/metadata.json"
+}
+# This does not call Cargo, whose lock the background stages hold.
+run() { nextest --binaries-metadata "$work/binaries.json" --cargo-metadata "$work/metadata.json" "$@"; }
+on() { TIDEWIRE_DDS=$1 run --profile "$1"; }
+# These mostly compile, while many tests mostly wait.
+background_stages() {
+  stage "doctests (background)" cargo test --locked --profile demo "${runner[@]}" --workspace --doc --quiet --no-fail-fast
+  stage "build wheel (background)" nice -n 19 deploy/wheel.sh build "$CARGO_TARGET_DIR/test-wheel"
+  [[ -z ${TIDEWIRE_LINT:-} ]] || stage "lint (background)" nice -n 19 make --no-print-directory lint
+}
+join_background() {
+  local status=0
+  wait "$background" || status=$?
+  background=
+  cat "$work/background.log"
+  return $status
+}
+
+stage "build tests" build
 stage "build neighbours" neighbours
-stage "tests" nextest --workspace
+# In a process group of their own, which a failure ends.
+set -m
+background_stages >"$work/background.log" 2>&1 </dev/null &
+background=$!
+set +m
 stage "tests on Cyclone DDS alone" on cyclone
 stage "tests on RustDDS alone" on rustdds
-stage "doctests" cargo test --locked --profile demo "${runner[@]}" --workspace --doc --quiet --no-fail-fast
-stage "build wheel" deploy/wheel.sh build "$CARGO_TARGET_DIR/test-wheel"
+stage "tests" run --filterset 'not group(idle)'
+stage "wait for the background" join_background
 stage "Python tests" deploy/wheel.sh test "$CARGO_TARGET_DIR/test-wheel"
+stage "tests on an idle machine" run --filterset 'group(idle)'

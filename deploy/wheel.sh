@@ -19,6 +19,9 @@ test)
   trap 'rm -rf "$work"; "$tools/uv" cache clean --quiet tidewire' EXIT
   cd "$work"
   export UV_PYTHON=$tools/python
+  # uv compiles no bytecode, so each process would compile NumPy and pandas again.
+  unset PYTHONDONTWRITEBYTECODE
+  export PYTHONPYCACHEPREFIX=$work/bytecode
   "$tools/uvx" --quiet --from "$wheel" tidewire demo --for 2s -o demo view:=false </dev/null
   "$tools/uv" venv --quiet env
   install() { "$tools/uv" pip install --quiet --python env "$@"; }
