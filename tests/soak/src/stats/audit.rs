@@ -3,8 +3,7 @@
 //! Samples "between live endpoints" run from the first one that a reader took from a writer to the last one written, with both
 //! alive at the audit. A RELIABLE reader receives each of them once and in order, except:
 //! - over DDS, those whose write failed with [`WriteError::Timeout`], and a few samples
-//!   of 1 MiB, which `lost` counts and the runner limits: RustDDS gives up repairing a sample once 16 MiB
-//!   of its topic have followed it, which takes six seconds here;
+//!   of 1 MiB, which `lost` counts and the runner limits (`docs/concepts/dds.md`);
 //! - on shared memory, those that found the reader's queue full for `max_blocking_time` because it
 //!   was not running: `lost` counts them.
 //!
