@@ -93,6 +93,12 @@ def result(future):
     return future.result()
 
 
+def in_executor(function, *arguments):
+    """Calls it on the thread that spins. From another thread, Jazzy drops a reply that arrives before its request is registered,
+    and destroying a publisher can end the executor."""
+    return result(rclpy.get_global_executor().create_task(function, *arguments))
+
+
 def await_subscribers(publishers, count=1):
     until("subscribers", lambda: all(it.get_subscription_count() >= count for it in publishers))
     # A match on this side does not mean that the subscriber has matched too, and ROS 2 cannot wait for that.
@@ -142,7 +148,7 @@ def robot(node):
 
     def silence():
         for publisher in publishers.values():
-            node.destroy_publisher(publisher)
+            in_executor(node.destroy_publisher, publisher)
         emit("silent")
 
     return {"publish": publish, "silence": silence, "calls": lambda: emit("calls", calls=calls)}
@@ -154,9 +160,9 @@ def panel(node):
     def call():
         until("the service", brake.service_is_ready)
         until("the action", count.server_is_ready)
-        braked = result(brake.call_async(SetBool.Request(data=True))).success
-        goal = result(count.send_goal_async(Fibonacci.Goal(order=3)))
-        emit("called", braked=braked, counted=list(result(goal.get_result_async()).result.sequence))
+        braked = result(in_executor(brake.call_async, SetBool.Request(data=True))).success
+        goal = result(in_executor(count.send_goal_async, Fibonacci.Goal(order=3)))
+        emit("called", braked=braked, counted=list(result(in_executor(goal.get_result_async)).result.sequence))
 
     return {"call": call}
 
@@ -332,7 +338,7 @@ def main():
     rclpy.init()
     node = rclpy.create_node(sys.argv[1])
     commands = ROLES[sys.argv[1]](node, *sys.argv[2:])
-    threading.Thread(target=rclpy.spin, args=[node], daemon=True).start()
+    threading.Thread(target=rclpy.spin, args=[node, rclpy.get_global_executor()], daemon=True).start()
     emit("ready")
     for line in sys.stdin:
         name, *arguments = line.split()
