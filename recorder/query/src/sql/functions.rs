@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::expressions::Literal;
 
 use crate::source::{TimeRange, time_type};
-use crate::sql::{anomaly, asof, forecast, length, lists, robot, series};
+use crate::sql::{anomaly, asof, decimal_sum, forecast, length, lists, robot, series, shift};
 
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
@@ -38,6 +38,8 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     asof::register(registry)?;
     lists::register(registry)?;
     robot::register(registry)?;
+    decimal_sum::register(registry)?;
+    shift::register(registry)?;
 
     let signature = Signature::any(3, Volatility::Immutable);
     registry.register_udf(Arc::new(Hop { signature }.into()))?;

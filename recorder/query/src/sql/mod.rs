@@ -24,6 +24,7 @@ mod robot;
 mod scan;
 pub(crate) mod series;
 mod session;
+mod shift;
 mod shortcuts;
 mod show_tables;
 mod top_k;

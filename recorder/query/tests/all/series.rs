@@ -207,6 +207,59 @@ fn gap_filling_adds_empty_buckets() {
 }
 
 #[test]
+fn lag_and_lead_ignore_nulls_in_every_plan() {
+    let (_dir, store, engine) = recording();
+    // More rows than a batch. Key `a` has no NULL, `b` a long run of them, and `c` nothing else.
+    let value = |at: i64| at % 3 == 0 || at % 3 == 1 && at % 7 < 4 && !(500..9500).contains(&at);
+    let rows = (0..10_000)
+        .map(|at| (at, ["a", "b", "c"][at as usize % 3], value(at).then_some(at as f64)));
+    let rows: Vec<Row> = rows.collect();
+    write(&store, "long", &rows);
+    store.sync().unwrap();
+    // The value `offset` values after a row's, among those of its key.
+    let keys = ["a", "b", "c"].map(|key| {
+        rows.iter().filter(|row| row.1 == key).filter_map(|row| row.2).collect::<Vec<_>>()
+    });
+    let shifted = |(time, _, own): Row, offset: isize, default: Option<f64>| {
+        let values = &keys[time as usize % 3];
+        let at = match offset {
+            0 => return own,
+            ..0 => values.partition_point(|it| *it < time as f64),
+            1.. => values.partition_point(|it| *it <= time as f64).wrapping_sub(1),
+        };
+        values.get(at.wrapping_add_signed(offset)).copied().or(default)
+    };
+    for (call, offset, default) in [
+        ("lag(v)", -1, None),
+        ("lead(v)", 1, None),
+        ("lag(v, 3, -1)", -3, Some(-1.0)),
+        ("lead(v, 3, -1)", 3, Some(-1.0)),
+        ("lag(v, -2)", 2, None),
+        ("lead(v, -2)", -2, None),
+        ("lead(v, 0)", 0, None),
+    ] {
+        // Row by row, on whole partitions, and in reverse order.
+        for other in
+            ["0", "locf(v) OVER w", "row_number() OVER (PARTITION BY k ORDER BY time DESC)"]
+        {
+            let sql = format!(
+                "SELECT {call} IGNORE NULLS OVER w, {other} FROM long WINDOW w AS (PARTITION BY k ORDER BY time) ORDER BY time"
+            );
+            let found = query(&engine, &sql);
+            for (at, row) in rows.iter().enumerate() {
+                assert_eq!(
+                    found[at][0],
+                    json!(shifted(*row, offset, default)),
+                    "row {at} of {sql}"
+                );
+            }
+        }
+    }
+    let sql = "SELECT lag(n) IGNORE NULLS OVER (ORDER BY time), lead(k, 1, 'end') IGNORE NULLS OVER (ORDER BY time) FROM long WHERE n < 3";
+    assert_eq!(query(&engine, sql), json!([[null, "b"], [0, "c"], [1, "end"]]));
+}
+
+#[test]
 fn asof_joins_find_the_last_row_before() {
     let (_dir, _store, engine) = recording();
     // DuckDB's result for `l ASOF LEFT JOIN r ON l.k = r.k AND l.time >= r.time`.

@@ -42,7 +42,6 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     bucket::register(registry)?;
     durations::register(registry)?;
     extremes::register(registry)?;
-    super::decimal_sum::register(registry)?;
     registry.register_expr_planner(std::sync::Arc::new(Times))
 }
 
