@@ -11,7 +11,7 @@ use super::state::State;
 use crate::base::{JOURNAL, Refusal, StoreOptions};
 use crate::catalog;
 use crate::files::{self, LogFile};
-use crate::journal::queue::{Batch, MARK};
+use crate::journal::queue::{Batch, MARK, SpareBuffer};
 use crate::journal::record;
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
@@ -29,8 +29,7 @@ pub struct Committer {
     damaged: Vec<PathBuf>,
     catalog: Option<Box<dyn LogFile>>,
     free_checked: Option<Instant>,
-    /// Buffer of the last batch, for the next one.
-    spare: Vec<u8>,
+    spare: SpareBuffer,
     /// The last seq in the journal on disk. Right after opening, `acknowledged` is higher: it is at the end of a reservation.
     durable: u64,
     /// The catalog on disk is damaged, or unknown after a failed write, so it has to be rewritten.
@@ -67,8 +66,8 @@ impl Committer {
             if work.closing && self.finished() {
                 break;
             }
-            self.spare = work.batch.bytes;
-            self.spare.clear();
+            // Batches keep growing while the previous one is synced.
+            self.spare.put(work.batch.bytes, self.shared.options.commit_bytes.saturating_mul(4));
         }
         self.shared.state.lock().journal.worker.exit();
         self.shared.progress.notify_all();
@@ -125,7 +124,7 @@ impl Committer {
 
     fn take(&mut self, state: &mut State) -> Work {
         Work {
-            batch: state.journal.take(std::mem::take(&mut self.spare)),
+            batch: state.journal.take(self.spare.take()),
             last_seq: state.journal.last_seq(),
             catalog: state.topics.take_pending(),
             catalog_wanted: state.journal.worker.requested(),

@@ -17,6 +17,33 @@ pub struct Batch {
     pub since: Option<Instant>,
 }
 
+/// After this many consecutive small commits, the buffers shrink.
+const SHRINK_AFTER_COMMITS: u32 = 100;
+
+/// The buffer of the last batch, for the next one. A backlog grows it, and it shrinks once that has passed.
+#[derive(Debug, Default)]
+pub struct SpareBuffer {
+    bytes: Vec<u8>,
+    small_commits: u32,
+}
+
+impl SpareBuffer {
+    /// A commit is small if it has at most `usual_bytes`.
+    pub fn put(&mut self, mut bytes: Vec<u8>, usual_bytes: usize) {
+        self.small_commits =
+            if bytes.len() > usual_bytes { 0 } else { self.small_commits.saturating_add(1) };
+        bytes.clear();
+        if self.small_commits >= SHRINK_AFTER_COMMITS {
+            bytes.shrink_to(usual_bytes);
+        }
+        self.bytes = bytes;
+    }
+
+    pub fn take(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.bytes)
+    }
+}
+
 /// The journal's part of the engine state.
 #[derive(Debug, Default)]
 pub struct CommitQueue {
@@ -115,5 +142,30 @@ impl CommitQueue {
     /// Why new records are refused, if they are.
     pub fn refusal(&self, may_use_reserve: bool) -> Option<&Refusal> {
         self.worker.refusal().or(self.low_space.as_ref().filter(|_| !may_use_reserve))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_buffers_shrink_once_a_backlog_has_passed() {
+        let (mut queue, mut spare) = (CommitQueue::default(), SpareBuffer::default());
+        let mut commit = |bytes: usize| {
+            queue.push(1, usize::MAX, |batch| batch.resize(bytes, 0));
+            let batch = queue.take(spare.take());
+            spare.put(batch.bytes, 1000);
+            [queue.batch.bytes.capacity(), spare.bytes.capacity()]
+        };
+        for _ in 0..2 {
+            commit(9000);
+            for _ in 0..SHRINK_AFTER_COMMITS - 2 {
+                commit(100);
+            }
+        }
+        assert_eq!(commit(100).map(|capacity| capacity >= 9000), [true; 2], "kept between bursts");
+        commit(100);
+        assert_eq!(commit(100), [1000; 2]);
     }
 }
