@@ -10,6 +10,7 @@ latched FILE    MCAP with 20 texts, 50 ms apart, after a /tf_static that was wri
 mounts FILE     the same with two messages on /tf_static
 ties FILE       MCAP with 20 texts of one time, in two topics by turns
 short FILE      MCAP with a message on /rosout whose schema has its first byte alone
+fieldless FILE  MCAP with three messages on /chatter of a type without fields, whose schema is empty
 read DIR        the messages of a bag, a JSON list in each line: topic, type, type hash
 protobuf FILE   MCAP with three Protobuf messages, one in JSON that a schema describes, and one of which nothing is said
 """
@@ -162,6 +163,12 @@ def short(path: str) -> None:
     ros_mcap(path, [("/rosout", line, START, START)], "uint8 level")
 
 
+def fieldless(path: str) -> None:
+    STORE.register(get_types_from_msg("", "demo/msg/Tick"))
+    kinds: Any = STORE.types
+    ros_mcap(path, [("/chatter", kinds["demo/msg/Tick"](), START + at, START + at) for at in range(3)])
+
+
 def read(path: str) -> None:
     """Decodes each message by the definition in the bag alone."""
     with Reader(path) as reader:
@@ -237,4 +244,4 @@ def protobuf(path: str) -> None:
 
 
 if __name__ == "__main__":
-    {it.__name__: it for it in (bag, events, many, latched, mounts, ties, short, read, protobuf)}[sys.argv[1]](*sys.argv[2:])
+    {it.__name__: it for it in (bag, events, many, latched, mounts, ties, short, fieldless, read, protobuf)}[sys.argv[1]](*sys.argv[2:])

@@ -7,7 +7,7 @@ use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_idl::{Guid, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_qos::fnmatch::has_wildcard;
-use tidewire_qos::names::{ROS_GRAPH, dds_topic, is_called, is_ros, matches};
+use tidewire_qos::names::{ROS_GRAPH, dds_topic, is_called, is_ros, matches, ros_topic};
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_store::Offers as RecordedOffers;
 use tidewire_types::line::Row;
@@ -88,7 +88,9 @@ impl Plan {
         };
         let selected = |topic: &str| {
             let all = options.topics.is_empty() && regex.is_none();
-            let found = regex.as_ref().is_some_and(|r| r.is_match(topic));
+            let found = regex.as_ref().is_some_and(|regex| {
+                regex.is_match(topic) || ros_topic(topic).is_some_and(|name| regex.is_match(name))
+            });
             (all || found || named(&options.topics, topic)) && !named(&options.exclude, topic)
         };
         // A replay of requests would call the robot's services again.

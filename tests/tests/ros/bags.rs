@@ -31,6 +31,18 @@ fn a_schema_that_leaves_most_of_a_message_unread_is_rejected() {
 }
 
 #[test]
+fn a_bag_has_each_type_of_a_topic_and_one_without_fields() {
+    let (scratch, dir) = imported("fieldless");
+    cli(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).succeeds();
+    let copy = scratch.path().join("copy");
+    cli(&["export", "-d", text(&dir), "-o", text(&copy), "--bag", "--topic", "/chatter"])
+        .succeeds();
+    let read = Peer::run_python("bag_peer.py", &["read", text(&copy)]);
+    let count = |ty: &str| read.iter().filter(|message| message[1] == ty).count();
+    assert_eq!(["demo/msg/Tick", "std_msgs/msg/String"].map(count), [3, 20]);
+}
+
+#[test]
 fn retention_keeps_the_static_transforms() {
     let (_scratch, dir) = imported("mounts");
     cli(&["compact", text(&dir)]).succeeds();

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, cli, text};
+use tidewire_tests::{Child, CommandOutput, Peer, TIMEOUT, cli, query, text};
 
 use super::{bag, imported, on, request, stop};
 
@@ -29,6 +29,16 @@ fn an_old_latched_message_delays_nothing(release: &str) {
             json!({ "/chatter": texts, "/tf_static": [{ "transforms": [] }] }),
             "{options:?}"
         );
+    }
+}
+
+#[test]
+fn a_regex_matches_the_names_of_ros_and_of_the_bus() {
+    let (_scratch, dir) = imported("latched");
+    for regex in ["^/tf_static$", "^rt/tf_"] {
+        let replay = ["replay", text(&dir), "--regex", regex, "--wait", "0"];
+        let output = CommandOutput::of(&mut on(free_domain(), &replay)).succeeds();
+        assert!(output.out.contains("tf_static") && !output.out.contains("chatter"), "{output}");
     }
 }
 
@@ -71,16 +81,20 @@ fn the_clock_is_the_simulated_one(release: &str) {
 
 fn each_writer_keeps_its_qos(release: &str) {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
-    let (dir, file) = (scratch.path().join("run"), scratch.path().join("run.mcap"));
+    let (dir, bag) = (scratch.path().join("run"), scratch.path().join("bag"));
     let mixed = Peer::ros(release, domain, &["mixed"]);
     let recorder =
         Child::spawn(&mut on(domain, &["record", "--ros", "/state", "/frames", "-o", text(&dir)]));
     request(&mixed, "publish", "published");
     stop(recorder);
-    cli(&["export", "-d", text(&dir), "-o", text(&file)]).succeeds();
+    cli(&["export", "-d", text(&dir), "-o", text(&bag), "--bag"]).succeeds();
+    let read = Peer::run_python("bag_peer.py", &["read", text(&bag)]);
+    let count = |topic: &str| read.iter().filter(|message| message[0] == topic).count();
+    let recorded = query(&dir, r#"SELECT count(*) n FROM "/state""#)[0]["n"].take();
+    assert_eq!((json!(count("/state")), count("/frames")), (recorded, 2));
 
     let state: Vec<String> = (0..20).map(|number| format!("reliable {number}")).collect();
-    for (path, dds) in [(&dir, "cyclone"), (&file, "cyclone"), (&dir, "rustdds")] {
+    for (path, dds) in [(&dir, "cyclone"), (&bag, "cyclone"), (&dir, "rustdds")] {
         let domain = free_domain();
         let user = Peer::ros(release, domain, &["demanding"]);
         let mut replay = on(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);

@@ -8,7 +8,9 @@ use tidewire_idl::{
     CdrErrorKind, Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor,
     TypeHandle, TypeRef, TypeRegistry,
 };
+use tidewire_types::ros::type_hash;
 
+use super::export::HASH;
 use super::importer::ChannelInfo;
 use super::protobuf::Translator;
 use super::{ZSTD, json, schema};
@@ -64,7 +66,7 @@ impl Conversion {
                 if ty.is_some() && why.starts_with(SCHEMA_MISMATCH) {
                     lacks.push(format!("{why}; the known type of that name is used"));
                 }
-                ty.ok_or(why)
+                ty.or_else(|| without_fields(about, &type_name, first)).ok_or(why)
             });
             let (ty, opaque) = match found {
                 Ok(ty) => (Some(ty), None),
@@ -138,6 +140,21 @@ fn known(types: &TypeRegistry, type_name: &str, first: &Bytes) -> Option<TypeHan
     let ty = types.get(type_name)?;
     Codec::new(&ty).ok()?.decode(&plain(first.clone()).ok()?).ok()?;
     check_coverage(ty, first).ok()
+}
+
+/// The type of a ROS 2 message without fields. Its schema is empty, but so is that of a type that the file's writer did not know.
+fn without_fields(about: &ChannelInfo<'_>, type_name: &str, first: &Bytes) -> Option<TypeHandle> {
+    let schema = about.schema.filter(|it| it.data.is_empty() && it.encoding == "ros2msg")?;
+    let ty = schema::find(schema, type_name).ok()?;
+    let hash = about.metadata.and_then(|it| it.get(HASH)).filter(|it| it.starts_with("RIHS01_"));
+    let fits = match hash {
+        Some(hash) => type_hash(&ty).as_ref() == Some(hash),
+        // The header, one byte in place of the fields, and padding.
+        None => {
+            matches!(&plain(first.clone()).ok()?[..], [_, _, _, _, 0, rest @ ..] if rest.len() < 4)
+        }
+    };
+    fits.then_some(ty)
 }
 
 /// Rejects a definition that leaves most of a message unread: it is of another type. A mutable type may skip members.

@@ -26,6 +26,10 @@ pub const POINT: &str = "point";
 /// The metadata key, and the column of a ROS 2 bag, for the QoS of a topic's publishers.
 pub const QOS: &str = "offered_qos_profiles";
 
+/// The metadata key for the QoS of a channel's own publishers, if its topic has others. Readers of bags pair a channel with
+/// its topic by [`QOS`], so that is the same in all of them.
+pub const CHANNEL_QOS: &str = "channel_qos_profile";
+
 /// The hash of a ROS 2 type.
 pub const HASH: &str = "topic_type_hash";
 
@@ -127,14 +131,14 @@ fn write(
     let is_ros = |meta: &Option<Arc<TopicMeta>>| meta.as_ref().is_some_and(|meta| meta.is_ros());
     let offers: Vec<Offers> =
         metas.iter().map(|meta| meta.as_ref().map(|it| it.offers()).unwrap_or_default()).collect();
-    let mut metadata = Metadata::new(&metas);
+    let mut metadata = Metadata::default();
     let profile = if !metas.is_empty() && metas.iter().all(is_ros) { "ros2" } else { "" };
     let draft = Draft::new(path).map_err(FilesError::io("write", path))?;
     let failed = |source: McapError| FilesError::Write { path: path.to_owned(), source };
     let options = WriteOptions::new().profile(profile);
     let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
     let mut writer = options.create(BufWriter::with_capacity(1 << 20, out)).map_err(failed)?;
-    let mut channels: HashMap<(*const TopicMeta, Arc<str>, usize), u16> = HashMap::new();
+    let mut channels: HashMap<(*const TopicMeta, Arc<str>, usize), (u16, usize)> = HashMap::new();
     let mut written = Exported::default();
     let mut left: BTreeMap<(String, &str), u64> = BTreeMap::new();
     let mut merged = reader.merged_at(topics, None, what.start, what.end)?;
@@ -158,17 +162,18 @@ fn write(
             && (recorded.descriptor.is_none() || Arc::ptr_eq(recorded, newest));
         let meta = if is_newest { newest } else { recorded };
         let (point, offer) = (&sample.info.point, offers[at].index_of(&sample.info.writer));
-        let channel = match channels.entry((Arc::as_ptr(meta), point.clone(), offer)) {
+        let (channel, entry) = match channels.entry((Arc::as_ptr(meta), point.clone(), offer)) {
             Entry::Occupied(channel) => *channel.get(),
-            Entry::Vacant(place) => *place.insert(
-                add(&mut writer, meta, point, offers[at].all().get(offer)).map_err(failed)?,
-            ),
+            Entry::Vacant(place) => *place.insert((
+                add(&mut writer, meta, point, offers[at].all(), offer).map_err(failed)?,
+                metadata.entry(meta, offers[at].all()),
+            )),
         };
         let [log_time, publish_time] = times.map(Result::unwrap_or_default);
         let sequence = sample.info.sequence as u32;
         let head = MessageHeader { channel_id: channel, sequence, log_time, publish_time };
         writer.write_to_known_channel(&head, &sample.payload).map_err(failed)?;
-        metadata.count(at, log_time);
+        metadata.count(entry, log_time);
         written.messages += 1;
         if written.messages % PROGRESS_INTERVAL == 0 {
             progress(written.messages);
@@ -210,12 +215,18 @@ pub fn hash_of(meta: &TopicMeta) -> Option<String> {
     announced.or_else(|| type_hash(meta.descriptor.as_ref()?))
 }
 
-/// A channel for what a topic has from one point, with one offer of QoS.
+/// The value of [`QOS`].
+pub fn profiles(offers: &[Qos]) -> String {
+    offers.iter().map(ros::profiles).collect::<Vec<_>>().join("\n")
+}
+
+/// A channel for what a topic has from one point, with one of its offers of QoS.
 fn add(
     writer: &mut Writer<BufWriter<File>>,
     meta: &TopicMeta,
     point: &str,
-    qos: Option<&Qos>,
+    offers: &[Qos],
+    offer: usize,
 ) -> Result<u16, McapError> {
     let schema = meta.schema();
     // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
@@ -223,7 +234,12 @@ fn add(
     let declared = [(TOPIC, &*meta.name), (TYPE, &*meta.type_name), (POINT, point)];
     let mut declared: BTreeMap<String, String> =
         declared.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    declared.extend(qos.map(|qos| (QOS.to_owned(), ros::profiles(qos))));
+    if !offers.is_empty() {
+        declared.insert(QOS.to_owned(), profiles(offers));
+    }
+    if offers.len() > 1 {
+        declared.insert(CHANNEL_QOS.to_owned(), ros::profiles(&offers[offer]));
+    }
     declared.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
     writer.add_channel(id, &schema.topic, "cdr", &declared)
 }

@@ -11,7 +11,7 @@ use mcap::sans_io::LinearReaderOptions;
 use tidewire_text::unpack;
 
 use super::chunks::{self, Chunk};
-use super::export::QOS;
+use super::export::{CHANNEL_QOS, QOS};
 use super::identity::{identity, of_packed};
 use super::importer::{ChannelInfo, Importer, Messages};
 use super::schema::Schema;
@@ -100,6 +100,9 @@ fn about<'a>(channel: &'a Channel<'_>) -> ChannelInfo<'a> {
             data: &schema.data,
         }),
         metadata: Some(&channel.metadata),
-        qos: channel.metadata.get(QOS).map(String::as_str),
+        qos: [CHANNEL_QOS, QOS]
+            .iter()
+            .find_map(|key| channel.metadata.get(*key))
+            .map(String::as_str),
     }
 }

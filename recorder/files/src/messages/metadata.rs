@@ -1,29 +1,46 @@
 //! The `metadata.yaml` of a ROS 2 bag, in version 8: the last one with QoS profiles as text, which every release reads.
 
+use std::collections::HashMap;
 use std::fmt::Write;
-use std::sync::Arc;
 
 use serde_json::json;
-use tidewire_qos::ros::profiles;
+use tidewire_qos::Qos;
 use tidewire_store::TopicMeta;
 
-use super::export::hash_of;
+use super::export::{hash_of, profiles};
+
+/// The keys and values of a `topic_metadata`.
+type Topic = [(&'static str, String); 5];
 
 /// The summary of an MCAP file.
+#[derive(Default)]
 pub struct Metadata {
     /// With the number of their messages.
-    topics: Vec<(Option<Arc<TopicMeta>>, u64)>,
+    entries: Vec<(Topic, u64)>,
+    positions: HashMap<Topic, usize>,
     /// The first log time and the last one.
     times: Option<(u64, u64)>,
 }
 
 impl Metadata {
-    pub fn new(topics: &[Option<Arc<TopicMeta>>]) -> Self {
-        Self { topics: topics.iter().map(|meta| (meta.clone(), 0)).collect(), times: None }
+    /// The entry of a channel. A topic has one for each of its types, since `rosbags` skips a channel that matches none.
+    pub fn entry(&mut self, meta: &TopicMeta, offers: &[Qos]) -> usize {
+        let schema = meta.schema();
+        let topic = [
+            ("name", schema.topic),
+            ("type", schema.name),
+            ("serialization_format", "cdr".to_owned()),
+            ("offered_qos_profiles", profiles(offers)),
+            ("type_description_hash", hash_of(meta).unwrap_or_default()),
+        ];
+        *self.positions.entry(topic).or_insert_with_key(|topic| {
+            self.entries.push((topic.clone(), 0));
+            self.entries.len() - 1
+        })
     }
 
-    pub fn count(&mut self, topic: usize, log_time: u64) {
-        self.topics[topic].1 += 1;
+    pub fn count(&mut self, entry: usize, log_time: u64) {
+        self.entries[entry].1 += 1;
         let (first, last) = self.times.unwrap_or((log_time, log_time));
         self.times = Some((first.min(log_time), last.max(log_time)));
     }
@@ -31,7 +48,7 @@ impl Metadata {
     /// Strings are written as in JSON, which is YAML, too.
     pub fn to_yaml(&self, file: &str) -> String {
         let ((first, last), file) = (self.times.unwrap_or_default(), json!(file));
-        let all: u64 = self.topics.iter().map(|(_, count)| count).sum();
+        let all: u64 = self.entries.iter().map(|(_, count)| count).sum();
         let totals = |indent: &str| {
             format!(
                 "{indent}duration: {{nanoseconds: {}}}\n{indent}starting_time: {{nanoseconds_since_epoch: {first}}}\n{indent}message_count: {all}\n",
@@ -46,18 +63,9 @@ impl Metadata {
             totals("      "),
             if all == 0 { " []" } else { "" },
         );
-        for (meta, count) in self.topics.iter().filter(|(_, count)| *count > 0) {
-            let Some(meta) = meta else { continue };
-            let (schema, offers) =
-                (meta.schema(), meta.offers().all().iter().map(profiles).collect::<Vec<_>>());
+        for (topic, count) in &self.entries {
             let _ = write!(text, "    - message_count: {count}\n      topic_metadata:\n");
-            for (key, value) in [
-                ("name", schema.topic),
-                ("type", schema.name),
-                ("serialization_format", "cdr".to_owned()),
-                ("offered_qos_profiles", offers.join("\n")),
-                ("type_description_hash", hash_of(meta).unwrap_or_default()),
-            ] {
+            for (key, value) in topic {
                 let _ = writeln!(text, "        {key}: {}", json!(value));
             }
         }

@@ -128,10 +128,27 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
 fn open(args: &Args) -> anyhow::Result<StoreReader> {
     crate::base::shards::warn_if_share(&args.dir);
     let mut reader = StoreReader::open(&args.dir)?;
-    let is_meant =
-        |topic: &str| args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name));
-    reader.set_order(args.period.order().unwrap_or_else(|| reader.usual_order(is_meant)));
+    let usual = || reader.usual_order(|topic| is_selected(args, topic));
+    reader.set_order(args.period.order().unwrap_or_else(usual));
     Ok(reader)
+}
+
+fn is_selected(args: &Args, topic: &str) -> bool {
+    args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name))
+}
+
+fn warn_of_missing_schemas(args: &Args, reader: &StoreReader) {
+    for topic in reader.topics().iter().filter(|it| it.alive > 0).map(|it| &it.meta) {
+        let is_written = is_selected(args, &topic.name) && (topic.is_ros() || !args.bag);
+        if is_written && topic.descriptor.is_none() {
+            tracing::warn!(
+                "topic \"{}\" has no schema, since its type {} was unknown when it was recorded: readers need their own \
+                 definition of it, or choose the other topics with --topic",
+                topic.name,
+                topic.type_name
+            );
+        }
+    }
 }
 
 fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
@@ -144,6 +161,7 @@ fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
     });
     progress.clear();
     let written = written.with_context(|| format!("cannot export {}", dir.display()))?;
+    warn_of_missing_schemas(args, &reader);
     let tables = if topic.is_empty() { reader.tables().catalog().tables.len() as u64 } else { 0 };
     if json {
         return output::json(&json!({
