@@ -105,6 +105,8 @@ def messages(step, stamp):
     grid = MapMetaData(resolution=0.1, width=80, height=80, origin=Pose(position=Point(x=-ROOM, y=-ROOM)))
     odometry = Odometry(header=header("map"), child_frame_id="base")
     odometry.pose.pose, odometry.twist.twist.linear.x = here, 2.0
+    # Some drivers leave the default, STATUS_UNKNOWN.
+    status = NavSatStatus() if step % 2 else NavSatStatus(status=NavSatStatus.STATUS_FIX)
     return {
         "/tf_static": TFMessage(transforms=mounts),
         "/tf": TFMessage(transforms=[transform("map", "base", here.position, here.orientation)]),
@@ -123,7 +125,7 @@ def messages(step, stamp):
         "/odom": odometry,
         "/goal": PoseStamped(header=header("map"), pose=pose(step + 12)),
         "/plan": Path(header=header("map"), poses=[PoseStamped(pose=pose(step + ahead)) for ahead in range(13)]),
-        "/fix": NavSatFix(header=header("base"), status=NavSatStatus(status=NavSatStatus.STATUS_FIX), latitude=48.137 + step * 1e-6, longitude=11.575),
+        "/fix": NavSatFix(header=header("base"), status=status, latitude=48.137 + step * 1e-6, longitude=11.575),
         "/obstacle": Marker(
             header=header("map"), ns="boxes", id=7, type=Marker.CUBE, pose=Pose(position=Point(z=0.25)),
             scale=Vector3(x=1.0, y=0.5, z=0.5), color=ColorRGBA(r=0.9, g=0.3, b=0.2, a=1.0),

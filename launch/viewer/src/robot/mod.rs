@@ -163,8 +163,12 @@ impl Canvas<'_> {
 
 fn fix(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     let place = (message.number("latitude")?, message.number("longitude")?);
-    // A status below 0 is no fix.
-    if message.number("status.status")? >= 0.0 && place.0.is_finite() && place.1.is_finite() {
+    let has_fix = match message.number("status.status")? {
+        // STATUS_UNKNOWN is the default since Jazzy, so a driver that sets only the position sends it.
+        -2.0 => place != (0.0, 0.0),
+        status => status >= 0.0,
+    };
+    if has_fix && place.0.is_finite() && place.1.is_finite() {
         canvas
             .log(&GeoPoints::from_lat_lon([place]).with_radii([rerun::Radius::new_ui_points(6.0)]));
         canvas.topic.layout.fixes.insert(canvas.topic.path.clone());
