@@ -37,6 +37,16 @@ struct ClassReader {
     reader: RawReader,
 }
 
+/// Where a topic's content filter is applied.
+enum FilterStage {
+    /// In its readers, since its type was known when they were created.
+    Readers,
+    /// Samples wait for the type. Those that cannot wait are rejected.
+    AwaitsType,
+    /// After the samples have been taken.
+    Recorder(Filter),
+}
+
 /// Takes a topic's samples from the bus and hands them to the store.
 pub(crate) struct TopicRecorder {
     pub(crate) stats: TopicStats,
@@ -54,6 +64,9 @@ pub(crate) struct TopicRecorder {
     /// Samples that were taken and are not recorded yet, and their bytes.
     waiting: (VecDeque<Sample>, usize),
     filter: Option<String>,
+    filter_stage: FilterStage,
+    /// Samples that the filter dropped outside the readers.
+    filtered: u64,
     key: Option<KeyReader>,
     slots: Vec<ClassReader>,
     /// Class of each writer discovered so far.
@@ -84,16 +97,26 @@ type Append<'a> = dyn FnMut(Option<TopicId>, &Sample) -> Result<Appended, Captur
 
 impl TopicRecorder {
     /// Registers the topic with the store, with its type if known, unless its samples become rows.
-    /// [`TopicRecorder::follow`] creates the readers.
+    /// [`TopicRecorder::follow`] creates the readers. With `lacks_type`, [`Self::compile_filter`] checks the filter later.
     pub(crate) fn new(
         info: &TopicInfo,
         known: Option<TypeHandle>,
+        lacks_type: bool,
         filter: Option<&str>,
         store: &Store,
     ) -> Result<Self, CaptureError> {
-        if let Some(expression) = filter {
-            check(info, known.as_ref(), expression)?;
-        }
+        let raw = RawTopic {
+            name: info.name.clone(),
+            type_name: info.type_name.clone(),
+            keyed: info.keyed,
+        };
+        let filter_stage = match filter {
+            Some(_) if lacks_type => FilterStage::AwaitsType,
+            Some(expression) => {
+                compile(&raw, known.as_ref(), expression).map(|_| FilterStage::Readers)?
+            }
+            None => FilterStage::Readers,
+        };
         let key = if info.keyed { known.as_ref().and_then(|ty| KeyReader::new(ty)) } else { None };
         // A repeated row overwrites itself.
         let meta = (info.type_name != Row::TYPE_NAME).then(|| {
@@ -116,19 +139,17 @@ impl TopicRecorder {
                 known_type: known.is_some(),
                 ..TopicStats::default()
             },
-            raw: RawTopic {
-                name: info.name.clone(),
-                type_name: info.type_name.clone(),
-                keyed: info.keyed,
-            },
+            raw,
             id,
             table: TableName::new(&info.name),
             ty: known,
-            lacks_type: false,
+            lacks_type,
             throttle: None,
             receipts: None,
             waiting: Default::default(),
             filter: filter.map(str::to_owned),
+            filter_stage,
+            filtered: 0,
             key,
             slots: Vec::new(),
             writers: HashMap::new(),
@@ -182,6 +203,18 @@ impl TopicRecorder {
         self.id = Some(store.register_topic(meta)?);
         self.key = if self.raw.keyed { KeyReader::new(&ty) } else { None };
         (self.ty, self.stats.known_type, self.is_announced) = (Some(ty), true, false);
+        if let FilterStage::Recorder(_) = self.filter_stage {
+            self.filter_stage = FilterStage::AwaitsType;
+        }
+        Ok(())
+    }
+
+    /// Compiles a filter that has waited for the type. After an error the topic's samples are rejected.
+    pub(crate) fn compile_filter(&mut self) -> Result<(), CaptureError> {
+        if let (FilterStage::AwaitsType, Some(expression)) = (&self.filter_stage, &self.filter) {
+            self.filter_stage =
+                FilterStage::Recorder(compile(&self.raw, self.ty.as_ref(), expression)?);
+        }
         Ok(())
     }
 
@@ -288,10 +321,12 @@ impl TopicRecorder {
             if !self.slots.iter().any(|slot| slot.class == class) {
                 let qos = wanted.clone().unwrap_or_else(|| class.request());
                 let reader = match (&self.ty, &self.filter) {
-                    (Some(ty), Some(expression)) => {
+                    (Some(ty), Some(expression))
+                        if matches!(self.filter_stage, FilterStage::Readers) =>
+                    {
                         participant.raw_reader_filtered(&self.raw, ty, &qos, expression, &[])
                     }
-                    (Some(ty), None) => participant.raw_reader_of(&self.raw, ty, &qos),
+                    (Some(ty), _) => participant.raw_reader_of(&self.raw, ty, &qos),
                     (None, _) => participant.raw_reader(&self.raw, &qos),
                 };
                 let reader = reader.map_err(|source| CaptureError::Reader {
@@ -319,6 +354,7 @@ impl TopicRecorder {
         let mut batch = std::mem::take(&mut self.batch);
         let mut last = None;
         let durable = durable.zip(self.durable.clone());
+        let filters_early = matches!(self.filter_stage, FilterStage::Readers);
         for index in 0..self.slots.len() {
             taken += self.slots[index].reader.take_into(&mut batch, MAX_SAMPLES_PER_POLL);
             for sample in batch.drain(..) {
@@ -332,7 +368,7 @@ impl TopicRecorder {
                 if self.mismatched.contains(&sample.info.writer) {
                     self.stats.received += 1;
                     self.stats.rejected += 1;
-                } else if self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info)) {
+                } else if !filters_early || self.passes(&sample) {
                     self.waiting.1 += sample.payload.len();
                     self.waiting.0.push_back(sample);
                 }
@@ -342,6 +378,9 @@ impl TopicRecorder {
             ros.clock.iter_mut().for_each(SimClock::update);
         }
         while let Some(mut sample) = self.next(ros, cutoff_ns == i64::MAX) {
+            if !filters_early && !self.passes(&sample) {
+                continue;
+            }
             if self.already_recorded.contains(&sample) {
                 self.stats.repeated += 1;
                 if let Some((durable, topic)) = &durable {
@@ -378,6 +417,25 @@ impl TopicRecorder {
             self.settle(seq, reception_time);
         }
         Ok(taken)
+    }
+
+    /// Applies the filter, unless the readers have, and then the rate limit. Counts what they drop.
+    fn passes(&mut self, sample: &Sample) -> bool {
+        match &self.filter_stage {
+            FilterStage::AwaitsType => {
+                self.stats.received += 1;
+                self.stats.rejected += 1;
+                false
+            }
+            // As in a reader, an undecodable sample passes.
+            FilterStage::Recorder(filter)
+                if matches!(filter.matches(&sample.payload), Ok(false)) =>
+            {
+                self.filtered += 1;
+                false
+            }
+            _ => self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info)),
+        }
     }
 
     /// The next sample that need not wait, with the name of its ROS 2 node as its collection point.
@@ -508,23 +566,24 @@ impl TopicRecorder {
     pub(crate) fn update_stats(&mut self, acknowledged: u64) {
         self.acknowledge(acknowledged, now_ns());
         self.stats.filtered = self.slots.iter().map(|slot| slot.reader.filtered()).sum();
-        self.stats.filtered += self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
+        self.stats.filtered +=
+            self.filtered + self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
         let lost: u64 = self.slots.iter().map(|slot| slot.reader.lost()).sum();
         self.stats.lost = lost + self.missed;
         self.stats.latency = self.latency.summary();
     }
 }
 
-/// Whether a filter can be used on a topic.
-fn check(info: &TopicInfo, ty: Option<&TypeHandle>, expression: &str) -> Result<(), CaptureError> {
-    let topic = info.name.clone();
+fn compile(
+    raw: &RawTopic,
+    ty: Option<&TypeHandle>,
+    expression: &str,
+) -> Result<Filter, CaptureError> {
+    let topic = raw.name.clone();
     let Some(ty) = ty else {
-        return Err(CaptureError::FilterType { topic, type_name: info.type_name.clone() });
+        return Err(CaptureError::FilterType { topic, type_name: raw.type_name.clone() });
     };
-    match Filter::new(ty, expression, &[]) {
-        Ok(_) => Ok(()),
-        Err(source) => Err(CaptureError::Filter { topic, source }),
-    }
+    Filter::new(ty, expression, &[]).map_err(|source| CaptureError::Filter { topic, source })
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -311,6 +311,25 @@ def once(lasting):
     return {"publish": publish, "at_once": publish_at_once}
 
 
+def busy(_):
+    """A node that does not spin while it publishes /custom, so it does not describe that type."""
+    node = rclpy.create_node("not_spinning")
+    publisher = node.create_publisher(UnboundedSequences, "/custom", 100)
+
+    def publish(then):
+        await_subscribers([publisher])
+        for number in range(20):
+            publisher.publish(message(node, "/custom", number))
+        await_acknowledgements([publisher])
+        if then == "spin":
+            rclpy.get_global_executor().add_node(node)
+        elif then == "end":
+            node.destroy_node()
+        emit("published")
+
+    return {"publish": publish}
+
+
 def rover(node):
     """Every kind of message that the viewer draws."""
     kinds = {topic: type(made) for topic, made in scene.messages(0, Time().to_msg()).items()}
@@ -331,7 +350,7 @@ def rover(node):
     return {"publish": publish}
 
 
-ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, rover)}
+ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, busy, rover)}
 
 
 def main():

@@ -2,13 +2,14 @@
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, cli, memory_kib, query, text, tidewire};
+use tidewire_tests::{Child, Peer, cli, memory_kib, query, text, tidewire, until};
 
 use super::{on, request, stop};
 
 on_both_releases!(
     names_and_variables_are_those_of_ros,
     nodes_that_send_one_message_and_end_are_recorded,
+    a_filter_waits_for_the_type_without_losing_messages,
     a_camera_takes_bounded_memory,
     a_camera_takes_bounded_memory_on_rustdds
 );
@@ -50,6 +51,44 @@ fn the_recorder_of_a_launch_file_stops_while_a_ros_node_keeps_publishing() {
     let _simulator = Peer::ros("kilted", domain, &["simulator"]);
     let output = cli(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).succeeds();
     assert!(output.out.contains("rt/clock"), "{output}");
+}
+
+fn a_filter_waits_for_the_type_without_losing_messages(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let node = Peer::ros(release, domain, &["busy"]);
+    let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
+    // The rate limit applies to what the filter passes.
+    record.args(["--filter", "/custom:=alignment_check >= 3", "--max-hz", "/custom:=0.001"]);
+    let recorder = Child::spawn(&mut record);
+    request(&node, "publish spin", "published");
+    let values = r#"SELECT alignment_check FROM "/custom""#;
+    until("a message is recorded", || {
+        cli(&["query", "-d", text(&dir), values]).out.contains("(1 row")
+    });
+    stop(recorder);
+    assert_eq!(query(&dir, values), json!([{ "alignment_check": 3 }]));
+}
+
+#[test]
+fn a_type_that_its_node_never_describes_is_reported() {
+    for then in ["end", "stay"] {
+        let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+        let [dir, log, bag] = ["run", "log", "bag"].map(|name| scratch.path().join(name));
+        let node = Peer::ros("kilted", domain, &["busy"]);
+        let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
+        let recorder = Child::spawn(record.stderr(std::fs::File::create(&log).unwrap()));
+        request(&node, &format!("publish {then}"), "published");
+        let warnings =
+            || std::fs::read_to_string(&log).unwrap().matches("without its type").count();
+        until("the warning", || then == "stay" || warnings() > 0);
+        stop(recorder);
+        assert!(warnings() > 0, "{then}");
+        assert_eq!(query(&dir, r#"SELECT count(*) n FROM "/custom""#), json!([{ "n": 20 }]));
+        cli(&["export", "-d", text(&dir), "-o", text(&bag), "--bag"])
+            .succeeds()
+            .stderr_contains(&["has no schema"]);
+    }
 }
 
 fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {

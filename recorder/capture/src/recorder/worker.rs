@@ -74,6 +74,7 @@ pub(super) struct Worker {
 impl Worker {
     pub fn run(mut self) -> Result<(), CaptureError> {
         let result = self.record();
+        self.report_undescribed();
         if let Some(left) =
             self.cluster_feed.as_ref().map(ClusterFeed::len).filter(|left| *left > 0)
         {
@@ -220,24 +221,34 @@ impl Worker {
             return Ok(());
         }
         let described = descriptions.of(info, topic.ty.as_ref(), graph, &self.participant);
-        topic.lacks_type = matches!(described, Described::Pending);
-        match described {
-            Described::Type(ty)
-                if topic
-                    .ty
-                    .as_ref()
-                    .is_none_or(|own| !Arc::ptr_eq(own, &ty) && !own.is_same(&ty)) =>
-            {
-                topic
-                    .set_type(ty, &self.store)
-                    .map_err(|error| format!("topic \"{}\": {error}", info.name))
+        let was_pending =
+            std::mem::replace(&mut topic.lacks_type, matches!(described, Described::Pending));
+        let failure = match described {
+            Described::Pending => return Ok(()),
+            Described::Type(ty) => {
+                if topic.ty.as_ref().is_none_or(|own| !Arc::ptr_eq(own, &ty) && !own.is_same(&ty)) {
+                    let failed = |error| format!("topic \"{}\": {error}", info.name);
+                    topic.set_type(ty, &self.store).map_err(failed)?;
+                }
+                None
             }
-            Described::Failed(why) if topic.ty.is_none() => Err(format!(
-                "topic \"{}\" is recorded without its type, since {why}: give its definition with --types",
-                info.name
-            )),
-            _ => Ok(()),
-        }
+            Described::Failed(why) => Some(why),
+            Described::Nothing if was_pending && info.writers.is_empty() => {
+                Some("its node ended before it described the type".to_owned())
+            }
+            Described::Nothing => None,
+        };
+        conclude_description(topic, failure.as_deref())
+    }
+
+    /// Reports the topics whose types are still being requested when the recording ends.
+    fn report_undescribed(&mut self) {
+        let pending =
+            self.topics.iter_mut().filter(|topic| topic.lacks_type && topic.stats.received > 0);
+        let why = Some("its node has not described the type");
+        let problems: Vec<String> =
+            pending.filter_map(|topic| conclude_description(topic, why).err()).collect();
+        problems.into_iter().for_each(|problem| self.report(problem));
     }
 
     /// Warns once that a topic has no columns. That is no problem in the counters, since its bytes are recorded.
@@ -260,18 +271,11 @@ impl Worker {
     fn begin(&mut self, info: &TopicInfo) -> Option<usize> {
         let (known, filter) =
             (self.types.of(info, &self.participant)?, self.options.filter(&info.name));
-        let ty = match self.ros.descriptions.of(
-            info,
-            known.as_ref(),
-            &self.ros.graph,
-            &self.participant,
-        ) {
-            Described::Type(ty) => Some(ty),
-            // A filter is compiled for one type.
-            Described::Pending if filter.is_some() => return None,
-            _ => known,
-        };
-        match TopicRecorder::new(info, ty, filter, &self.store) {
+        let described =
+            self.ros.descriptions.of(info, known.as_ref(), &self.ros.graph, &self.participant);
+        let lacks_type = matches!(described, Described::Pending);
+        let ty = if let Described::Type(ty) = described { Some(ty) } else { known };
+        match TopicRecorder::new(info, ty, lacks_type, filter, &self.store) {
             Ok(mut topic) => {
                 tracing::info!(topic = info.name, ty = info.type_name, "recording");
                 let limit =
@@ -487,6 +491,18 @@ impl Worker {
         let closed = Arc::into_inner(self.store).map_or(Ok(()), Store::close);
         acknowledged?;
         Ok(closed?)
+    }
+}
+
+/// Continues with the type that a topic has now. `failure` is why its node did not describe it.
+fn conclude_description(topic: &mut TopicRecorder, failure: Option<&str>) -> Result<(), String> {
+    topic.compile_filter().map_err(|error| error.to_string())?;
+    match failure {
+        Some(why) if topic.ty.is_none() => Err(format!(
+            "topic \"{}\" is recorded without its type, since {why}: give its definition with --types",
+            topic.stats.topic
+        )),
+        _ => Ok(()),
     }
 }
 

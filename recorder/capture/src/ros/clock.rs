@@ -14,20 +14,28 @@ pub(crate) struct SimClock {
     reader: RawReader,
     /// When each message was received, and its time.
     ticks: VecDeque<(i64, i64)>,
+    has_gone_back: bool,
 }
 
 impl SimClock {
     pub fn new(participant: &Participant) -> Result<Self, BusError> {
         let qos = Qos { history: History::KeepAll, ..Qos::sensor_data() };
         let reader = participant.raw_reader(&RawTopic::new(ROS_CLOCK, CLOCK_TYPE, false), &qos)?;
-        Ok(Self { reader, ticks: VecDeque::new() })
+        Ok(Self { reader, ticks: VecDeque::new(), has_gone_back: false })
     }
 
     /// Takes the messages that have arrived.
     pub fn update(&mut self) {
         while let Ok(Some(sample)) = self.reader.take() {
-            self.ticks
-                .extend(clock_time(&sample.payload).map(|time| (sample.info.reception_time, time)));
+            let Some(time) = clock_time(&sample.payload) else { continue };
+            if !self.has_gone_back && self.ticks.back().is_some_and(|(_, last)| time < *last) {
+                self.has_gone_back = true;
+                tracing::warn!(
+                    "the time on /clock went back, so replays and exports will interleave the runs: record each run of a \
+                     simulation into its own directory"
+                );
+            }
+            self.ticks.push_back((sample.info.reception_time, time));
         }
         self.ticks.drain(..self.ticks.len().saturating_sub(MAX_TICKS));
     }
