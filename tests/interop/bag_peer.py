@@ -11,6 +11,7 @@ mounts FILE     the same with two messages on /tf_static
 ties FILE       MCAP with 20 texts of one time, in two topics by turns
 short FILE      MCAP with a message on /rosout whose schema has its first byte alone
 fieldless FILE  MCAP with three messages on /chatter of a type without fields, whose schema is empty
+undefined FILE  MCAP with a float on /level, whose schema is empty too
 read DIR        the messages of a bag, a JSON list in each line: topic, type, type hash
 protobuf FILE   MCAP with three Protobuf messages, one in JSON that a schema describes, and one of which nothing is said
 """
@@ -169,6 +170,15 @@ def fieldless(path: str) -> None:
     ros_mcap(path, [("/chatter", kinds["demo/msg/Tick"](), START + at, START + at) for at in range(3)])
 
 
+def undefined(path: str) -> None:
+    with open(path, "wb") as file:
+        writer = McapWriter(file)
+        writer.start("ros2")
+        channel = writer.register_channel("/level", "cdr", writer.register_schema("demo/msg/Level", "ros2msg", b""))
+        writer.add_message(channel, START, b"\0\1\0\0" + numpy.float32(1).tobytes(), START)
+        writer.finish()
+
+
 def read(path: str) -> None:
     """Decodes each message by the definition in the bag alone."""
     with Reader(path) as reader:
@@ -244,4 +254,4 @@ def protobuf(path: str) -> None:
 
 
 if __name__ == "__main__":
-    {it.__name__: it for it in (bag, events, many, latched, mounts, ties, short, fieldless, read, protobuf)}[sys.argv[1]](*sys.argv[2:])
+    {it.__name__: it for it in (bag, events, many, latched, mounts, ties, short, fieldless, undefined, read, protobuf)}[sys.argv[1]](*sys.argv[2:])

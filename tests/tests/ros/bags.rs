@@ -43,6 +43,12 @@ fn a_bag_has_each_type_of_a_topic_and_one_without_fields() {
 }
 
 #[test]
+fn a_short_message_with_an_empty_schema_keeps_its_payload() {
+    let (_scratch, dir) = imported("undefined");
+    assert_eq!(query(&dir, r#"SELECT count(payload) n FROM "/level""#), json!([{ "n": 1 }]));
+}
+
+#[test]
 fn retention_keeps_the_static_transforms() {
     let (_scratch, dir) = imported("mounts");
     cli(&["compact", text(&dir)]).succeeds();

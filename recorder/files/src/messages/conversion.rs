@@ -150,9 +150,7 @@ fn without_fields(about: &ChannelInfo<'_>, type_name: &str, first: &Bytes) -> Op
     let fits = match hash {
         Some(hash) => type_hash(&ty).as_ref() == Some(hash),
         // The header, one byte in place of the fields, and padding.
-        None => {
-            matches!(&plain(first.clone()).ok()?[..], [_, _, _, _, 0, rest @ ..] if rest.len() < 4)
-        }
+        None => matches!(plain(first.clone()).ok()?.get(4..)?, [0] | [0, 0, 0, 0]),
     };
     fits.then_some(ty)
 }
