@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use tidewire_idl::cdr::FieldValue;
-use tidewire_idl::{CdrError, TypeDescriptor};
+use tidewire_idl::{CdrError, InstanceState, TypeDescriptor};
 
 use crate::check::Program;
 use crate::constant::Constant;
@@ -147,6 +147,15 @@ impl Filter {
         let mut values = vec![FieldValue::Null; self.program.fields.len()];
         self.program.fields.read_key(key_payload, &mut values)?;
         Ok(self.evaluate::<true>(&values))
+    }
+
+    /// Whether a reader keeps a sample. An undecodable one passes, so that decoding reports the error. A dispose or unregister is
+    /// filtered out only if its key alone excludes the instance.
+    pub fn passes(&self, state: InstanceState, payload: &[u8]) -> bool {
+        match state {
+            InstanceState::Alive => self.matches(payload).unwrap_or(true),
+            _ => self.matches_key(payload).ok().flatten().unwrap_or(true),
+        }
     }
 
     /// `values` has at least one element per field.

@@ -18,7 +18,7 @@ use crate::latency::Histogram;
 use crate::qos_class::QosClass;
 use crate::rate::Throttle;
 use crate::receipts::TopicReceipts;
-use crate::ros::{Ros, SimClock};
+use crate::ros::{Descriptions, Ros, SimClock};
 use crate::stats::TopicStats;
 use crate::types::has_other_members;
 
@@ -39,12 +39,10 @@ struct ClassReader {
 
 /// Where a topic's content filter is applied.
 enum FilterStage {
-    /// In its readers, since its type was known when they were created.
     Readers,
-    /// Samples wait for the type. Those that cannot wait are rejected.
-    AwaitsType,
-    /// After the samples have been taken.
-    Recorder(Filter),
+    /// For a type that a ROS 2 node describes, which may come after the first samples, or change. `None` if the filter does not
+    /// compile for the current type: then samples are rejected.
+    Recorder(Option<Filter>),
 }
 
 /// Takes a topic's samples from the bus and hands them to the store.
@@ -97,7 +95,7 @@ type Append<'a> = dyn FnMut(Option<TopicId>, &Sample) -> Result<Appended, Captur
 
 impl TopicRecorder {
     /// Registers the topic with the store, with its type if known, unless its samples become rows.
-    /// [`TopicRecorder::follow`] creates the readers. With `lacks_type`, [`Self::compile_filter`] checks the filter later.
+    /// [`TopicRecorder::follow`] creates the readers. With `lacks_type`, [`Self::check_filter`] checks the filter later.
     pub(crate) fn new(
         info: &TopicInfo,
         known: Option<TypeHandle>,
@@ -110,12 +108,12 @@ impl TopicRecorder {
             type_name: info.type_name.clone(),
             keyed: info.keyed,
         };
-        let filter_stage = match filter {
-            Some(_) if lacks_type => FilterStage::AwaitsType,
-            Some(expression) => {
-                compile(&raw, known.as_ref(), expression).map(|_| FilterStage::Readers)?
+        let filter_stage = match filter.map(|it| compile(&raw, known.as_ref(), it)) {
+            Some(Err(error)) if !lacks_type => return Err(error),
+            Some(compiled) if lacks_type || Descriptions::hash_of(info).is_some() => {
+                FilterStage::Recorder(compiled.ok())
             }
-            None => FilterStage::Readers,
+            _ => FilterStage::Readers,
         };
         let key = if info.keyed { known.as_ref().and_then(|ty| KeyReader::new(ty)) } else { None };
         // A repeated row overwrites itself.
@@ -203,19 +201,22 @@ impl TopicRecorder {
         self.id = Some(store.register_topic(meta)?);
         self.key = if self.raw.keyed { KeyReader::new(&ty) } else { None };
         (self.ty, self.stats.known_type, self.is_announced) = (Some(ty), true, false);
-        if let FilterStage::Recorder(_) = self.filter_stage {
-            self.filter_stage = FilterStage::AwaitsType;
+        if let (FilterStage::Recorder(compiled), Some(expression)) =
+            (&mut self.filter_stage, &self.filter)
+        {
+            *compiled = compile(&self.raw, self.ty.as_ref(), expression).ok();
         }
         Ok(())
     }
 
-    /// Compiles a filter that has waited for the type. After an error the topic's samples are rejected.
-    pub(crate) fn compile_filter(&mut self) -> Result<(), CaptureError> {
-        if let (FilterStage::AwaitsType, Some(expression)) = (&self.filter_stage, &self.filter) {
-            self.filter_stage =
-                FilterStage::Recorder(compile(&self.raw, self.ty.as_ref(), expression)?);
+    /// Returns why the filter does not compile for the current type.
+    pub(crate) fn check_filter(&self) -> Result<(), CaptureError> {
+        match (&self.filter_stage, &self.filter) {
+            (FilterStage::Recorder(None), Some(expression)) => {
+                compile(&self.raw, self.ty.as_ref(), expression).map(drop)
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// Compares the types that new writers announce with the topic's, since one name may stand for several, as
@@ -422,14 +423,13 @@ impl TopicRecorder {
     /// Applies the filter, unless the readers have, and then the rate limit. Counts what they drop.
     fn passes(&mut self, sample: &Sample) -> bool {
         match &self.filter_stage {
-            FilterStage::AwaitsType => {
+            FilterStage::Recorder(None) => {
                 self.stats.received += 1;
                 self.stats.rejected += 1;
                 false
             }
-            // As in a reader, an undecodable sample passes.
-            FilterStage::Recorder(filter)
-                if matches!(filter.matches(&sample.payload), Ok(false)) =>
+            FilterStage::Recorder(Some(filter))
+                if !filter.passes(sample.info.state, &sample.payload) =>
             {
                 self.filtered += 1;
                 false
@@ -445,7 +445,8 @@ impl TopicRecorder {
         if is_ros
             && may_wait
             && *bytes < MAX_WAITING_BYTES
-            && ros.is_awaited(queue.front()?, self.lacks_type)
+            // A filter waits as long as the request lasts, since it would reject the sample for good.
+            && (self.lacks_type && self.filter.is_some() || ros.is_awaited(queue.front()?, self.lacks_type))
         {
             return None;
         }

@@ -246,7 +246,7 @@ def mixed(node):
             time.sleep(0.01)
         weak[1].publish(String(data="volatile"))
         strong[1].publish(String(data="latched"))
-        await_acknowledgements(strong)
+        await_acknowledgements([*strong, weak[1]])
         emit("published")
 
     return {"publish": publish}
@@ -320,10 +320,10 @@ def busy(_):
         await_subscribers([publisher])
         for number in range(20):
             publisher.publish(message(node, "/custom", number))
-        await_acknowledgements([publisher])
         if then == "spin":
             rclpy.get_global_executor().add_node(node)
-        elif then == "end":
+        await_acknowledgements([publisher])
+        if then == "end":
             node.destroy_node()
         emit("published")
 

@@ -36,15 +36,9 @@ impl ContentFilter {
         Self { filter: RwLock::new(filter), filtered: Counter::default() }
     }
 
-    /// Whether a sample passes. An undecodable one passes, so that decoding reports the error. A
-    /// dispose or unregister is filtered out only if its key alone excludes the instance.
+    /// Counts a sample that does not pass.
     pub fn pass(&self, state: InstanceState, payload: &[u8]) -> bool {
-        let filter = self.filter.read();
-        let passes = match state {
-            InstanceState::Alive => filter.matches(payload).unwrap_or(true),
-            _ => filter.matches_key(payload).ok().flatten().unwrap_or(true),
-        };
-        drop(filter);
+        let passes = self.filter.read().passes(state, payload);
         if !passes {
             self.filtered.add(1);
         }

@@ -221,8 +221,7 @@ impl Worker {
             return Ok(());
         }
         let described = descriptions.of(info, topic.ty.as_ref(), graph, &self.participant);
-        let was_pending =
-            std::mem::replace(&mut topic.lacks_type, matches!(described, Described::Pending));
+        topic.lacks_type = matches!(described, Described::Pending);
         let failure = match described {
             Described::Pending => return Ok(()),
             Described::Type(ty) => {
@@ -233,28 +232,28 @@ impl Worker {
                 None
             }
             Described::Failed(why) => Some(why),
-            Described::Nothing if was_pending && info.writers.is_empty() => {
-                Some("its node ended before it described the type".to_owned())
-            }
             Described::Nothing => None,
         };
-        conclude_description(topic, failure.as_deref())
+        check_description(topic, failure.as_deref())
     }
 
     /// Reports the topics whose types are still being requested when the recording ends.
     fn report_undescribed(&mut self) {
         let pending =
-            self.topics.iter_mut().filter(|topic| topic.lacks_type && topic.stats.received > 0);
+            self.topics.iter().filter(|topic| topic.lacks_type && topic.stats.received > 0);
         let why = Some("its node has not described the type");
         let problems: Vec<String> =
-            pending.filter_map(|topic| conclude_description(topic, why).err()).collect();
+            pending.filter_map(|topic| check_description(topic, why).err()).collect();
         problems.into_iter().for_each(|problem| self.report(problem));
     }
 
     /// Warns once that a topic has no columns. That is no problem in the counters, since its bytes are recorded.
     fn warn_if_untyped(&mut self, index: usize, info: &TopicInfo) {
         let topic = &self.topics[index];
-        if topic.ty.is_some() || topic.lacks_type || info.writers.is_empty() {
+        if topic.ty.is_some()
+            || topic.lacks_type
+            || info.writers.is_empty() && topic.stats.received == 0
+        {
             return;
         }
         let warning = format!(
@@ -494,9 +493,9 @@ impl Worker {
     }
 }
 
-/// Continues with the type that a topic has now. `failure` is why its node did not describe it.
-fn conclude_description(topic: &mut TopicRecorder, failure: Option<&str>) -> Result<(), String> {
-    topic.compile_filter().map_err(|error| error.to_string())?;
+/// Checks the type that a topic has once its request has ended. `failure` is why its node did not describe it.
+fn check_description(topic: &TopicRecorder, failure: Option<&str>) -> Result<(), String> {
+    topic.check_filter().map_err(|error| error.to_string())?;
     match failure {
         Some(why) if topic.ty.is_none() => Err(format!(
             "topic \"{}\" is recorded without its type, since {why}: give its definition with --types",

@@ -37,6 +37,8 @@ struct Request {
 pub(crate) struct Descriptions {
     /// By the hash of the type.
     requests: HashMap<String, Request>,
+    /// The last hash of each topic. A response may be read after the topic's writers have gone.
+    hashes: HashMap<String, String>,
     /// Requests end once it is dropped.
     alive: Arc<()>,
 }
@@ -58,7 +60,14 @@ impl Descriptions {
         graph: &Graph,
         bus: &Participant,
     ) -> Described {
-        let Some(hash) = Self::hash_of(topic) else { return Described::Nothing };
+        match Self::hash_of(topic) {
+            Some(hash) => _ = self.hashes.insert(topic.name.clone(), hash.to_owned()),
+            None if topic.writers.is_empty() => {}
+            None => _ = self.hashes.remove(&topic.name),
+        }
+        let Some(hash) = self.hashes.get(&topic.name).map(String::as_str) else {
+            return Described::Nothing;
+        };
         let request = self.requests.entry(hash.to_owned()).or_insert_with(|| {
             let known = known.filter(|ty| type_hash(ty).as_deref() == Some(hash));
             Request {
