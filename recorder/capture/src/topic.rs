@@ -110,7 +110,7 @@ impl TopicRecorder {
         };
         let filter_stage = match filter.map(|it| compile(&raw, known.as_ref(), it)) {
             Some(Err(error)) if !lacks_type => return Err(error),
-            Some(compiled) if lacks_type || Descriptions::hash_of(info).is_some() => {
+            Some(compiled) if Descriptions::hash_of(info).is_some() => {
                 FilterStage::Recorder(compiled.ok())
             }
             _ => FilterStage::Readers,

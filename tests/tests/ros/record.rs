@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Peer, cli, memory_kib, query, text, tidewire, until};
+use tidewire_tests::{Child, Peer, cli, memory_kib, query, scratch, text, tidewire, until};
 
 use super::{on, request, stop};
 
@@ -15,7 +15,7 @@ on_both_releases!(
 );
 
 fn names_and_variables_are_those_of_ros(release: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let dir = scratch.path().join("run");
     let robot = Peer::ros(release, domain, &["robot"]);
     let mut record =
@@ -32,7 +32,7 @@ fn names_and_variables_are_those_of_ros(release: &str) {
 
 #[test]
 fn a_rate_limit_for_a_misspelled_topic_is_reported() {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let (domain, dir) = (domain.to_string(), scratch.path().join("run"));
     let options = ["--max-hz", "/scna:=1", "--for", "1s", "--domain", &domain, "-o", text(&dir)];
     let output = cli(&[&["record", "--ros"], &options[..]].concat()).succeeds();
@@ -44,7 +44,7 @@ fn a_rate_limit_for_a_misspelled_topic_is_reported() {
 
 #[test]
 fn the_recorder_of_a_launch_file_stops_while_a_ros_node_keeps_publishing() {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let (file, dir) = (scratch.path().join("robot.yaml"), scratch.path().join("runs"));
     let nodes = "nodes:\n  recorder: {kind: record, params: {topics: [/clock]}}\n";
     std::fs::write(&file, format!("version: 1\ndomain: {domain}\n{nodes}")).unwrap();
@@ -54,7 +54,7 @@ fn the_recorder_of_a_launch_file_stops_while_a_ros_node_keeps_publishing() {
 }
 
 fn a_filter_waits_for_the_type_without_losing_messages(release: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let dir = scratch.path().join("run");
     let node = Peer::ros(release, domain, &["busy"]);
     let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
@@ -73,7 +73,7 @@ fn a_filter_waits_for_the_type_without_losing_messages(release: &str) {
 #[test]
 fn a_type_that_its_node_never_describes_is_reported() {
     for then in ["end", "stay"] {
-        let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+        let (domain, scratch) = (free_domain(), scratch());
         let [dir, log, bag] = ["run", "log", "bag"].map(|name| scratch.path().join(name));
         let node = Peer::ros("kilted", domain, &["busy"]);
         let mut record = on(domain, &["record", "--ros", "/custom", "-o", text(&dir)]);
@@ -92,7 +92,7 @@ fn a_type_that_its_node_never_describes_is_reported() {
 }
 
 fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let dir = scratch.path().join("run");
     let mut record = on(domain, &["record", "--ros", "/once", "-o", text(&dir)]);
     // Tidewire's request for a first sample has to precede this ACKNACK, on a machine of any speed.
@@ -114,7 +114,7 @@ fn a_camera_takes_bounded_memory_on_rustdds(release: &str) {
 }
 
 fn record_a_camera(release: &str, dds: &str) {
-    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, scratch) = (free_domain(), scratch());
     let dir = scratch.path().join("run");
     let camera = Peer::ros(release, domain, &["camera"]);
     let recorder = Child::spawn(&mut on(

@@ -165,7 +165,7 @@ fn sql() {
         "SELECT count(*) FROM pump WHERE point > 'p9'",
         "SELECT DISTINCT ON (point, site) point, site, note FROM pump ORDER BY point, site, time DESC",
         "SELECT median(celsius), count(DISTINCT note) FROM pump",
-        "SELECT rate(bar) OVER w, moving_average(celsius, 4) OVER w, lag(note) OVER w FROM pump WINDOW w AS (PARTITION BY point, site ORDER BY time) ORDER BY time",
+        "SELECT rate(bar) OVER w, moving_average(celsius, 4) OVER w, lag(note) OVER w, lead(note) IGNORE NULLS OVER w FROM pump WINDOW w AS (PARTITION BY point, site ORDER BY time) ORDER BY time",
         "SELECT integral(celsius, time) FROM pump WHERE point = 'p2'",
         "SELECT time_bucket_gapfill(INTERVAL '2 minutes', time) AS t, locf(max(bar)) FROM pump WHERE time < '2026-01-31T12:10:00Z' GROUP BY t ORDER BY t",
         "SELECT a.time, b.bar FROM pump a ASOF JOIN pump b MATCH_CONDITION (a.time > b.time) ON a.site = b.site WHERE a.point = 'p2' ORDER BY a.time",

@@ -65,7 +65,7 @@ fn plant() -> Cluster {
     cluster
 }
 
-const SQL: [&str; 26] = [
+const SQL: [&str; 27] = [
     "SELECT count(*), min(time), max(time) FROM cpu",
     "SELECT count(*), min(time), max(time) FROM pumps",
     "SELECT * FROM cpu WHERE idle > 25 OR fan ORDER BY time",
@@ -80,6 +80,7 @@ const SQL: [&str; 26] = [
     "SELECT count(*) FROM (SELECT idle FROM cpu LIMIT 5000)",
     "SELECT time, idle FROM cpu ORDER BY time DESC LIMIT 4",
     "SELECT time, idle FROM cpu ORDER BY idle DESC NULLS LAST, time LIMIT 4",
+    "SELECT time, lag(CASE WHEN idle > 25 THEN idle END) IGNORE NULLS OVER w, lead(CASE WHEN idle > 25 THEN idle END, 2) IGNORE NULLS OVER w FROM cpu WHERE point = 'p2' AND host = 'z z' WINDOW w AS (ORDER BY time) ORDER BY time",
     "SELECT time, idle - lag(idle) OVER (PARTITION BY point ORDER BY time) FROM cpu WHERE point = 'p2' AND host = 'z z' ORDER BY time",
     "SELECT point, rate(idle, time), integral(idle, time) FROM cpu WHERE host = 'x' GROUP BY point ORDER BY point",
     "SELECT count(*) FROM cpu WHERE idle > (SELECT avg(idle) FROM cpu)",
