@@ -8,6 +8,7 @@ import contextlib
 import json
 import os
 import pathlib
+import random
 import socket
 import subprocess
 import sys
@@ -23,6 +24,8 @@ from browser import TIMEOUT_SECONDS, Tab, browser, tab
 
 AXE = ROOT / "recorder/server/page/node_modules/axe-core/axe.min.js"
 SECOND = 10**9
+# Below the ports of DDS, and the ephemeral ones that any connection may take before a server binds.
+UNTRIED_PORTS = iter(random.sample(range(4000, 7400), 1000))
 START = 1_766_000_000 * SECOND
 """2025-12-17T19:33:20Z"""
 
@@ -51,9 +54,12 @@ def spawn(*arguments):
 
 
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """Never the same one twice."""
+    for port in UNTRIED_PORTS:
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            return port
+    raise OSError("no port of loopback is free")
 
 
 class Server:

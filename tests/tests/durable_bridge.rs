@@ -307,7 +307,7 @@ fn after_an_outage_live_samples_go_first_and_old_ones_follow_in_their_order() {
     let (status, why) = (mine.neighbour(), "the link is down, or its bridge is not running");
     assert!(status["behind"]["since"].as_i64() > Some(started) && status["why"] == why, "{status}");
     assert!((600_000..700_000).contains(&status["behind"]["bytes"].as_u64().unwrap()), "{status}");
-    assert_eq!(mine.flow("video")["dropped"][0]["samples"], 300);
+    until("the drops are reported", || mine.flow("video")["dropped"][0]["samples"] == 300);
     let shown = cli(&["bridge", "status", text(&mine.path("log"))]).succeeds().out;
     assert!(["office", "600", "orders", why].iter().all(|words| shown.contains(words)), "{shown}");
     mine.end(libc::SIGKILL);
