@@ -27,7 +27,7 @@ test: setup-build setup-test setup-wheel ## install what tests need and run them
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@deploy/test.sh
 
-release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, the container, compatibility with the last release, long soak tests
+release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, the container, compatibility with earlier releases, long soak tests
 	@deploy/release-check.sh $(STEPS)
 
 fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)

@@ -10,7 +10,8 @@ here=$PWD
 source deploy/stage.sh
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
-RELEASED=8d7e5378
+# The commits of all releases, oldest first.
+RELEASES=(8d7e5378 fb62abe6)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git clone --quiet --bare "$here" "$work/tidewire.git"
@@ -105,48 +106,65 @@ without_cyclone() {
   build
 }
 
-# TIDEWIRE_RELEASED names the last release's binary. Without it that is built first, once.
+# Sets $old to the binary of a release, which is built once. TIDEWIRE_RELEASED may name that of the last release.
 released_binary() {
-  if [[ -z ${TIDEWIRE_RELEASED:-} ]]; then
-    export TIDEWIRE_RELEASED=$cache/released-$RELEASED/bin/tidewire
-    [[ -e $TIDEWIRE_RELEASED ]] ||
-      env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev $RELEASED --root "$cache/released-$RELEASED" tidewire
+  local release=$1
+  if [[ $release == "${RELEASES[-1]}" && -n ${TIDEWIRE_RELEASED:-} ]]; then
+    old=$(realpath "$TIDEWIRE_RELEASED")
+    return
   fi
+  old=$cache/released-$release/bin/tidewire
+  [[ -e $old ]] ||
+    env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev "$release" --root "$cache/released-$release" tidewire
 }
 
 released() {
-  released_binary
-  CI=true deploy/test.sh releases::
-  CI=true TIDEWIRE_CLUSTER_FROM=$TIDEWIRE_RELEASED TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
+  for release in "${RELEASES[@]}"; do
+    released_binary "$release"
+    CI=true TIDEWIRE_RELEASED=$old deploy/test.sh releases::
+    CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
+  done
 }
 
-# A rolling upgrade from the last release under writes, then a second group.
+# A rolling upgrade from each release under writes, then a second group.
 upgrade() {
-  released_binary
   ready_binary
-  check upgrade.py "$TIDEWIRE_RELEASED" "$ready" "$work/upgrade"
+  for release in "${RELEASES[@]}"; do
+    released_binary "$release"
+    check upgrade.py "$old" "$ready" "$work/upgrade-$release"
+  done
 }
 
-# The libraries' integration tests and the examples of the last release compile unchanged against today's crates. The tests pass,
-# but for those in tests/api/outdated-tests.txt.
 released_tests() {
-  git clone --quiet "$url" "$work/tree"
+  for release in "${RELEASES[@]}"; do
+    tests_of_release "$release"
+  done
+}
+
+# The libraries' integration tests and the examples of a release compile unchanged against today's crates. The tests pass, but for
+# those in tests/api/outdated-tests.txt (the first release) or tests/api/outdated-tests-COMMIT.txt (a later one).
+tests_of_release() {
+  local release=$1 outdated_list=$here/tests/api/outdated-tests-$1.txt
+  [[ $release != "${RELEASES[0]}" ]] || outdated_list=$here/tests/api/outdated-tests.txt
+  [[ -e $outdated_list ]] || outdated_list=/dev/null
+  git clone --quiet "$url" "$work/tree-$release"
   (
-    cd "$work/tree"
+    cd "$work/tree-$release"
     crates=()
-    for manifest in $(git ls-tree -r --name-only $RELEASED | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
+    for manifest in $(git ls-tree -r --name-only "$release" | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
       tests=$(dirname "$manifest")/tests
-      git rev-parse --quiet --verify "$RELEASED:$tests" >/dev/null || continue
+      git rev-parse --quiet --verify "$release:$tests" >/dev/null || continue
       rm -rf "$tests"
-      git checkout --quiet $RELEASED -- "$tests"
-      sed -i -e '/^autotests/d' -e '/^\[\[test\]\]/,/^path/d' "$manifest"
+      git checkout --quiet "$release" -- "$tests"
+      # Without a main.rs, each file is a test binary of its own.
+      [[ -e $tests/main.rs ]] || sed -i -e '/^autotests/d' -e '/^\[\[test\]\]/,/^path/d' "$manifest"
       crates+=(-p "$(sed -n '0,/^name/s/^name = "\(.*\)"/\1/p' "$manifest")")
     done
-    git checkout --quiet $RELEASED -- $(git ls-tree -r --name-only $RELEASED | grep -E '(^|/)examples/.*\.rs$')
+    git checkout --quiet "$release" -- $(git ls-tree -r --name-only "$release" | grep -E '(^|/)examples/.*\.rs$')
     cargo check --quiet --locked --profile demo --workspace --examples
     # Another wrapper keeps these artifacts apart from those of the checkout.
-    echo "# $RELEASED" >>deploy/test-rustc.sh
-    outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$here/tests/api/outdated-tests.txt" | tr -d '\n')
+    echo "# $release" >>deploy/test-rustc.sh
+    outdated=$(sed -E '/^#/d; s/^(\S+) (\S+) .*/| (binary_id(=\1) \& test(=\2))/' "$outdated_list" | tr -d '\n')
     deploy/test.sh "${crates[@]}" --test '*' -E "all() - (none() $outdated)"
   )
 }

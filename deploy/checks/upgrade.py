@@ -68,6 +68,11 @@ class Writer:
         until("writes continue", lambda: self.batches >= goal)
 
 
+def has_groups(program: Path) -> bool:
+    """Whether a release knows replica groups. The first one does not."""
+    return "--group" in subprocess.run([program, "serve", "--help"], capture_output=True, text=True, check=True).stdout
+
+
 def expect_refusal(work: Path, new: Path, seed: Recorder, old: Recorder) -> None:
     """A second group cannot join, and learns which recorder to upgrade."""
     (work / "n4.log").unlink(missing_ok=True)
@@ -83,12 +88,12 @@ def expect_refusal(work: Path, new: Path, seed: Recorder, old: Recorder) -> None
     expect(not seed.api.cluster().get("groups"), "the refused group is in the cluster")
 
 
-def upgrade(work: Path, new: Path, recorders: list[Recorder], writer: Writer) -> None:
+def upgrade(work: Path, old: Path, new: Path, recorders: list[Recorder], writer: Writer) -> None:
     """Upgrades the followers, then the leader, and adds group b to `recorders`."""
     order = sorted(recorders, key=Recorder.is_leader)
     for recorder in order:
         writer.advance()
-        if recorder is order[-1]:
+        if recorder is order[-1] and not has_groups(old):
             for seed in (order[0], recorder):
                 expect_refusal(work, new, seed, recorder)
         say(f"{recorder.address} is upgraded")
@@ -121,7 +126,7 @@ def main(old: Path, new: Path, work: Path) -> None:
         writer = Writer([recorder.api for recorder in recorders])
         writing = threads.submit(writer.run)
         try:
-            upgrade(work, new, recorders, writer)
+            upgrade(work, old, new, recorders, writer)
         finally:
             writer.stop.set()
             writing.result()
