@@ -7,12 +7,12 @@ here=$(cd "$(dirname "$0")/.." && pwd)
 venv=${2:?usage: deploy/ros.sh kilted|jazzy FOLDER}
 case $1 in
 kilted)
-  packages=(ros-{rclpy==9.1.2,rmw-fastrtps-cpp==9.3.3,test-msgs==2.3.0} ros-{sensor-msgs,nav-msgs,visualization-msgs,std-srvs}==5.5.1
+  packages=(ros-{rclpy==9.1.2,rmw-fastrtps-cpp==9.3.3,test-msgs==2.3.0} ros-{sensor-msgs,nav-msgs,visualization-msgs,diagnostic-msgs,std-srvs}==5.5.1
     ros-rosidl-{core-generators==0.3.1,default-generators==1.7.1}
     ros-ament-{cmake==2.7.3,cmake-include-directories==2.7.3,cmake-ros==0.14.5,cmake-ros-core==0.14.5,package==0.17.2})
   ;;
 jazzy)
-  packages=(ros-jazzy-{rclpy==7.1.6,rmw-fastrtps-cpp==8.4.3,test-msgs==2.0.3} ros-jazzy-{sensor-msgs,nav-msgs,visualization-msgs,std-srvs}==5.3.6
+  packages=(ros-jazzy-{rclpy==7.1.6,rmw-fastrtps-cpp==8.4.3,test-msgs==2.0.3} ros-jazzy-{sensor-msgs,nav-msgs,visualization-msgs,diagnostic-msgs,std-srvs}==5.3.6
     ros-jazzy-rosidl-{core-generators==0.2.0,default-generators==1.6.0}
     ros-jazzy-ament-{cmake==2.5.4,cmake-include-directories==2.5.4,cmake-ros==0.12.0,package==0.16.4}
     ros-jazzy-ament-cmake-{gmock,gtest,pytest}==2.5.4 ros-jazzy-python-cmake-module==0.11.1)
