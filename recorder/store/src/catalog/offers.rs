@@ -17,6 +17,9 @@ const MAX_OFFERS: usize = 8;
 /// Writers that are listed for one offer. The oldest are forgotten.
 const MAX_WRITERS: usize = 256;
 
+/// The key by which the writer of a bridge names the site of its samples, in USER_DATA.
+const SITE_KEY: &[u8] = b"tidewiresite=";
+
 #[derive(Serialize, Deserialize)]
 struct Offer {
     qos: Qos,
@@ -79,6 +82,32 @@ impl TopicMeta {
 
     /// Records a writer's offer. Returns whether the topic has to be registered again.
     pub fn add_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
+        let is_listed = self.list_writer(writer, qos);
+        // The writer's USER_DATA is not kept if its offer is like another one, or one too many.
+        let is_marked = names_site(qos) && self.mark_bridged();
+        is_listed || is_marked
+    }
+
+    /// Whether any of its writers was the proxy of one at another site.
+    #[doc(hidden)]
+    pub fn is_bridged(&self) -> bool {
+        self.listed_offers().iter().any(|offer| names_site(&offer.qos))
+    }
+
+    /// Makes [`Self::is_bridged`] true for a topic that has a QoS. Returns whether that is a change.
+    #[doc(hidden)]
+    pub fn mark_bridged(&mut self) -> bool {
+        let mut all = self.listed_offers();
+        if all.is_empty() || all.iter().any(|offer| names_site(&offer.qos)) {
+            return false;
+        }
+        let first = &mut all[0].qos;
+        first.user_data = [SITE_KEY, b";", &first.user_data].concat();
+        self.set_offers(&all);
+        true
+    }
+
+    fn list_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
         let (mut all, text) =
             (self.listed_offers(), format!("{:032x}", u128::from_be_bytes(writer.0)));
         let at = match all.iter().position(|offer| Offers::are_alike(&offer.qos, qos)) {
@@ -93,12 +122,16 @@ impl TopicMeta {
         let writers = &mut all[at].writers;
         writers.extend((at > 0).then_some(text));
         writers.drain(..writers.len().saturating_sub(MAX_WRITERS));
+        self.set_offers(&all);
+        true
+    }
+
+    fn set_offers(&mut self, all: &[Offer]) {
         self.qos =
             serde_json::json!(all.iter().map(|offer| offer.qos.clone()).reduce(Qos::or_stronger));
         if all.len() > 1 {
             self.qos["offers"] = serde_json::json!(all);
         }
-        true
     }
 
     /// Whether late readers get a writer's last sample, however old it is.
@@ -107,4 +140,8 @@ impl TopicMeta {
             |qos: &Qos| qos.durability > Durability::Volatile && qos.lifespan.is_infinite();
         self.offers().all.iter().any(is_latched)
     }
+}
+
+fn names_site(qos: &Qos) -> bool {
+    qos.user_data.split(|byte| *byte == b';').any(|entry| entry.starts_with(SITE_KEY))
 }

@@ -14,8 +14,8 @@ pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     }
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list"))? {
         let name = entry.map_err(StoreError::io(dir, "list"))?.file_name();
-        // An interrupted creation leaves these.
-        if !["lock", JOURNAL, "tidewire.tmp"].iter().any(|ours| name == *ours) {
+        // An interrupted creation leaves the first three. A bridge may deliver uploads before a recorder starts.
+        if !["lock", JOURNAL, "tidewire.tmp", "uploads"].iter().any(|ours| name == *ours) {
             return Err(StoreError::NotEmpty { dir: dir.to_owned() });
         }
     }

@@ -32,7 +32,7 @@ use crate::journal::segment;
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
-const METADATA: [&str; 7] = [
+const METADATA: [&str; 8] = [
     volumes::FILE,
     "rollups.json",
     "shards.json",
@@ -40,6 +40,7 @@ const METADATA: [&str; 7] = [
     "boards.json",
     "imports.jsonl",
     "unfinished.txt",
+    "snapshots.jsonl",
 ];
 
 /// A data file that the index lists.
