@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
-use tidewire_replay::{Progress, ReplayOptions, Summary};
+use tidewire_replay::{Progress, Reach, ReplayOptions, Summary};
 
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
 use super::params::{self, Declared};
@@ -63,6 +63,9 @@ params::declare! {
         /// Rename a topic: `from:=to`
         #[arg(short = 'm', long, num_args = 1.., value_name = "FROM:=TO")]
         pub remap: Vec<String> => optional(List(&Text)),
+        /// Keep all topics from bridges, not only those that were recorded from other sites
+        #[arg(long)]
+        pub local: bool => optional(Bool),
         /// Keep the recorded source timestamps
         #[arg(long)]
         pub keep_timestamps: bool => optional(Bool),
@@ -91,9 +94,15 @@ params::declare! {
     }
 }
 
+pub fn reach(is_local: bool) -> Reach {
+    if is_local { Reach::Local } else { Reach::Bridged }
+}
+
 /// The keys that take a duration or `inf` are strings, since JSON has no number for these.
 fn options(params: &Value) -> Result<ReplayOptions, String> {
     let mut params = params.as_object().cloned().unwrap_or_default();
+    // `run` reads this one.
+    params.remove("local");
     let mut take = |key: &str, parse: fn(&str) -> Result<f64, String>| {
         let text = params.remove(key).map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
         text.map(|text| parse(&text).map_err(|error| format!("`{key}`: {error}"))).transpose()
@@ -131,9 +140,10 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         }
     });
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
-    let summary = tidewire_replay::run(&participant, &options, stop.flag(), &mut |progress| {
-        *seen.lock() = Some(progress);
-    })?;
+    let reach = reach(spec.params["local"] == true);
+    let on_progress = &mut |progress| *seen.lock() = Some(progress);
+    let summary =
+        tidewire_replay::run_with_reach(&participant, &options, reach, stop.flag(), on_progress)?;
     let report = report(&summary);
     counts.provide(move || report.clone());
     Ok(())

@@ -1,6 +1,6 @@
 //! The topics and tables of the recordings, merged by name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use tidewire_store::{TableName, TopicSummary};
@@ -92,6 +92,24 @@ impl Names {
 }
 
 impl RecordedSource {
+    /// Whether any recording got it from another site.
+    pub(crate) fn is_bridged(&self) -> bool {
+        self.topics().any(|topic| topic.meta.is_bridged())
+    }
+
+    /// The collection points of a topic in all recordings, ascending.
+    pub(crate) fn points(&self) -> Vec<String> {
+        let points: BTreeSet<&String> = self.topics().flat_map(|topic| &topic.points).collect();
+        points.into_iter().cloned().collect()
+    }
+
+    fn topics(&self) -> impl Iterator<Item = &TopicSummary> {
+        self.from.iter().filter_map(|(_, found)| match found {
+            Origin::Topic(topic) => Some(&**topic),
+            Origin::Table(_) => None,
+        })
+    }
+
     /// Checks that it has the same type in all recordings.
     ///
     /// # Errors

@@ -9,6 +9,7 @@ use tidewire_qos::{Duration as Span, Qos};
 use tidewire_text::duration::saturating_nanos;
 use tidewire_types::ros::{CLOCK_TYPE, type_hash};
 
+use crate::bridges::{Reach, create_writer};
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
 
@@ -26,6 +27,7 @@ impl Clock {
         participant: &Participant,
         options: &ReplayOptions,
         hz: f64,
+        reach: Reach,
     ) -> Result<Self, ReplayError> {
         // A late tick is useless, so the writer never blocks.
         let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
@@ -38,10 +40,8 @@ impl Clock {
         {
             qos.set_ros_type_hash(&hash);
         }
-        let writer = match ty {
-            Some(ty) => participant.raw_writer_of(&raw, &ty, &qos),
-            None => participant.raw_writer(&raw, &qos),
-        };
+        let local_point = (reach == Reach::Local).then_some("");
+        let writer = create_writer(participant, &raw, ty.as_ref(), &qos, local_point);
         let writer =
             writer.map_err(|source| ReplayError::Writer { topic: topic.clone(), source })?;
         let every = Duration::try_from_secs_f64(1.0 / hz).unwrap_or(Duration::MAX);

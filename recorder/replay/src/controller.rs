@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::Participant;
 use tidewire_types::replay::{State, Status};
 
+use crate::bridges::Reach;
 use crate::clock::Clock;
 use crate::controls::{Command, Controls};
 use crate::error::ReplayError;
@@ -47,14 +48,15 @@ impl<'a> Controller<'a> {
         participant: &'a Participant,
         plan: &Plan,
         options: &'a ReplayOptions,
+        reach: Reach,
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
-        let remote = options.control.as_deref().map(|topic| Remote::new(participant, topic));
+        let remote = options.control.as_deref().map(|topic| Remote::new(participant, topic, reach));
         let clock = options
             .clock
             .filter(|_| !plan.plays_clock)
-            .map(|hz| Clock::new(participant, options, hz));
+            .map(|hz| Clock::new(participant, options, hz, reach));
         Ok(Self {
             report: Report::new(progress, plan.end.saturating_sub(plan.start).max(0)),
             stop,

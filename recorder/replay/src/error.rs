@@ -57,6 +57,12 @@ pub enum ReplayError {
     /// The QoS overrides file cannot be used.
     #[error("cannot use the QoS overrides: {0}")]
     Overrides(String),
+    /// A bridge cannot learn that a topic has to stay at this site.
+    #[error(
+        "the bridge \"{bridge}\" would forward \"{topic}\" to other sites: RustDDS can mark a writer as local only for bridges that \
+         share its memory; replay with `--dds cyclone`, on the bridge's host, or in another domain"
+    )]
+    CannotStayLocal { topic: String, bridge: String },
     /// A reader could not be created.
     #[error("cannot read topic \"{topic}\": {source}")]
     Reader { topic: String, source: BusError },

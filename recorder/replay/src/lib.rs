@@ -4,8 +4,8 @@
 //!
 //! Payloads are passed through without decoding; only the `rows` of tables are encoded as samples again. Start at
 //! [`run`]: `plan` decides what is played, `pace` when, and `play` writes it through a `publisher` for each topic. `controller`
-//! executes the commands of [`Controls`] and of remote programs. [`Timeline`] offers the recording in time order to
-//! other uses.
+//! executes the commands of [`Controls`] and of remote programs, and `bridges` keeps samples from other sites. [`Timeline`] offers
+//! the recording in time order to other uses.
 //!
 //! ```
 //! use std::sync::atomic::AtomicBool;
@@ -39,6 +39,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod bridges;
 mod catalog;
 mod clock;
 mod controller;
@@ -54,6 +55,7 @@ mod overrides;
 mod pace;
 mod plan;
 mod play;
+mod points;
 mod prefetch;
 mod publisher;
 mod recordings;
@@ -62,10 +64,11 @@ mod report;
 mod rows;
 mod timeline;
 
+pub use bridges::Reach;
 pub use controls::{Command, Controls};
 pub use damage::Damage;
 pub use error::ReplayError;
 pub use options::{Remap, ReplayOptions};
-pub use play::run;
+pub use play::{run, run_with_reach};
 pub use report::{Progress, Summary, TopicSummary};
 pub use timeline::{Selection, Source, Timeline};

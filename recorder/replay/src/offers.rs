@@ -1,6 +1,7 @@
 //! The QoS that the replay's writers offer: as recorded, unless the options override it.
 
 use tidewire_bus::Participant;
+use tidewire_bus::origin::Origin;
 use tidewire_qos::policy::{Durability, History, Policy, Reliability};
 use tidewire_qos::{Duration, Profile, Qos};
 use tidewire_store::MAX_LATCHED_DEPTH;
@@ -86,6 +87,8 @@ impl Offers {
 /// As recorded, except where that would lose samples now.
 fn offer(recorded: &Qos, keep_timestamps: bool) -> Qos {
     let mut qos = recorded.clone();
+    // An offer stands for many writers, and has the origin of only one.
+    Origin::remove(&mut qos);
     // Discovery does not announce a writer's history, so the recorded one may be a default that is
     // too short for what was written.
     match (qos.reliability, qos.durability, qos.history) {

@@ -46,6 +46,10 @@ pub(crate) struct Track {
     recorded_offers: Vec<(RecordedOffers, Vec<usize>)>,
     /// Of the first sample that is played: writers of both may have been recorded.
     pub(crate) representation: DataRepresentation,
+    /// Whether it was recorded from another site, entirely or in part.
+    pub(crate) is_bridged: bool,
+    /// The collection points of a bridged topic, ascending. Others have none: they are played under the replay's name.
+    pub(crate) points: Vec<String>,
 }
 
 /// The tracks and the times between which they are played, ns since the Unix epoch, inclusive.
@@ -281,10 +285,13 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
             offers: vec![Qos::reliable()],
             recorded_offers: Vec::new(),
             representation: DataRepresentation::Xcdr1,
+            is_bridged: false,
+            points: Vec::new(),
         };
     };
     let meta = &summary.meta;
     let (offers, recorded_offers) = offered(&recorded.from);
+    let is_bridged = recorded.is_bridged();
     Track {
         recorded: meta.name.clone(),
         sources,
@@ -296,6 +303,8 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
         representation: offers[0].representations()[0],
         offers,
         recorded_offers,
+        is_bridged,
+        points: if is_bridged { recorded.points() } else { Vec::new() },
     }
 }
 

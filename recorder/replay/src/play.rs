@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, WriteError, now_ns};
 use tidewire_capture::latency::Histogram;
 use tidewire_idl::{InstanceState, KeyHash, Sample};
-use tidewire_qos::policy::DataRepresentation;
 use tidewire_ros::Node;
 use tidewire_store::Order;
 
+use crate::bridges::{BridgeWatch, Reach, WrittenTopic};
 use crate::controller::Controller;
 use crate::damage::Damage;
 use crate::error::ReplayError;
@@ -19,15 +19,21 @@ use crate::options::ReplayOptions;
 use crate::pace::Pace;
 use crate::plan::{Plan, Track};
 use crate::prefetch::{self, Chunk, PREFETCH_CHUNKS};
-use crate::publisher::{Publisher, representation};
+use crate::publisher::{Publisher, WriterKind};
 use crate::recordings::Recordings;
+use crate::remote::status_topic;
 use crate::report::{Progress, Summary};
 
 /// Between two attempts to write to a reader with a full queue, or to get a sample that is not prefetched yet.
 const RETRY_DELAY: Duration = Duration::from_millis(1);
 
+const DISCOVERY_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// After every topic has matched a reader: time for further readers to be discovered.
 const DISCOVERY_SETTLE_TIME: Duration = Duration::from_millis(200);
+
+/// The longest wait for discovery to find the bridges, however briefly the replay waits for readers. It usually takes half a second.
+const BRIDGE_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest wait for readers: practically unlimited, but within the range of `Instant`.
 const MAX_WAIT_SECONDS: f64 = 1e9;
@@ -35,27 +41,43 @@ const MAX_WAIT_SECONDS: f64 = 1e9;
 /// How long readers may take to acknowledge at the end.
 const ACK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long writers with an origin wait at the end for the readers on this host.
+const TAKE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Plays what `options` select until the end or until `stop` is set. `progress` is called about ten times a second, and
 /// after each command. Returns once the readers have acknowledged what was written.
 ///
 /// Every sample keeps its bytes, its instance and its position in the [order](ReplayOptions::order) of time. Damaged
-/// parts are skipped, logged, and counted in the summary.
+/// parts are skipped, logged, and counted in the summary. No bridge forwards a topic that was recorded from another site.
 pub fn run(
     participant: &Participant,
     options: &ReplayOptions,
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Summary, ReplayError> {
+    run_with_reach(participant, options, Reach::default(), stop, progress)
+}
+
+/// Like [`run`], with a choice of what bridges may forward.
+pub fn run_with_reach(
+    participant: &Participant,
+    options: &ReplayOptions,
+    reach: Reach,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Summary, ReplayError> {
     let recordings = Recordings::open(options)?;
     let plan = Plan::new(&recordings, options)?;
-    let mut player = Player::new(participant, &plan, options, stop, progress)?;
+    let mut player = Player::new(participant, &plan, options, reach, stop, progress)?;
     let _node = player.ros_node(participant);
+    player.find_bridges()?;
     player.await_readers(|publishers| {
         // All topics are announced at once, since each announcement waits for the topic's followers.
         let unfollowed =
             publishers.iter().flat_map(|v| &v.writers).filter(|w| !w.is_followed()).count();
         unfollowed == 0 && publishers.iter().all(|publisher| publisher.readers() > 0)
     });
+    player.bridges.check()?;
     let begun = Instant::now();
     let _precise = TimerSlackGuard::new();
     player.pace.seek(plan.start);
@@ -73,6 +95,28 @@ pub fn run(
         }
     }
     Ok(player.finish(begun))
+}
+
+/// The played topics, and those of the replay's own clock and status.
+fn written_topics(
+    publishers: &[Publisher<'_>],
+    plan: &Plan,
+    options: &ReplayOptions,
+    reach: Reach,
+) -> Vec<WrittenTopic> {
+    let mut topics = Vec::new();
+    for publisher in publishers {
+        let name = publisher.track.topic.clone();
+        topics.push(WrittenTopic { name, is_local: publisher.is_local });
+    }
+    let is_local = reach == Reach::Local;
+    if options.clock.is_some() && !plan.plays_clock {
+        topics.push(WrittenTopic { name: options.clock_topic.clone(), is_local });
+    }
+    if let Some(control) = &options.control {
+        topics.push(WrittenTopic { name: status_topic(control), is_local });
+    }
+    topics
 }
 
 /// Sleeping ends this long before a sample is due: in a virtual machine one sleep in fifty ends a millisecond late.
@@ -106,6 +150,7 @@ enum Next {
 
 struct Player<'a> {
     publishers: Vec<Publisher<'a>>,
+    bridges: BridgeWatch<'a>,
     pace: Pace,
     controller: Controller<'a>,
     reader_timeout: Duration,
@@ -121,14 +166,18 @@ impl<'a> Player<'a> {
         participant: &'a Participant,
         plan: &'a Plan,
         options: &'a ReplayOptions,
+        reach: Reach,
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
-        let publisher = |track: &'a Track| Publisher::new(participant, track, &plan.offers);
+        let publisher = |track: &'a Track| Publisher::new(participant, track, &plan.offers, reach);
+        let publishers: Vec<_> = plan.tracks.iter().map(publisher).collect::<Result<_, _>>()?;
+        let written = written_topics(&publishers, plan, options, reach);
         Ok(Self {
-            publishers: plan.tracks.iter().map(publisher).collect::<Result<_, ReplayError>>()?,
+            publishers,
+            bridges: BridgeWatch::new(participant, written),
             pace: Pace::new(options.rate, plan.start, options.start_paused),
-            controller: Controller::new(participant, plan, options, stop, progress)?,
+            controller: Controller::new(participant, plan, options, reach, stop, progress)?,
             reader_timeout: Duration::from_secs_f64(options.wait.min(MAX_WAIT_SECONDS)),
             keep_timestamps: options.keep_timestamps,
             lockstep: options.lockstep.then(Lockstep::default),
@@ -150,6 +199,17 @@ impl<'a> Player<'a> {
             .ok()
     }
 
+    /// Waits until discovery has settled, and reports the bridges.
+    fn find_bridges(&mut self) -> Result<(), ReplayError> {
+        // A plan has a track, and each track a writer.
+        let writer = &self.publishers[0].writers[0];
+        let deadline = Instant::now() + BRIDGE_DISCOVERY_TIMEOUT;
+        while !writer.is_followed() && !self.controller.stopped() && Instant::now() < deadline {
+            std::thread::sleep(DISCOVERY_POLL_INTERVAL);
+        }
+        self.bridges.check()
+    }
+
     /// Waits until the known readers are `found`, and then briefly for others, so that a reader that started first does
     /// not miss samples during discovery.
     fn await_readers(&mut self, found: impl Fn(&[Publisher<'_>]) -> bool) {
@@ -161,18 +221,14 @@ impl<'a> Player<'a> {
                 );
                 return;
             }
-            std::thread::sleep(Duration::from_millis(5));
+            std::thread::sleep(DISCOVERY_POLL_INTERVAL);
         }
     }
 
     /// Opens another writer of a track, for another encoding. The recorded time is frozen until its readers match.
-    fn open(
-        &mut self,
-        (track, offer): (usize, usize),
-        representation: DataRepresentation,
-    ) -> Result<usize, ReplayError> {
+    fn open(&mut self, track: usize, kind: WriterKind) -> Result<usize, ReplayError> {
         let begun = Instant::now();
-        let writer = self.publishers[track].open(offer, representation)?;
+        let writer = self.publishers[track].open(kind)?;
         if self.publishers[track].awaited(writer) > 0 {
             self.await_readers(|publishers| {
                 // The current readers: one may leave meanwhile.
@@ -299,12 +355,12 @@ impl<'a> Player<'a> {
             self.publishers[track].done.skipped += 1;
             return Ok(());
         }
-        let representation = representation(&sample.payload);
-        let offer = self.publishers[track].track.offer_of(&info.writer);
-        let writer = match self.publishers[track].find(offer, representation) {
+        let kind = self.publishers[track].kind_of(sample);
+        let writer = match self.publishers[track].find(kind) {
             Some(writer) => writer,
-            None => self.open((track, offer), representation)?,
+            None => self.open(track, kind)?,
         };
+        self.bridges.check()?;
         let Publisher { writers, done, .. } = &mut self.publishers[track];
         let writer = &writers[writer];
         let key = (info.key != KeyHash::default()).then_some(info.key);
@@ -340,6 +396,15 @@ impl<'a> Player<'a> {
         Ok(())
     }
 
+    /// A reader on this host looks up a writer's origin when it takes the first sample, and finds it only while the writer exists.
+    fn await_local_readers(&self) {
+        let deadline = Instant::now() + TAKE_TIMEOUT;
+        let local = self.publishers.iter().filter(|publisher| publisher.is_local);
+        for writer in local.flat_map(|publisher| &publisher.writers) {
+            writer.wait_until_taken(deadline.saturating_duration_since(Instant::now()));
+        }
+    }
+
     fn finish(mut self, begun: Instant) -> Summary {
         let deadline = Instant::now() + ACK_TIMEOUT;
         let mut acknowledged = true;
@@ -350,6 +415,7 @@ impl<'a> Player<'a> {
             }
             publisher.done.readers = publisher.readers();
         }
+        self.await_local_readers();
         self.controller.end(&self.pace);
         let now = &self.controller.report.now;
         let summary = Summary {

@@ -1,16 +1,35 @@
 //! The writers of one track.
 
 use tidewire_bus::{BusError, EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
+use tidewire_idl::Sample;
 use tidewire_qos::policy::{DataRepresentation, Ownership};
 use tidewire_qos::{Qos, check};
 
+use crate::bridges::{Reach, create_writer};
 use crate::error::ReplayError;
 use crate::offers::{Offers, without};
 use crate::plan::Track;
+use crate::points::{SHARED_POINT, WriterPoints};
 use crate::report::TopicSummary;
 
-/// A track's writers and counters. There is one writer for each recorded QoS offer and each data representation of the
-/// samples: a writer announces its representation, and some readers accept only one.
+/// The most writers that a topic gets for its collection points.
+const MAX_POINT_WRITERS: usize = 32;
+
+/// Points get no writers once a topic has this many. A host has 64 in shared memory, and its bridge may need more for live samples.
+const MAX_TOPIC_WRITERS: usize = 56;
+
+/// What the samples of one writer have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WriterKind {
+    /// The index of the recorded QoS offer.
+    pub(crate) offer: usize,
+    /// A writer announces its representation, and some readers accept only one.
+    pub(crate) representation: DataRepresentation,
+    /// The index in [`WriterPoints`].
+    pub(crate) point: usize,
+}
+
+/// A track's counters, and its writer for each [`WriterKind`].
 pub(crate) struct Publisher<'a> {
     participant: &'a Participant,
     pub(crate) track: &'a Track,
@@ -18,8 +37,11 @@ pub(crate) struct Publisher<'a> {
     offers: Vec<Qos>,
     /// Whether a policy that cannot be offered is left out.
     is_lenient: bool,
-    /// The offer and the representation of each of `writers`.
-    kinds: Vec<(usize, DataRepresentation)>,
+    /// Whether bridges must not forward its writers.
+    pub(crate) is_local: bool,
+    points: WriterPoints,
+    /// One for each of `writers`.
+    kinds: Vec<WriterKind>,
     pub(crate) writers: Vec<RawWriter>,
     pub(crate) done: TopicSummary,
 }
@@ -30,6 +52,7 @@ impl<'a> Publisher<'a> {
         participant: &'a Participant,
         track: &'a Track,
         offers: &Offers,
+        reach: Reach,
     ) -> Result<Self, ReplayError> {
         let done = TopicSummary {
             recorded: track.recorded.clone(),
@@ -42,33 +65,72 @@ impl<'a> Publisher<'a> {
             track,
             offers,
             is_lenient,
+            is_local: track.is_bridged || reach == Reach::Local,
+            points: WriterPoints::new(&track.points, track.ty.as_deref()),
             kinds: Vec::new(),
             writers: Vec::new(),
             done,
         };
-        for offer in 0..publisher.offers.len() {
-            if publisher.find(offer, track.representation).is_none() {
-                publisher.open(offer, track.representation)?;
-            }
-        }
+        publisher.open_offers(SHARED_POINT)?;
+        publisher.open_points()?;
         Ok(publisher)
     }
 
-    /// Creates the writer for an offer and a representation, and returns its index.
-    pub(crate) fn open(
-        &mut self,
-        offer: usize,
-        representation: DataRepresentation,
-    ) -> Result<usize, ReplayError> {
+    /// Creates the writers of one point, for all offers.
+    fn open_offers(&mut self, point: usize) -> Result<(), ReplayError> {
+        for offer in 0..self.offers.len() {
+            let kind = WriterKind { offer, representation: self.track.representation, point };
+            if self.find(kind).is_none() {
+                self.open(kind)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives as many collection points writers of their own as there is room for.
+    fn open_points(&mut self) -> Result<(), ReplayError> {
+        if self.track.points.is_empty() {
+            return Ok(());
+        }
+        // Counted beforehand, since shared memory may refuse a writer only at its first sample.
+        let topics = self.participant.topics();
+        let same_name = topics.iter().filter(|topic| topic.name == self.track.topic);
+        let existing: usize = same_name.map(|topic| topic.writers.len()).sum();
+        let room = MAX_TOPIC_WRITERS.saturating_sub(existing).min(MAX_POINT_WRITERS);
+        let writers_per_point = self.writers.len();
+        let shared = self.points.truncate(1 + room / writers_per_point);
+        for point in SHARED_POINT + 1..self.points.count() {
+            self.open_offers(point)?;
+        }
+        if shared > 0 {
+            tracing::warn!(
+                "{} has too many collection points for a writer each: {shared} of them are played under the replay's name",
+                self.track.topic
+            );
+        }
+        Ok(())
+    }
+
+    /// The kind of writer that a recorded sample needs.
+    pub(crate) fn kind_of(&self, sample: &Sample) -> WriterKind {
+        WriterKind {
+            offer: self.track.offer_of(&sample.info.writer),
+            representation: representation(&sample.payload),
+            point: self.points.index_of(&sample.info.point),
+        }
+    }
+
+    /// Creates a writer, and returns its index.
+    pub(crate) fn open(&mut self, kind: WriterKind) -> Result<usize, ReplayError> {
+        let WriterKind { offer, representation, point } = kind;
+        let local_point = self.is_local.then(|| self.points.announced(point));
         let Track { topic, type_name, keyed, .. } = self.track;
         let raw = RawTopic::new(topic, type_name, *keyed);
         let writer = loop {
             let qos =
                 Qos { data_representation: vec![representation], ..self.offers[offer].clone() };
-            let writer = match &self.track.ty {
-                Some(ty) => self.participant.raw_writer_of(&raw, ty, &qos),
-                None => self.participant.raw_writer(&raw, &qos),
-            };
+            let ty = self.track.ty.as_ref();
+            let writer = create_writer(self.participant, &raw, ty, &qos, local_point);
             let Err(BusError::Policy { policy, value, remedy, .. }) = &writer else { break writer };
             let Some(rest) = without(&self.offers[offer], *policy).filter(|_| self.is_lenient)
             else {
@@ -77,7 +139,7 @@ impl<'a> Publisher<'a> {
             tracing::warn!("{topic} is played without its recorded {policy} ({value}): {remedy}");
             self.offers[offer] = rest;
         };
-        if self.kinds.iter().any(|(own, _)| *own == offer)
+        if self.kinds.iter().any(|own| own.offer == offer && own.point == point)
             && self.offers[offer].ownership == Ownership::Exclusive
         {
             tracing::warn!(
@@ -87,14 +149,17 @@ impl<'a> Publisher<'a> {
         }
         let failed = |source| ReplayError::Writer { topic: topic.clone(), source };
         self.writers.push(writer.map_err(failed)?);
-        self.kinds.push((offer, representation));
+        self.kinds.push(kind);
         Ok(self.writers.len() - 1)
     }
 
-    /// Which writer is for an offer and a representation, if there is one yet. Options can make offers equal.
-    pub(crate) fn find(&self, offer: usize, representation: DataRepresentation) -> Option<usize> {
-        let is_same = |own: usize| own == offer || self.offers[own] == self.offers[offer];
-        self.kinds.iter().position(|(own, kind)| *kind == representation && is_same(*own))
+    /// The writer of a kind, if there is one yet. Options can make offers equal.
+    pub(crate) fn find(&self, kind: WriterKind) -> Option<usize> {
+        self.kinds.iter().position(|own| {
+            own.point == kind.point
+                && own.representation == kind.representation
+                && (own.offer == kind.offer || self.offers[own.offer] == self.offers[kind.offer])
+        })
     }
 
     /// The most readers that one of its writers has: many readers accept every representation.

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, Reader, Writer};
+use tidewire_bus::{Participant, RawTopic, RawWriter, Reader, now_ns};
+use tidewire_idl::{Encoding, TypeSupport};
 use tidewire_qos::policy::{History, Reliability};
 use tidewire_qos::{Duration as Span, Qos};
 use tidewire_types::replay::{Action, Control, State, Status};
 
+use crate::bridges::{Reach, create_writer};
 use crate::controls::{Command, Controls};
 use crate::error::ReplayError;
 
@@ -22,13 +24,17 @@ pub(crate) fn status_topic(topic: &str) -> String {
 
 pub(crate) struct Remote {
     reader: Reader<Control>,
-    writer: Writer<Status>,
+    writer: RawWriter,
     polled: Instant,
     reported: Option<(Instant, Status)>,
 }
 
 impl Remote {
-    pub(crate) fn new(participant: &Participant, topic: &str) -> Result<Self, ReplayError> {
+    pub(crate) fn new(
+        participant: &Participant,
+        topic: &str,
+        reach: Reach,
+    ) -> Result<Self, ReplayError> {
         let reader = participant
             .reader(topic, &Qos::reliable())
             .map_err(|source| ReplayError::Reader { topic: topic.to_owned(), source })?;
@@ -36,7 +42,10 @@ impl Remote {
         // The replay never blocks on a status reader.
         let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
         let qos = Qos { reliability, history: History::KeepLast(1), ..Qos::event() };
-        let writer = participant.writer(&topic, &qos);
+        let raw = RawTopic::new(&topic, Status::TYPE_NAME, Status::KEYED);
+        let local_point = (reach == Reach::Local).then_some("");
+        let ty = Status::descriptor();
+        let writer = create_writer(participant, &raw, Some(&ty), &qos, local_point);
         let writer = writer.map_err(|source| ReplayError::Writer { topic, source })?;
         Ok(Self { reader, writer, polled: Instant::now(), reported: None })
     }
@@ -69,7 +78,9 @@ impl Remote {
         {
             return;
         }
-        if let Err(error) = self.writer.write(&status) {
+        let mut payload = Vec::new();
+        status.encode(Encoding::XCDR1, &mut payload);
+        if let Err(error) = self.writer.write(&payload, now_ns(), Some(status.key_hash())) {
             tracing::debug!(%error, "the replay's status was not delivered");
         }
         self.reported = Some((now, status));

@@ -92,10 +92,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::note(keyboard::HELP);
         line = line.quick();
     }
-    let outcome = tidewire_replay::run(&participant, &options, stop.flag(), &mut |now| {
+    let reach = replay::reach(args.params.local);
+    let on_progress = &mut |now: Now| {
         paused.store(now.paused, Ordering::Relaxed);
         line.show(|| status_line(&now));
-    });
+    };
+    let outcome =
+        tidewire_replay::run_with_reach(&participant, &options, reach, stop.flag(), on_progress);
     drop(keyboard);
     line.clear();
     let summary = outcome.map_err(|error| match error {

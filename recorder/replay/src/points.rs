@@ -1,0 +1,86 @@
+//! The collection points of a topic that was recorded from other sites.
+//!
+//! Readers learn a sample's point from its writer. The replay has one writer for each point, so that detectors and viewers tell the
+//! robots of a fleet apart as they did live.
+
+use std::collections::HashMap;
+
+use tidewire_bus::origin::any_point_at;
+use tidewire_idl::{ColumnType, Columns, TypeDescriptor};
+
+/// Stands for the writer that the points without one of their own share. Its readers report the replay's name.
+pub(crate) const SHARED_POINT: usize = 0;
+
+/// The points that the writers of one topic announce.
+pub(crate) struct WriterPoints {
+    /// The first is the empty one of [`SHARED_POINT`].
+    announced: Vec<String>,
+    /// For each recorded point that has a writer, its index in `announced`.
+    indices: HashMap<String, usize>,
+}
+
+impl WriterPoints {
+    pub(crate) fn new(recorded: &[String], ty: Option<&TypeDescriptor>) -> Self {
+        let mut points = Self { announced: vec![String::new()], indices: HashMap::new() };
+        let has_key_point = !recorded.is_empty() && ty.is_some_and(has_key_point);
+        for point in recorded {
+            let announced = match point.split_once('/') {
+                _ if !has_key_point => point.clone(),
+                // The key names the point, so one writer for each site is enough.
+                Some((site, _)) => any_point_at(site),
+                None => continue,
+            };
+            let known = points.announced.iter().position(|own| *own == announced);
+            let index = known.unwrap_or(points.announced.len());
+            if known.is_none() {
+                points.announced.push(announced);
+            }
+            points.indices.insert(point.clone(), index);
+        }
+        points
+    }
+
+    /// The number of announced points, including the shared one.
+    pub(crate) fn count(&self) -> usize {
+        self.announced.len()
+    }
+
+    pub(crate) fn announced(&self, index: usize) -> &str {
+        &self.announced[index]
+    }
+
+    pub(crate) fn index_of(&self, recorded: &str) -> usize {
+        self.indices.get(recorded).copied().unwrap_or(SHARED_POINT)
+    }
+
+    /// Keeps the first `count` announced points, and gives all others to the shared writer. Returns how many recorded points that are.
+    pub(crate) fn truncate(&mut self, count: usize) -> usize {
+        let before = self.indices.len();
+        self.announced.truncate(count);
+        self.indices.retain(|_, index| *index < count);
+        before - self.indices.len()
+    }
+}
+
+fn has_key_point(ty: &TypeDescriptor) -> bool {
+    let columns = Columns::new(ty);
+    let mut keys = columns.columns().iter().filter(|column| column.key);
+    keys.any(|key| key.name == "point" && key.ty == ColumnType::Text)
+}
+
+#[cfg(test)]
+mod tests {
+    use tidewire_idl::TypeSupport;
+    use tidewire_types::replay::Status;
+
+    use super::*;
+
+    #[test]
+    fn points_that_keys_name_share_the_writer_of_their_site() {
+        let recorded = ["mine/pump1", "mine/pump2", "pump3", "ship/pump1"].map(String::from);
+        let points = WriterPoints::new(&recorded, Some(&*Status::descriptor()));
+        let announced = recorded.map(|point| points.announced(points.index_of(&point)));
+        assert_eq!(announced, ["mine/*", "mine/*", "", "ship/*"]);
+        assert_eq!(points.count(), 3);
+    }
+}

@@ -1,0 +1,143 @@
+//! What a replay keeps from bridges, and the collection points of other sites.
+
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+
+use tidewire_bus::origin::Origin;
+use tidewire_bus::{Backend, Participant, RawTopic, Transports, testing};
+use tidewire_idl::{Guid, SampleInfo};
+use tidewire_qos::{Duration, Qos};
+use tidewire_replay::{Reach, ReplayError, ReplayOptions, Summary};
+use tidewire_store::{Store, TopicMeta};
+
+use crate::common::{MS, START, TIMEOUT, listen, pair, sample};
+
+const TOPIC: &str = "rt/rosout";
+
+/// Records one sample of each writer, in this order. A point with a slash is that of a bridge's proxy.
+fn record(dir: &Path, writers: &[(String, Qos)]) {
+    let store = Store::open(dir, Default::default()).unwrap();
+    let mut meta = TopicMeta::raw(TOPIC, "Number");
+    let guid = |index: usize| Guid((index as u128).to_be_bytes());
+    for (index, (point, qos)) in writers.iter().enumerate() {
+        let mut qos = qos.clone();
+        if let Some((site, _)) = point.split_once('/') {
+            Origin { site: site.to_owned(), point: point.clone() }.announce(&mut qos);
+        }
+        meta.add_writer(guid(index), &qos);
+    }
+    let topic = store.register_topic(&meta).unwrap();
+    for (index, (point, _)) in writers.iter().enumerate() {
+        let mut sample = sample(point, 0, START + index as i64 * MS, vec![0, 1, 0, 0, 7]);
+        sample.info.writer = guid(index);
+        store.append(topic, &sample).unwrap();
+    }
+    store.close().unwrap();
+}
+
+fn reliable(points: &[&str]) -> Vec<(String, Qos)> {
+    points.iter().map(|point| (point.to_string(), Qos::reliable())).collect()
+}
+
+fn play(player: &Participant, dir: &Path, reach: Reach) -> Result<Summary, ReplayError> {
+    let options = ReplayOptions { rate: f64::INFINITY, ..ReplayOptions::new(dir) };
+    tidewire_replay::run_with_reach(player, &options, reach, &AtomicBool::new(false), &mut |_| ())
+}
+
+/// The point of each replayed sample, and whether a bridge would forward it.
+fn replayed(
+    (player, listener): &(Participant, Participant),
+    writers: &[(String, Qos)],
+    reach: Reach,
+) -> Vec<(String, bool)> {
+    let dir = tempfile::tempdir().unwrap();
+    record(dir.path(), writers);
+    let reader = listen(listener, TOPIC);
+    std::thread::scope(|scope| {
+        scope.spawn(|| play(player, dir.path(), reach).unwrap());
+        let mut received = Vec::new();
+        for _ in writers {
+            let SampleInfo { writer, point, .. } =
+                reader.recv_timeout(TIMEOUT).unwrap().unwrap().info;
+            let origin = listener.origin_of(&writer);
+            assert!(origin.iter().all(|origin| origin.site.is_empty()), "{origin:?}");
+            received.push((point.to_string(), origin.is_none()));
+        }
+        // The replay ends once its readers have polled again.
+        assert!(reader.take().unwrap().is_none());
+        received.sort();
+        received
+    })
+}
+
+#[test]
+fn a_topic_of_this_site_is_forwarded_unless_the_replay_is_local() {
+    let writers = reliable(&["talker"]);
+    assert_eq!(replayed(&pair(), &writers, Reach::Bridged), [("player".to_owned(), true)]);
+    assert_eq!(replayed(&pair(), &writers, Reach::Local), [("player".to_owned(), false)]);
+}
+
+#[test]
+fn a_topic_of_other_sites_stays_local_and_keeps_its_points() {
+    // The offer of the first writer stands for the others, and has no origin.
+    let points = ["office", "robot1/base", "robot2/base"];
+    let received = replayed(&pair(), &reliable(&points), Reach::Bridged);
+    assert_eq!(received, points.map(|point| (point.to_owned(), false)));
+}
+
+#[test]
+fn a_proxy_counts_although_the_recording_has_no_room_for_its_offer() {
+    let mut writers = Vec::new();
+    for index in 0..10 {
+        let lifespan = Duration::from_nanos((100 + index) * 1_000_000_000);
+        let point = if index < 9 { "office" } else { "robot1/base" };
+        writers.push((point.to_owned(), Qos { lifespan, ..Qos::reliable() }));
+    }
+    let received = replayed(&pair(), &writers, Reach::Bridged);
+    assert!(received.iter().all(|(_, is_forwarded)| !is_forwarded), "{received:?}");
+}
+
+#[test]
+fn hundreds_of_points_stay_local_within_the_writers_that_a_host_has() {
+    let points: Vec<String> = (0..300).map(|index| format!("robot{index}/base")).collect();
+    let writers = reliable(&Vec::from_iter(points.iter().map(String::as_str)));
+    // With 50 live writers, the replay leaves room below the host's limit of 64.
+    for (live_writers, kept_points) in [(0, 32), (50, 5)] {
+        let participants = pair();
+        let topic = RawTopic::new(TOPIC, "Number", false);
+        let _live: Vec<_> = (0..live_writers)
+            .map(|_| participants.1.raw_writer(&topic, &Qos::reliable()).unwrap())
+            .collect();
+        let received = replayed(&participants, &writers, Reach::Bridged);
+        assert!(received.iter().all(|(_, is_forwarded)| !is_forwarded));
+        let kept = received.iter().filter(|(point, _)| point != "player");
+        assert_eq!(kept.count(), kept_points);
+    }
+}
+
+#[test]
+fn on_rustdds_nothing_is_sent_if_a_bridge_on_another_host_would_forward_it() {
+    let domain = testing::free_domain();
+    // Without shared memory, two participants are as on two hosts.
+    let join = |name: &str| {
+        let builder = Participant::builder().domain(domain).name(name).dds(Backend::RustDds);
+        builder.transports(Transports { dds: true, shm: false }).build().unwrap()
+    };
+    let bridge = join("tidewire-bridge:office");
+    let _relay = bridge.relay_topics(&["*"], &["none"]).unwrap();
+    let reader = listen(&bridge, TOPIC);
+    let player = join("player");
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    while player.relays_of(TOPIC).is_empty() {
+        assert!(std::time::Instant::now() < deadline, "the bridge is not discovered");
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+    for (point, reach) in [("robot1/base", Reach::Bridged), ("office", Reach::Local)] {
+        let dir = tempfile::tempdir().unwrap();
+        record(dir.path(), &reliable(&[point]));
+        let error = play(&player, dir.path(), reach).unwrap_err();
+        assert!(matches!(error, ReplayError::CannotStayLocal { .. }), "{error}");
+        assert!(error.to_string().contains("--dds cyclone"), "{error}");
+    }
+    assert!(reader.take().unwrap().is_none());
+}
