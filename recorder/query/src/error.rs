@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tidewire_idl::nearest;
+use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_store::StoreError;
 
 /// Why a query failed.
@@ -24,7 +25,7 @@ pub enum QueryError {
         hint: Option<String>,
     },
     /// `FROM` names no topic or table of the recording.
-    #[error("no topic or table \"{name}\" in this recording{}; it has {}", suggestion(.nearest), listed(.known))]
+    #[error("{} \"{name}\" in this recording{}; it has {}", nothing_named(.name), suggestion(.nearest), listed(.known))]
     UnknownTable {
         name: String,
         /// The closest recorded topic.
@@ -67,6 +68,10 @@ fn position(line: &u64, column: &u64) -> String {
 
 fn hint_line(hint: &Option<String>) -> String {
     hint.as_ref().map(|h| format!("\n  hint: {h}")).unwrap_or_default()
+}
+
+fn nothing_named(name: &str) -> &'static str {
+    if has_wildcard(name) { "no topic matches" } else { "no topic or table" }
 }
 
 fn suggestion(nearest: &Option<String>) -> String {

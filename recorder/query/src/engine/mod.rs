@@ -372,6 +372,12 @@ impl Engine {
         let (shared, text) = (self.shared.clone(), sql.to_owned());
         self.block_on(async move {
             match shared.plan(&text, &ReadScope::all(), &Attempt::only()).await? {
+                // A window is complete when the time of one table has passed its end.
+                Planned::Plan(ref plan) if let Some(pattern) = plan.pattern() => {
+                    Err(QueryError::Plan(format!(
+                        "a continuous query cannot read the pattern \"{pattern}\": name one topic"
+                    )))
+                }
                 Planned::Plan(plan) => ContinuousQuery::of(
                     &text,
                     &plan.logical,

@@ -17,6 +17,7 @@ use crate::source::lists::list_type;
 use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
+use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{Provider, decimals, limits, lists, names, rewrite, show_tables, zone};
 
 /// A statement before any row is read.
@@ -30,7 +31,7 @@ pub(super) struct Plan {
     pub context: SessionContext,
     pub logical: LogicalPlan,
     pub catalog: Arc<Catalog>,
-    /// The tables that it reads, and their names.
+    /// The tables that it reads, and the names and patterns by which it does.
     pub tables: Vec<Arc<dyn TableSource>>,
     pub used: Vec<String>,
     /// The names of all visible tables, for error messages.
@@ -38,6 +39,13 @@ pub(super) struct Plan {
     pub notes: Vec<String>,
     /// Whether the plan needs [`lists::plan`].
     pub has_lists: bool,
+}
+
+impl Plan {
+    /// The first pattern that it has in place of a table's name.
+    pub(super) fn pattern(&self) -> Option<&String> {
+        self.used.iter().find(|name| !self.known.contains(name))
+    }
 }
 
 impl Shared {
@@ -95,12 +103,23 @@ impl Shared {
             zone::check(sql)?;
             wants_lists = lists::wants_lists(sql, &mut notes)?;
         }
+        let mut patterns = Vec::new();
+        for pattern in names::patterns(&mut statement, &known) {
+            // Any group may have a topic that matches.
+            require_all()?;
+            patterns.push(PatternTable::new(pattern, &tables, &catalog)?);
+        }
+        let mut table_names = known.clone();
+        table_names.extend(patterns.iter().map(|table| table.pattern.clone()));
         let columns_of = |name: &str| {
+            if let Some(table) = patterns.iter().find(|table| table.pattern == name) {
+                return Some(table.columns());
+            }
             let table = tables.iter().find(|table| table.name() == name)?;
             Some(TableColumns { visible: table.schema(), all: table.scan_schema() })
         };
         let Resolved { used, hidden, notes: of_names } =
-            names::resolve(&mut statement, &known, columns_of);
+            names::resolve(&mut statement, &table_names, columns_of);
         notes.extend(of_names);
         for table in &tables {
             let (name, provider) =
@@ -108,7 +127,16 @@ impl Shared {
             let schema = state.schema_for_ref(name).map_err(failed)?;
             schema.register_table(table.name().to_owned(), Arc::new(provider)).map_err(failed)?;
         }
-        tables.retain(|table| used.iter().any(|name| name == table.name()));
+        for table in &patterns {
+            let name = TableReference::bare(table.pattern.as_str());
+            let schema = state.schema_for_ref(name).map_err(failed)?;
+            let view = table.view(&hidden).map_err(failed)?;
+            schema.register_table(table.pattern.clone(), view).map_err(failed)?;
+        }
+        tables.retain(|table| {
+            let is_named = used.iter().any(|name| name == table.name());
+            is_named || patterns.iter().any(|pattern| pattern.includes(table.name()))
+        });
         // Only sequences and arrays spread over columns become lists of a topic.
         let is_list = |field: &FieldRef| list_type(field).is_some() || field.name().ends_with(']');
         let has_lists = tables.iter().any(|table| table.schema().fields().iter().any(is_list));
@@ -129,12 +157,15 @@ impl Shared {
                 continue;
             }
             let is_table = !state.table_functions().contains_key(reference.table());
-            if is_table && !known.contains(&written) {
+            if is_table && !table_names.contains(&written) {
                 return Err(QueryError::unknown_table(&written, known));
             }
         }
 
         let mut logical = state.statement_to_plan(statement).await.map_err(failed)?;
+        if !patterns.is_empty() {
+            pattern::check_scan_count(&logical).map_err(failed)?;
+        }
         SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)

@@ -165,6 +165,15 @@ impl Catalog {
         find(self.topics(), name).is_some()
     }
 
+    /// The name of a topic's present type; empty if there is no such topic.
+    pub fn type_name(&self, topic: &str) -> String {
+        let meta = match self.session() {
+            Some(session) => session.definition(&TableId::Topic(topic.to_owned())).types().pop(),
+            None => find(self.topics(), topic).map(|summary| summary.meta.clone()),
+        };
+        meta.map(|meta| meta.type_name.clone()).unwrap_or_default()
+    }
+
     /// A catalog in which this table has its own name, even if a topic has the same.
     pub fn unshadowed(&self, id: &TableId) -> Self {
         match id {

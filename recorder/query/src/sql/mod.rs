@@ -18,6 +18,7 @@ mod macros;
 mod memory;
 pub(crate) mod names;
 mod parameters;
+pub(crate) mod pattern;
 mod provider;
 pub(crate) mod rewrite;
 mod robot;

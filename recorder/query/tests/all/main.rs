@@ -17,6 +17,7 @@ mod manual;
 mod memory;
 mod parameters;
 mod parity;
+mod patterns;
 mod recordings;
 mod rollups;
 mod rows;

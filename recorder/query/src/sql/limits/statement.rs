@@ -26,7 +26,7 @@ const MAX_STATEMENT_BYTES: usize = 1 << 20;
 const MAX_EXPRESSION_DEPTH: usize = 256;
 
 /// Tables, subqueries and branches of UNION. A common table expression counts with all of its own, each time it is used.
-const MAX_RELATIONS: usize = 1000;
+pub(crate) const MAX_RELATIONS: usize = 1000;
 
 /// `[]` after a type, or `[1]` after a value.
 const MAX_SUBSCRIPTS: usize = 32;

@@ -16,6 +16,7 @@ use datafusion::sql::sqlparser::ast::{
     Statement as SqlStatement, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut,
     visit_expressions_mut, visit_relations_mut,
 };
+use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::names::is_called;
 
 use path::{Step, path};
@@ -82,6 +83,26 @@ pub(crate) fn resolve(
     let hidden = columns::resolve(sql, &tables);
     wildcards::exclude(sql, &tables, &hidden);
     Resolved { used, hidden, notes }
+}
+
+/// The table names of a statement that have wildcards, and are not the name of a table.
+pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<String> {
+    let Some(sql) = inner(statement) else { return Vec::new() };
+    let mut scope = Scope::default();
+    let _ = sql.visit(&mut scope);
+    let mut patterns = Vec::new();
+    let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
+        if let [ObjectNamePart::Identifier(ident)] = &name.0[..]
+            && has_wildcard(&ident.value)
+            && !scope.is_common_table(name)
+            && topic_of(name, tables, &mut Vec::new()).is_none()
+            && !patterns.contains(&ident.value)
+        {
+            patterns.push(ident.value.clone());
+        }
+        ControlFlow::Continue(())
+    });
+    patterns
 }
 
 /// The tables that a statement reads.
