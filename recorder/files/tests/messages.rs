@@ -8,8 +8,9 @@ use std::path::Path;
 use mcap::records::MessageHeader;
 use mcap::{Attachment, MessageStream, WriteOptions, Writer};
 use tidewire_files::{Export, export, import};
+use tidewire_idl::{Sample, SampleInfo};
 use tidewire_qos::{History, Qos, policy::Durability};
-use tidewire_store::{Store, StoreReader};
+use tidewire_store::{Store, StoreReader, TopicMeta};
 
 /// As Humble writes them for two programs with static transforms.
 const LATCHED: &str = "- history: 3\n  depth: 0\n  reliability: 1\n  durability: 1\n  deadline:\n    sec: 9223372036\n    \
@@ -88,4 +89,43 @@ fn what_is_not_imported_is_reported() {
     std::fs::write(&path, bytes).unwrap();
     let changed = taken("changed");
     assert!(changed.iter().any(|why| why.contains("checksum is wrong: of 9")), "{changed:?}");
+}
+
+#[test]
+fn a_topic_of_another_site_keeps_its_profile_its_hash_and_its_mark() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut qos = Qos::reliable();
+    qos.set_ros_type_hash("RIHS01_ab");
+    let profiles = tidewire_qos::ros::profiles(&qos);
+    qos.user_data.extend(b"tidewiresite=robot1;tidewirepoint=robot1/base;");
+    let mut meta = TopicMeta::raw("rt/cmd_vel", "geometry_msgs::msg::dds_::Twist_");
+    meta.add_writer(Default::default(), &qos);
+    let info = SampleInfo {
+        source_time: 1,
+        reception_time: 1,
+        writer: Default::default(),
+        sequence: 1,
+        key: Default::default(),
+        state: Default::default(),
+        point: "robot1/base".into(),
+    };
+    let office = Store::open(dir.path().join("office"), Default::default()).unwrap();
+    let topic = office.register_topic(&meta).unwrap();
+    office.append(topic, &Sample { info, payload: vec![0, 1, 0, 0].into() }).unwrap();
+    office.close().unwrap();
+
+    let file = dir.path().join("office.mcap");
+    let reader = StoreReader::open(dir.path().join("office")).unwrap();
+    export(&reader, &file, &Export::default(), &mut |_| {}).unwrap();
+    let bytes = std::fs::read(&file).unwrap();
+    let message = MessageStream::new(&bytes).unwrap().next().unwrap().unwrap();
+    assert_eq!(message.channel.metadata["offered_qos_profiles"], profiles);
+    assert_eq!(message.channel.metadata["topic_type_hash"], "RIHS01_ab");
+
+    let copy = Store::open(dir.path().join("copy"), Default::default()).unwrap();
+    import(&file, &copy, None, &mut |_| {}).unwrap();
+    copy.close().unwrap();
+    let imported = &StoreReader::open(dir.path().join("copy")).unwrap().topics()[0];
+    assert!(imported.meta.is_bridged());
+    assert_eq!(imported.points, ["robot1/base"]);
 }

@@ -30,6 +30,9 @@ pub const QOS: &str = "offered_qos_profiles";
 /// its topic by [`QOS`], so that is the same in all of them.
 pub const CHANNEL_QOS: &str = "channel_qos_profile";
 
+/// The metadata key of a topic that was recorded from another site. A replay keeps such a topic from bridges.
+pub const BRIDGED: &str = "bridged";
+
 /// The hash of a ROS 2 type.
 pub const HASH: &str = "topic_type_hash";
 
@@ -239,6 +242,9 @@ fn add(
     }
     if offers.len() > 1 {
         declared.insert(CHANNEL_QOS.to_owned(), ros::profiles(&offers[offer]));
+    }
+    if meta.is_bridged() {
+        declared.insert(BRIDGED.to_owned(), "true".to_owned());
     }
     declared.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
     writer.add_channel(id, &schema.topic, "cdr", &declared)

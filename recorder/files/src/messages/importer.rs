@@ -13,7 +13,7 @@ use tidewire_store::{Load, Store, TopicId, TopicMeta};
 use super::bag;
 use super::conversion::Conversion;
 use super::existing::{ExistingSamples, SequenceRuns};
-use super::export::{HASH, POINT, TOPIC, TYPE};
+use super::export::{BRIDGED, HASH, POINT, TOPIC, TYPE};
 use super::schema::Schema;
 use crate::{Access, FilesError, Import, Imported, LeftOut, PROGRESS_INTERVAL, TopicCount};
 
@@ -282,6 +282,9 @@ impl Importer<'_> {
                 qos.history = History::KeepLast(tidewire_store::MAX_LATCHED_DEPTH);
             }
             meta.add_writer(writer, &qos);
+        }
+        if declared(BRIDGED).is_some() {
+            meta.mark_bridged();
         }
         Ok(Channel {
             id: self.store.register_topic(&meta)?,
