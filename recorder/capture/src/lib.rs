@@ -3,7 +3,7 @@
 //! One thread drains a raw reader for each topic and QoS class, and appends to the store, which can apply backpressure.
 //! Samples of line protocol become `rows` of tables; all others are stored byte for byte. Start at [`Recorder`].
 //! `topic` records one topic, `qos_class` chooses the readers' QoS, `durable` is the durability service for late joiners,
-//! `snapshot_buffer` buffers samples for snapshots, and `cluster_feed` replicates them in a cluster.
+//! `snapshots` buffers and lists snapshots, `upload` carries them to another site, and `cluster_feed` replicates samples in a cluster.
 //!
 //! ```
 //! use std::time::Duration;
@@ -35,21 +35,24 @@ mod cluster_feed;
 mod durable;
 mod error;
 mod history;
+mod instances;
 pub mod latency;
 mod options;
-mod qos_class;
 mod rate;
 mod receipts;
 mod recorder;
 mod ros;
 mod rows;
-mod snapshot_buffer;
+#[doc(hidden)]
+pub mod snapshots;
 mod stats;
 mod topic;
 mod types;
+#[doc(hidden)]
+pub mod upload;
 
 pub use error::CaptureError;
-pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, TopicFilter};
+pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, StartOptions, TopicFilter};
 pub use rate::RateLimit;
 pub use recorder::{Recorder, StatsHandle};
 pub use stats::{CaptureStats, DurableStats, SnapshotStats, TopicStats};

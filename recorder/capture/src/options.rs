@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use tidewire_bus::Filter;
 use tidewire_bus::select::selects;
+use tidewire_qos::Profile;
 use tidewire_qos::names::matches;
 
 use crate::rate::RateLimit;
@@ -60,7 +61,8 @@ pub struct SnapshotOptions {
     pub duration: Option<Duration>,
     /// The buffer's memory limit. Beyond it the oldest samples are evicted, except the state of durable topics.
     pub max_bytes: u64,
-    /// Names or patterns of trigger topics: each of their samples starts a snapshot. They are recorded, too.
+    /// Names or patterns of trigger topics: each of their samples starts a snapshot, but a `diagnostic_msgs/DiagnosticArray` only if
+    /// the level of a status rises. They are recorded, too.
     pub on: Vec<String>,
 }
 
@@ -75,6 +77,22 @@ impl SnapshotOptions {
     pub(crate) fn is_trigger(&self, topic: &str) -> bool {
         self.on.iter().any(|pattern| selects(pattern, topic))
     }
+}
+
+/// Further settings of a recorder, for [`Recorder::start_with_options`](crate::Recorder::start_with_options).
+///
+/// ```
+/// let mut options = tidewire_capture::StartOptions::default();
+/// options.snapshot_after = std::time::Duration::from_secs(10);
+/// ```
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// Every topic is requested with this profile's reader QoS instead of all that its writers offer.
+    pub profile: Option<Profile>,
+    /// How long a snapshot goes on after its trigger. A trigger in that time extends it. It has no effect without
+    /// [`CaptureOptions::snapshot`].
+    pub snapshot_after: Duration,
 }
 
 fn named(patterns: &[String], topic: &str) -> bool {

@@ -60,6 +60,7 @@ pub struct CaptureStats {
 /// The counters of the snapshot buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct SnapshotStats {
+    /// Snapshots that take no more samples.
     pub snapshots: u64,
     /// Samples of the last one.
     pub samples: u64,

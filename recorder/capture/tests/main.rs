@@ -2,5 +2,8 @@
 
 mod common;
 mod durable;
+mod fleet;
 mod record;
 mod rows;
+mod snapshots;
+mod upload;

@@ -19,12 +19,14 @@ use tidewire_text::duration::saturating_nanos;
 use crate::cluster_feed::ClusterFeed;
 use crate::durable::Durable;
 use crate::error::CaptureError;
-use crate::options::CaptureOptions;
+use crate::options::{CaptureOptions, StartOptions};
 use crate::ros::{Ros, SimClock};
 use crate::rows::RowBuffer;
-use crate::snapshot_buffer::SnapshotBuffer;
+use crate::snapshots::buffer::SnapshotBuffer;
+use crate::snapshots::lister::{SnapshotLister, finish_interrupted};
 use crate::stats::CaptureStats;
 use crate::types::Types;
+use crate::upload::importer::Importer;
 use worker::Worker;
 
 /// How long after the cutoff the recorder may still work on samples received before it.
@@ -124,7 +126,23 @@ impl Recorder {
         types: TypeRegistry,
         profile: Option<Profile>,
     ) -> Result<Self, CaptureError> {
+        let start_options = StartOptions { profile, ..StartOptions::default() };
+        Self::start_with_options(participant, store, options, types, start_options)
+    }
+
+    /// Like [`Recorder::start`], with further settings.
+    pub fn start_with_options(
+        participant: &Participant,
+        store: impl Into<Arc<Store>>,
+        options: CaptureOptions,
+        types: TypeRegistry,
+        start_options: StartOptions,
+    ) -> Result<Self, CaptureError> {
+        let StartOptions { profile, snapshot_after } = start_options;
         let store = store.into();
+        if let Err(error) = finish_interrupted(&store) {
+            tracing::warn!(%error, "an interrupted snapshot stays unlisted");
+        }
         let shared = Arc::new(Shared::default());
         let durable = match options.durable.clone() {
             Some(durable) => {
@@ -134,7 +152,8 @@ impl Recorder {
             }
             None => None,
         };
-        let snapshot_buffer = options.snapshot.clone().map(SnapshotBuffer::new);
+        let snapshot_buffer =
+            options.snapshot.clone().map(|snapshot| SnapshotBuffer::new(snapshot, snapshot_after));
         let clock = options.use_sim_time.then(|| SimClock::new(participant)).transpose();
         let clock =
             clock.map_err(|source| CaptureError::Reader { topic: ROS_CLOCK.into(), source })?;
@@ -142,6 +161,7 @@ impl Recorder {
             ros: Ros { clock, graph: Default::default(), descriptions: Default::default() },
             cluster_feed: ClusterFeed::of(&store, participant)?,
             _follower: follow(participant, &options),
+            importer: Importer::start(store.clone()).map_err(CaptureError::Thread)?,
             participant: participant.clone(),
             store,
             options,
@@ -155,6 +175,7 @@ impl Recorder {
             rows: RowBuffer::default(),
             receipts: None,
             snapshot_buffer,
+            snapshot_lister: SnapshotLister::default(),
             bytes_on_disk: 0,
             measured: None,
         };

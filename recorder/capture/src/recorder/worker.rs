@@ -19,9 +19,11 @@ use crate::rate::Throttle;
 use crate::receipts::ReceiptSender;
 use crate::ros::{Described, Ros};
 use crate::rows::{self, RowBuffer, RowError};
-use crate::snapshot_buffer::{BufferedSample, SnapshotBuffer};
+use crate::snapshots::buffer::{BufferedSample, SnapshotBuffer};
+use crate::snapshots::lister::SnapshotLister;
 use crate::topic::{Appended, TopicRecorder};
 use crate::types::Types;
+use crate::upload::importer::Importer;
 
 /// How often discovery is checked even without a change: a topic's type may have been resolved meanwhile.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(50);
@@ -65,6 +67,9 @@ pub(super) struct Worker {
     pub receipts: Option<ReceiptSender>,
     /// Present in snapshot mode.
     pub snapshot_buffer: Option<SnapshotBuffer>,
+    pub snapshot_lister: SnapshotLister,
+    /// Stores the snapshots that other sites upload.
+    pub importer: Importer,
     /// Problems that were already reported.
     pub reported: HashSet<String>,
     pub bytes_on_disk: u64,
@@ -80,6 +85,7 @@ impl Worker {
         {
             self.report(format!("the last {left} samples are not confirmed by the cluster"));
         }
+        self.snapshot_buffer.iter_mut().for_each(SnapshotBuffer::begin_shutdown);
         // Even after an error: what was taken must reach the disk.
         let result = result.and_then(|()| {
             while self.write_snapshot()? {}
@@ -115,6 +121,9 @@ impl Worker {
             self.send_receipts();
             let now = Instant::now();
             if now >= counters {
+                if let Some(problem) = self.importer.take_problem() {
+                    self.report(problem);
+                }
                 self.update_stats(self.store.acknowledged());
                 counters = now + STATS_INTERVAL;
             }
@@ -155,6 +164,9 @@ impl Worker {
         }
         for mut info in all {
             rows::remove_duplicate_writers(&mut info);
+            if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
+                snapshot_buffer.note_writers(&info.writers);
+            }
             if info.writers.is_empty() && !self.by_name.contains_key(&info.name) {
                 continue;
             }
@@ -281,7 +293,7 @@ impl Worker {
                     self.options.max_hz.iter().find(|limit| matches(&limit.topic, &info.name));
                 topic.throttle = limit.map(Throttle::new);
                 if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
-                    snapshot_buffer.begin(self.topics.len(), &info.name);
+                    snapshot_buffer.begin(self.topics.len(), &info.name, &info.type_name);
                 } else {
                     self.begin_receipts(&mut topic);
                 }
@@ -365,15 +377,44 @@ impl Worker {
         Ok(self.replicate() || moved > 0)
     }
 
-    /// Writes part of the requested snapshot. Returns whether there was something to write.
+    /// Advances the current snapshot, and lists it when it starts and when it is written. Returns whether there was something to
+    /// write.
     fn write_snapshot(&mut self) -> Result<bool, CaptureError> {
+        let Some(snapshot_buffer) = &mut self.snapshot_buffer else { return Ok(false) };
+        if self.shared.snapshot.swap(false, Ordering::AcqRel) {
+            snapshot_buffer.request();
+        }
+        if let Some(started) = snapshot_buffer.advance(Instant::now()) {
+            self.snapshot_lister.add(started, 0);
+        }
+        // The line of an open snapshot precedes its samples, so that they are found after a crash.
+        self.list_snapshots();
+        let moved = self.append_snapshot_samples()?;
+        if let Some(snapshot) = self.snapshot_buffer.as_mut().and_then(SnapshotBuffer::take_written)
+        {
+            self.write_rows()?;
+            tracing::debug!(id = snapshot.id, samples = snapshot.samples(), "wrote a snapshot");
+            self.snapshot_lister.add(snapshot, self.store.last_seq());
+        }
+        Ok(moved)
+    }
+
+    fn list_snapshots(&mut self) {
+        if let Err(error) = self.snapshot_lister.write(&self.store) {
+            self.report(format!("a snapshot is not listed yet: {error}"));
+        }
+    }
+
+    /// Writes part of the current snapshot. Returns whether there was something to write.
+    fn append_snapshot_samples(&mut self) -> Result<bool, CaptureError> {
         let Self { topics, store, shared, rows, snapshot_buffer: Some(snapshot_buffer), .. } = self
         else {
             return Ok(false);
         };
-        snapshot_buffer.start(shared.snapshot.swap(false, Ordering::AcqRel));
         let (mut moved, mut bytes) = (0, 0);
-        while moved < SNAPSHOT_SAMPLES_PER_POLL && bytes < SNAPSHOT_BYTES_PER_POLL {
+        while moved < SNAPSHOT_SAMPLES_PER_POLL && bytes < SNAPSHOT_BYTES_PER_POLL
+            || snapshot_buffer.is_backlogged()
+        {
             let Some(BufferedSample { topic: at, id, sample, .. }) = snapshot_buffer.next() else {
                 break;
             };
@@ -484,9 +525,12 @@ impl Worker {
 
     fn close(mut self) -> Result<(), CaptureError> {
         let acknowledged = self.store.sync();
+        self.list_snapshots();
         self.measured = None;
         self.update_stats(*acknowledged.as_ref().unwrap_or(&self.store.acknowledged()));
         self.send_receipts();
+        // It shares the store.
+        drop(self.importer);
         let closed = Arc::into_inner(self.store).map_or(Ok(()), Store::close);
         acknowledged?;
         Ok(closed?)

@@ -1,0 +1,150 @@
+//! `snapshots.jsonl`: a line for each change of a snapshot, of which the last one counts.
+//!
+//! Only the process that has the store open writes the file. Any process may read it.
+
+use std::collections::HashMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+use tidewire_log::files::{OsFiles, if_exists, replace, sync_parent};
+use tidewire_store::{StoreError, json};
+
+use super::entry::{Snapshot, SnapshotState};
+
+/// The store's checkpoints include a file of this name.
+const FILE: &str = "snapshots.jsonl";
+
+/// Fewer outdated lines are not worth rewriting the file.
+const MIN_OUTDATED_LINES: usize = 64;
+
+/// The recorder's thread and the importer both append, and a compaction must not lose the other's line.
+static WRITING: Mutex<()> = Mutex::new(());
+
+pub(crate) fn path(dir: &Path) -> PathBuf {
+    dir.join(FILE)
+}
+
+/// The finished snapshots of a recording, in the order in which they began or first arrived. Damaged lines are skipped.
+///
+/// # Errors
+/// The list exists, but cannot be read.
+pub fn finished(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
+    let mut snapshots = all(dir)?;
+    snapshots.retain(|snapshot| snapshot.state != SnapshotState::Open);
+    Ok(snapshots)
+}
+
+/// As [`finished`], with the open ones.
+pub(crate) fn all(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
+    Ok(parse(&read(dir)?))
+}
+
+/// Adds or updates a snapshot, and returns once that is on disk.
+pub(crate) fn put(dir: &Path, snapshot: &Snapshot) -> Result<(), StoreError> {
+    let _writing = WRITING.lock();
+    let path = path(dir);
+    append(&path, line(snapshot)).map_err(|source| StoreError::Io { path, doing: "write", source })
+}
+
+/// Removes the outdated lines if they are the majority.
+pub(crate) fn compact(dir: &Path) -> Result<(), StoreError> {
+    let _writing = WRITING.lock();
+    let text = read(dir)?;
+    let snapshots = parse(&text);
+    let outdated = lines(&text).count() - snapshots.len();
+    if outdated <= snapshots.len().max(MIN_OUTDATED_LINES) {
+        return Ok(());
+    }
+    let path = path(dir);
+    let text: Vec<u8> = snapshots.iter().flat_map(line).collect();
+    replace(&OsFiles, &path, &text).map_err(|source| StoreError::Io {
+        path,
+        doing: "write",
+        source,
+    })
+}
+
+fn read(dir: &Path) -> Result<Vec<u8>, StoreError> {
+    let path = path(dir);
+    match if_exists(fs::read(&path)) {
+        Ok(text) => Ok(text.unwrap_or_default()),
+        Err(source) => Err(StoreError::Io { path, doing: "read", source }),
+    }
+}
+
+fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty())
+}
+
+fn parse(text: &[u8]) -> Vec<Snapshot> {
+    let mut snapshots = Vec::new();
+    let mut positions = HashMap::new();
+    for snapshot in lines(text).filter_map(|line| json::decode::<Snapshot>(line).ok()) {
+        let key = (snapshot.site().map(str::to_owned), snapshot.id.clone());
+        let position = *positions.entry(key).or_insert(snapshots.len());
+        if position == snapshots.len() {
+            snapshots.push(snapshot);
+        } else {
+            snapshots[position] = snapshot;
+        }
+    }
+    snapshots
+}
+
+fn line(snapshot: &Snapshot) -> Vec<u8> {
+    let mut line = json::encode(snapshot);
+    line.push(b'\n');
+    line
+}
+
+fn append(path: &Path, mut line: Vec<u8>) -> io::Result<()> {
+    let mut file = File::options().read(true).append(true).create(true).open(path)?;
+    // A crash may have torn the last line, which must not swallow this one.
+    let mut last_byte = [b'\n'];
+    if let Some(offset) = file.metadata()?.len().checked_sub(1) {
+        file.read_exact_at(&mut last_byte, offset)?;
+    }
+    if last_byte != [b'\n'] {
+        line.insert(0, b'\n');
+    }
+    file.write_all(&line)?;
+    file.sync_data()?;
+    sync_parent(&OsFiles, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn snapshot(id: &str, end_ns: i64) -> Snapshot {
+        Snapshot { id: id.into(), end_ns, state: SnapshotState::Finished, ..Snapshot::default() }
+    }
+
+    #[test]
+    fn the_last_whole_line_of_a_snapshot_counts() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path();
+        put(dir, &snapshot("a", 1)).unwrap();
+        put(dir, &snapshot("b", 1)).unwrap();
+        put(dir, &snapshot("b", 2)).unwrap();
+        let text = read(dir).unwrap();
+        fs::write(path(dir), &text[..text.len() - 9]).unwrap();
+        put(dir, &snapshot("a", 3)).unwrap();
+        put(dir, &Snapshot { state: SnapshotState::Open, ..snapshot("c", 1) }).unwrap();
+        assert_eq!(finished(dir).unwrap(), [snapshot("a", 3), snapshot("b", 1)]);
+    }
+
+    #[test]
+    fn compaction_keeps_the_current_lines_in_order() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path();
+        let changes = (0..100).flat_map(|end| [snapshot("b", end), snapshot("a", end)]);
+        fs::write(path(dir), changes.flat_map(|it| line(&it)).collect::<Vec<u8>>()).unwrap();
+        compact(dir).unwrap();
+        assert_eq!(lines(&read(dir).unwrap()).count(), 2);
+        assert_eq!(finished(dir).unwrap(), [snapshot("b", 99), snapshot("a", 99)]);
+    }
+}

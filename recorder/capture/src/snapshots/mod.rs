@@ -1,0 +1,19 @@
+//! Snapshots: the samples around a trigger, and the list of them that a recording keeps.
+//!
+//! `buffer` holds the latest samples, `trigger` decides which sample starts a snapshot, `entry` describes one, `list` is the file of
+//! those descriptions, and `lister` keeps that file in step with the store.
+//!
+//! ```
+//! let dir = tempfile::tempdir()?;
+//! assert!(tidewire_capture::snapshots::finished(dir.path())?.is_empty());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+pub(crate) mod buffer;
+pub(crate) mod entry;
+pub(crate) mod list;
+pub(crate) mod lister;
+mod trigger;
+
+pub use entry::{Snapshot, SnapshotState, TimeSpan, TopicExtent, Trigger, Upload, around};
+pub use list::finished;
