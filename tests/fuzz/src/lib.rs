@@ -36,6 +36,7 @@ mod rows;
 mod rtps;
 mod sites;
 mod sketch;
+mod upload;
 
 pub use mutate::smoke;
 
@@ -119,6 +120,7 @@ pub const TARGETS: &[Target] = &[
     },
     Target { name: "sparkplug", run: mqtt::sparkplug, seeds: mqtt::sparkplug_seeds, words: &[] },
     Target { name: "sites", run: sites::run, seeds: sites::seeds, words: &[] },
+    Target { name: "upload", run: upload::run, seeds: upload::seeds, words: upload::WORDS },
     Target { name: "rtps", run: rtps::run, seeds: rtps::seeds, words: &[] },
 ];
 

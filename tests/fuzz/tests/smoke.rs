@@ -58,6 +58,11 @@ fn messages_of_other_sites_are_read_or_refused() {
 }
 
 #[test]
+fn uploaded_chunks_are_read_or_refused() {
+    run("upload", 10_000);
+}
+
+#[test]
 fn influxql_is_executed_or_refused() {
     run("influxql", 3_000);
 }
