@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use tidewire_capture::{RateLimit, TopicFilter};
+use tidewire_qos::names::matches;
 
 use super::snapshot;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
@@ -20,6 +21,7 @@ const DRAIN_MS: u64 = 250;
     after_help = "Examples:\n  tidewire record -d run1 --for 10s\n  tidewire record 'plant/*' truth -d run1 --domain 42\n  \
                   tidewire record vibration -d run1 --filter \"vibration:=x > 3 OR x < -3\"\n  \
                   tidewire record -d incidents --snapshot-duration 30s --snapshot-on alert\n  \
+                  tidewire record --ros -d faults --snapshot-duration 30s --snapshot-after 10s --snapshot-on /diagnostics\n  \
                   tidewire record -d n1 --cluster 127.0.0.1:9000\n  \
                   tidewire record -d n2 --join 127.0.0.1:9000\n\n\
                   Every sample counted as recorded is on disk. Topics that appear later are recorded, too. An existing\n\
@@ -57,13 +59,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };
     let topics = [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on];
-    for topic in topics.into_iter().flatten() {
-        *topic = args.names.on_bus(topic);
+    for names in topics {
+        *names = names.iter().flat_map(|name| on_bus(args.names, name)).collect();
     }
-    for text in params.filters.iter_mut().chain(&mut params.max_hz) {
-        if let Some((topic, rest)) = text.split_once(":=") {
-            *text = format!("{}:={rest}", args.names.on_bus(topic.trim()));
-        }
+    for rules in [&mut params.filters, &mut params.max_hz] {
+        *rules = rules.iter().flat_map(|rule| rules_on_bus(args.names, rule)).collect();
     }
     let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, params.to_params()?);
     let stop = Stop::at_keyboard()?;
@@ -117,8 +117,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     for (flag, texts) in [("--filter", &args.params.filters), ("--max-hz", &args.params.max_hz)] {
         for (topic, _) in texts.iter().filter_map(|text| text.split_once(":=")) {
-            let pattern = args.names.on_bus(topic.trim());
-            if !report.topics.keys().any(|name| tidewire_qos::names::matches(&pattern, name)) {
+            let patterns = on_bus(args.names, topic.trim());
+            if !report.topics.keys().any(|name| patterns.iter().any(|it| matches(it, name))) {
                 output::note(&format!(
                     "note: {flag} had no effect: no recorded topic is `{topic}`"
                 ));
@@ -171,4 +171,40 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::say(&format!("not written: {held}"));
     }
     outcome
+}
+
+/// The names or patterns on the bus that one of the user's stands for. With `--ros`, `anomaly` is `/anomaly` of ROS 2, and also the
+/// topic `anomaly`, which a detector writes beside those of ROS 2.
+fn on_bus(names: Names, name: &str) -> Vec<String> {
+    let of_ros = names.on_bus(name);
+    // A pattern such as `*` would reach all topics of ROS 2 under their names on the bus, and its discovery data too.
+    let literal_start = name.split(['*', '?', '[']).next().unwrap_or_default();
+    let is_too_wide = literal_start != name && "rt/".starts_with(literal_start);
+    if of_ros == name || name.starts_with('/') || is_too_wide {
+        return vec![of_ros];
+    }
+    vec![of_ros, name.to_owned()]
+}
+
+/// As [`on_bus`], for `TOPIC:=RULE`.
+fn rules_on_bus(names: Names, text: &str) -> Vec<String> {
+    let Some((topic, rule)) = text.split_once(":=") else { return vec![text.to_owned()] };
+    on_bus(names, topic.trim()).iter().map(|topic| format!("{topic}:={rule}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_without_a_slash_is_also_a_topic_outside_ros() {
+        let ros = Names { ros: true };
+        assert_eq!(on_bus(ros, "anomaly"), ["rt/anomaly", "anomaly"]);
+        assert_eq!(on_bus(ros, "anom*"), ["rt/anom*", "anom*"]);
+        for (name, only) in [("/scan", "rt/scan"), ("rt/scan", "rt/scan"), ("*", "rt/*")] {
+            assert_eq!(on_bus(ros, name), [only]);
+        }
+        assert_eq!(on_bus(Names { ros: false }, "anomaly"), ["anomaly"]);
+        assert_eq!(rules_on_bus(ros, "anomaly :=5"), ["rt/anomaly:=5", "anomaly:=5"]);
+    }
 }

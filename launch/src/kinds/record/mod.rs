@@ -13,7 +13,9 @@ use std::time::Duration;
 use anyhow::bail;
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle};
+use tidewire_capture::{
+    CaptureOptions, CaptureStats, DurableOptions, Recorder, StartOptions, StatsHandle,
+};
 use tidewire_cluster::Cluster;
 use tidewire_detect::incident;
 use tidewire_graph::{Class, TopicHint};
@@ -74,7 +76,7 @@ params::declare! {
         #[arg(long, value_name = "TOPIC:=HZ")]
         pub max_hz: Vec<String>,
         /// Record the time of ROS 2's /clock as reception time, starting with its first message
-        #[arg(long, conflicts_with_all = ["snapshot_duration", "max_cache_size", "snapshot_on"])]
+        #[arg(long, conflicts_with_all = ["snapshot_duration", "max_cache_size", "snapshot_on", "snapshot_after"])]
         pub use_sim_time: bool,
         /// Act as durability service for TRANSIENT and PERSISTENT topics
         #[arg(long)]
@@ -221,7 +223,11 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     if capture.snapshot.is_some() {
         signal_hook::flag::register(signal_hook::consts::SIGUSR1, wanted.clone())?;
     }
-    let recorder = Recorder::start_with(&participant, store.clone(), capture, types, profile)?;
+    let mut start_options = StartOptions::default();
+    start_options.profile = profile;
+    start_options.snapshot_after = params.snapshots.after();
+    let recorder =
+        Recorder::start_with_options(&participant, store.clone(), capture, types, start_options)?;
     let handle = recorder.handle();
     let _ = known.set(recorder.handle());
     drop(known);
