@@ -9,5 +9,6 @@ mod init;
 mod maintenance;
 mod on_a_bus;
 mod pretrained;
+mod snapshots;
 mod time_range;
 mod up;

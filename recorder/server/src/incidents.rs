@@ -147,6 +147,19 @@ pub async fn find(
     Ok((all, rows.len() > filter.limit))
 }
 
+/// The snapshots that were taken at an incident's site while it lasted.
+pub async fn snapshots(shared: &Arc<Shared>, incident: &Incident) -> Result<Vec<Json>, ApiError> {
+    let from = incident.from.saturating_mul(1000);
+    let to = if incident.ongoing { i64::MAX } else { incident.to.saturating_mul(1000) };
+    let here = shared.clone();
+    let point = incident.point.clone();
+    let find = move || match &here.embedding.snapshots {
+        Some(find) => find(&point, from..=to.saturating_add(999)),
+        None => Ok(Vec::new()),
+    };
+    Ok(shared.queries.acquire().await?.work(find).await??)
+}
+
 async fn apply_reviews(
     shared: &Shared,
     tables: &Tables,

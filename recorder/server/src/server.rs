@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::bus::Bus;
 use crate::connection_limit::Slots;
-use crate::embedding::Embedding;
+use crate::embedding::{Embedding, FindSnapshots};
 use crate::groups::GroupName;
 use crate::routes::{App, MAX_UPLOADS};
 use crate::shutdown::{Shutdown, ShutdownTrigger};
@@ -86,6 +86,13 @@ impl Listener {
         unit: impl Fn(&TableName, &str) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
         self.embedding.units = Some(Box::new(unit));
+        self
+    }
+
+    /// Finds the snapshots of an incident, for `/api/v1/incidents`.
+    #[doc(hidden)]
+    pub fn with_snapshots(mut self, find: FindSnapshots) -> Self {
+        self.embedding.snapshots = Some(find);
         self
     }
 

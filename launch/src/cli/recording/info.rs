@@ -5,9 +5,10 @@ use serde_json::json;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
 
 use super::tables::{self, TableSummary};
-use super::tier;
+use super::{snapshot, tier};
 use crate::base::output::{self, bytes, count};
 use crate::cli::folder::Folder;
+use crate::kinds::shared::snapshots;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -18,7 +19,7 @@ pub struct Args {
     pub folder: Folder,
 }
 
-/// Prints topics and tables with their counts and times.
+/// Prints topics, tables and snapshots with their counts and times.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.folder.path();
     let reader =
@@ -27,6 +28,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let topics = reader.topics();
     let (tables, unread) = tables::list(&reader);
     let moved = tier::held(dir)?;
+    let taken = tidewire_capture::snapshots::finished(dir)?;
     if json {
         let list: Vec<_> = topics
             .iter()
@@ -44,7 +46,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 })
             })
             .collect();
-        output::json(&json!({ "dir": dir, "topics": list, "tables": tables, "moved": moved }))?;
+        let taken: Vec<_> = taken.iter().map(|it| snapshots::object(it, dir)).collect();
+        output::json(&json!({
+            "dir": dir, "topics": list, "tables": tables, "moved": moved, "snapshots": taken,
+        }))?;
         return damage(&reader, unread);
     }
     let first = topics.iter().map(|t| t.first).chain(tables.iter().map(|t| t.first));
@@ -69,6 +74,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     if !tables.is_empty() {
         output::print(&format!("\n{}", of_tables(&tables)));
+    }
+    if !taken.is_empty() {
+        output::print(&format!("\n{}", snapshot::table(&taken)));
     }
     if !moved.is_empty() {
         output::print(&format!("\n{}", tier::of_places(&moved)));

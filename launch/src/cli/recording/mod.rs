@@ -13,7 +13,7 @@ mod period;
 pub mod record;
 pub mod repair;
 pub mod replay;
-mod snapshot;
+pub mod snapshot;
 mod tables;
 pub mod tier;
 pub mod verify;

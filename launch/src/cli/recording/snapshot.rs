@@ -1,8 +1,9 @@
-//! Prints the state of a recorder in snapshot mode.
+//! Prints the state of a recorder in snapshot mode, and the snapshots of a recording.
 
 use std::path::Path;
 
 use serde_json::Value;
+use tidewire_capture::snapshots::{Snapshot, SnapshotState};
 
 use crate::base::output;
 
@@ -35,4 +36,37 @@ pub fn buffered(details: &Value) -> Option<String> {
     let now = &details["snapshot"];
     let bytes = output::bytes(now["bytes"].as_u64()?);
     Some(format!("{} in memory, {bytes}", output::number(now["held"].as_u64()?, "sample")))
+}
+
+/// A line for each snapshot.
+pub fn table(snapshots: &[Snapshot]) -> String {
+    let rows = snapshots.iter().map(|snapshot| {
+        let seconds = snapshot.end_ns.saturating_sub(snapshot.start_ns) as f64 / 1e9;
+        vec![
+            snapshot.id.clone(),
+            snapshot.site().unwrap_or("-").to_owned(),
+            output::time(snapshot.start_ns),
+            format!("{seconds:.1} s"),
+            snapshot.trigger.topic.clone().unwrap_or_else(|| "(request)".into()),
+            output::count(snapshot.topics.len() as u64),
+            output::count(snapshot.samples()),
+            output::bytes(snapshot.bytes()),
+            state(snapshot).to_owned(),
+        ]
+    });
+    let headers = [
+        "SNAPSHOT", "SITE", "START", ">LASTS", "TRIGGER", ">TOPICS", ">SAMPLES", ">PAYLOAD",
+        "STATE",
+    ];
+    output::table(&headers, rows)
+}
+
+fn state(snapshot: &Snapshot) -> &'static str {
+    if !snapshot.is_complete() {
+        "uploading"
+    } else if snapshot.state == SnapshotState::Interrupted {
+        "interrupted"
+    } else {
+        "complete"
+    }
 }

@@ -19,6 +19,7 @@ use tidewire_store::{Store, StoreError};
 use super::memory_limit::part;
 use super::rerun::Rerun;
 use super::rules::RowRules;
+use super::snapshots;
 use crate::kinds::params;
 
 params::declare! {
@@ -141,8 +142,13 @@ impl HttpListener {
     pub fn open(self, store: &Arc<Store>, figures: MetricSource) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
-        let server =
-            self.listener.serve(store.clone(), ServerOptions { figures, ..self.options })?;
+        // The commands that the dashboard shows must work in any folder.
+        let dir = std::path::absolute(store.dir())?;
+        let listener = self.listener.with_snapshots(Box::new(move |point, times| {
+            let found = snapshots::of_incident(&dir, point, &times)?;
+            Ok(found.iter().map(|snapshot| snapshots::object(snapshot, &dir)).collect())
+        }));
+        let server = listener.serve(store.clone(), ServerOptions { figures, ..self.options })?;
         let near = server.address().ip().is_loopback();
         let hint = (!near && alone).then(|| {
             let dir = store.dir().display();

@@ -12,4 +12,5 @@ pub mod rules;
 mod settings;
 mod sharding;
 pub mod simulator;
+pub mod snapshots;
 pub mod tier;

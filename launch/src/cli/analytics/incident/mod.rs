@@ -1,5 +1,6 @@
-//! `tidewire incident`: lists and reviews incidents, in a detector's state or over the bus.
+//! `tidewire incident`: lists, shows and reviews incidents, in a detector's state or over the bus.
 
+mod details;
 pub mod show;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,10 @@ pub enum Command {
     #[command(after_help = "Examples:\n  tidewire incident list --domain 42\n  \
                       tidewire incident list --state pumps.state")]
     List(Detector),
+    /// Show an incident, with the snapshots that were taken around it
+    #[command(after_help = "Examples:\n  tidewire incident show 3f09a1c27b -d office\n  \
+                      tidewire incident show 3f09a1c27b -d office --state pumps.state")]
+    Show(details::ShowArgs),
     /// Acknowledge an incident; this also undoes `normal`
     #[command(after_help = "Example:\n  tidewire incident ack 3f09a1c27b --note 'bearing ordered'")]
     Ack(ReviewArgs),
@@ -69,6 +74,7 @@ pub struct ReviewArgs {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::List(detector) => list(detector, json),
+        Command::Show(args) => details::run(args, json),
         Command::Ack(args) => review(args, Verdict::Acknowledged, json),
         Command::Normal(args) => review(args, Verdict::Normal, json),
     }

@@ -29,8 +29,24 @@ export interface Incident extends Range {
   note: string;
 }
 
-/** The newest incidents first. */
-export function queryIncidents(filter: { id?: string; range?: Range | undefined; limit?: number }, signal: AbortSignal): Promise<{ incidents: Incident[]; more: boolean }> {
+/** What a recorder kept around a trigger. Unlike elsewhere, times are in ns. */
+export interface Snapshot {
+  id: string;
+  /** The site that uploaded it; `null` if it was taken here. */
+  site: string | null;
+  start_ns: number;
+  end_ns: number;
+  samples: number;
+  bytes: number;
+  topics: { topic: string }[];
+  complete: boolean;
+  interrupted: boolean;
+  /** Shows it in Rerun. */
+  command: string;
+}
+
+/** The newest incidents first. A single incident comes with its snapshots. */
+export function queryIncidents(filter: { id?: string; range?: Range | undefined; limit?: number }, signal: AbortSignal): Promise<{ incidents: Incident[]; more: boolean; snapshots?: Snapshot[] }> {
   const { id, range, limit } = filter;
   return getJson("api/v1/incidents", { id, limit, from: range && Math.floor(range.from), to: range && Math.ceil(range.to) }, signal);
 }

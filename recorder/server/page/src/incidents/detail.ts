@@ -1,4 +1,4 @@
-/** One incident: its signals by rank, the similar earlier one, and its review. */
+/** One incident: its signals by rank, its snapshots, the similar earlier one, and its review. */
 
 import { button, el, patch } from "../base/dom.js";
 import { formatDuration } from "../base/format.js";
@@ -13,6 +13,7 @@ import { findSignal } from "../data/signals.js";
 import { Panel } from "../panels/panel.js";
 import { viewUrl } from "../view/url.js";
 import { EMPTY_VIEW, type PanelSpec } from "../view/view.js";
+import { describeSnapshot } from "./snapshots.js";
 import { durationOf, statusBadge } from "./table.js";
 
 const REFRESH_INTERVAL_MS = 2000;
@@ -35,6 +36,8 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
   const explore = el("a", {}, "Open in Explore");
   const [charts, similarCharts] = [new SignalCharts(MAX_CHARTED_SIGNALS, signal), new SignalCharts(1, signal)];
   const similar = el("section", { class: "card" }, el("h3", {}, "Similar earlier incident"), similarHead, similarCharts.element);
+  const snapshotList = el("div", {});
+  const snapshotCard = el("section", { class: "card", hidden: true }, el("h3", {}, "Snapshots"), snapshotList);
   const note = el("textarea", { rows: "2", "aria-label": "Note", placeholder: "Note" });
   let shownNote = "";
   const show = (incident: Incident): void => {
@@ -47,17 +50,20 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
     note.value = note.value === shownNote ? incident.note : note.value;
     shownNote = incident.note;
   };
-  const side = el("div", {}, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), reviewForm(id, note, show, signal), similar);
+  const side = el("div", {}, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), snapshotCard, reviewForm(id, note, show, signal), similar);
   const layout = el("div", { class: "incident", hidden: true }, side, charts.element);
   root.replaceChildren(head, errorBox, layout);
   poll(REFRESH_INTERVAL_MS, async () => {
     try {
-      const incident = await load(id, signal);
+      const { incidents, snapshots = [] } = await queryIncidents({ id }, signal);
+      const incident = incidents[0];
       if (!incident) {
         throw new Error(`There is no incident ${id}`);
       }
       layout.hidden = false;
       show(incident);
+      snapshotCard.hidden = snapshots.length === 0;
+      patch(snapshotList, ...snapshots.map(describeSnapshot));
       const panels = await charts.show(incident);
       explore.href = viewUrl({ ...EMPTY_VIEW, time: rangeOf(incident), panels });
       const earlier = incident.similar ? await load(incident.similar, signal) : undefined;

@@ -2,9 +2,9 @@
 
 use axum::extract::Request;
 use axum::response::Response;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::auth::{Authorized, Read, Write};
+use crate::auth::{Authorized, Caller, Read, Write};
 use crate::bus::{INCIDENTS, Review};
 use crate::incidents::{self, Filter, REVIEWS};
 use crate::request::Parameters;
@@ -26,7 +26,7 @@ const MAX_ID_BYTES: usize = 255;
         ("id" = Option<String>, Query, description = "Only this incident."),
         ("limit" = Option<u32>, Query, description = "From 1 to 1,000; 200 if left out."),
     ),
-    responses((status = 200, description = "`incidents`, and whether there are `more`.", content_type = "application/json"), ApiError)
+    responses((status = 200, description = "`incidents`, and whether there are `more`. With `id`, also the incident's `snapshots`.", content_type = "application/json"), ApiError)
 )]
 pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,
@@ -46,7 +46,34 @@ pub async fn get(
         true => incidents::find(&shared, Filter { from, to, id, limit }).await?,
         false => (Vec::new(), false),
     };
-    Ok(response::value(&json!({ "incidents": all, "more": more })))
+    let mut body = json!({ "incidents": all, "more": more });
+    if id.is_some()
+        && let Some(incident) = all.first()
+    {
+        let mut snapshots = incidents::snapshots(&shared, incident).await?;
+        snapshots.retain_mut(|snapshot| keep_readable_topics(snapshot, &caller));
+        body["snapshots"] = snapshots.into();
+    }
+    Ok(response::value(&body))
+}
+
+/// Removes the topics that the caller may not read from a snapshot and its totals. Returns whether any is left.
+fn keep_readable_topics(snapshot: &mut Value, caller: &Caller) -> bool {
+    let is_readable = |of: &Value| of["topic"].as_str().is_none_or(|topic| caller.may_read(topic));
+    let listed = snapshot["topics"].as_array().into_iter().flatten();
+    let topics: Vec<Value> = listed.filter(|topic| is_readable(topic)).cloned().collect();
+    if topics.is_empty() {
+        return false;
+    }
+    for total in ["samples", "bytes"] {
+        snapshot[total] =
+            topics.iter().filter_map(|topic| topic[total].as_u64()).sum::<u64>().into();
+    }
+    if !is_readable(&snapshot["trigger"]) {
+        snapshot["trigger"]["topic"] = Value::Null;
+    }
+    snapshot["topics"] = topics.into();
+    true
 }
 
 fn is_id(text: &str) -> bool {
