@@ -43,6 +43,7 @@ use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::durable::is_present;
 use crate::error::BusError;
+use crate::origin::Origin;
 use crate::participant::{Core, Participant, RawTopic, TopicInfo};
 use crate::select::selects;
 use crate::writer::{RawWriter, WriterCore};
@@ -212,31 +213,31 @@ impl Followers {
         core.dds.is_none() || self.discovery_start.lock().elapsed() >= DISCOVERY_TIME
     }
 
+    /// The followers that a writer of `topic` in this participant waits for.
     fn of(&self, core: &Core, topic: &str) -> BTreeSet<Prefix> {
+        let markers = self.known_markers.get(core, markers);
+        let is_relay = markers.iter().any(|it| it.sign == RELAY && it.follower == core.prefix);
+        self.with_signs(core, topic, if is_relay { &[INCLUDE] } else { &[INCLUDE, RELAY] })
+    }
+
+    pub fn relays_of(&self, core: &Core, topic: &str) -> BTreeSet<Prefix> {
+        self.with_signs(core, topic, &[RELAY])
+    }
+
+    /// The participants that select a topic with one of these signs, and do not exclude it.
+    fn with_signs(&self, core: &Core, topic: &str, signs: &[u8]) -> BTreeSet<Prefix> {
         if topic.starts_with(RESERVED_PREFIX) {
             return BTreeSet::new();
         }
-        let known_markers = self.known_markers.get(core, markers);
-        let relays = known_markers.iter().any(|known_markers| {
-            known_markers.sign == RELAY && known_markers.follower == core.prefix
-        });
-        let names = |known_markers: &&Marker| match known_markers.sign {
-            EXCLUDE => matches(&known_markers.pattern, topic),
-            _ => selects(&known_markers.pattern, topic),
+        let markers = self.known_markers.get(core, markers);
+        let excludes = |follower: &Prefix| {
+            let mut own = markers.iter().filter(|it| it.follower == *follower);
+            own.any(|it| it.sign == EXCLUDE && matches(&it.pattern, topic))
         };
-        let (take, leave): (Vec<_>, Vec<_>) = known_markers
-            .iter()
-            .filter(names)
-            .partition(|known_markers| known_markers.sign != EXCLUDE);
-        let leaves = |known_markers: &Marker| {
-            relays && known_markers.sign == RELAY
-                || leave.iter().any(|other| other.follower == known_markers.follower)
-        };
-        let followers = take
-            .into_iter()
-            .filter(|known_markers| !leaves(known_markers))
-            .map(|known_markers| known_markers.follower);
-        followers.filter(|follower| is_present(core, follower)).collect()
+        let selecting =
+            markers.iter().filter(|it| signs.contains(&it.sign) && selects(&it.pattern, topic));
+        let followers = selecting.map(|marker| marker.follower);
+        followers.filter(|follower| !excludes(follower) && is_present(core, follower)).collect()
     }
 }
 
@@ -291,7 +292,11 @@ pub(crate) fn all_read(writer: &WriterCore) -> bool {
 /// The followers of the topic that have not subscribed yet.
 fn late(writer: &WriterCore, matched: &[Guid], waited: Duration) -> BTreeSet<Prefix> {
     let (core, spec) = (&writer.core, &writer.spec);
-    let mut late = core.followers.of(core, &spec.topic);
+    // No relay reads a writer that has an origin.
+    let mut late = match Origin::of(&spec.qos) {
+        Some(_) => core.followers.with_signs(core, &spec.topic, &[INCLUDE]),
+        None => core.followers.of(core, &spec.topic),
+    };
     late.retain(|follower| !reads(matched, follower));
     if !late.is_empty() && waited >= MATCH_TIMEOUT {
         // Some have subscribed with another type, and will never match.

@@ -29,7 +29,11 @@ mod error;
 mod followers;
 mod keys;
 mod liveliness;
+#[doc(hidden)]
+pub mod origin;
 mod participant;
+#[doc(hidden)]
+pub mod qos_class;
 mod reader;
 #[doc(hidden)]
 pub mod receipts;

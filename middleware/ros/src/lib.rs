@@ -2,8 +2,8 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition of a type, and [`Node`] makes our own
-//! writers a node. Names are in `tidewire_qos::names`.
+//! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition of a type, [`Descriptions`] does so
+//! in the background, and [`Node`] makes our own writers a node. Names are in `tidewire_qos::names`.
 //!
 //! ```
 //! use tidewire_bus::{Participant, testing};
@@ -16,10 +16,12 @@
 //! ```
 
 mod description;
+mod descriptions;
 mod entities;
 mod graph;
 mod node;
 
 pub use description::describe;
+pub use descriptions::{Described, Descriptions};
 pub use graph::Graph;
 pub use node::Node;

@@ -15,13 +15,14 @@ use tokio::sync::Notify;
 
 use super::discovery::{self, Event, TopicInfo, to_event};
 use super::heartbeat::Heartbeat;
-use super::points::Points;
+use super::points::{KnownOrigin, Points};
 use super::thread_refs::{EndpointRefs, ThreadRefs, WaiterNotifier};
 use super::wake::Wake;
 use crate::backend::DdsParticipant;
 use crate::durable::Services;
 use crate::error::BusError;
 use crate::followers::Followers;
+use crate::origin::{BRIDGE_PREFIX, Origin};
 use crate::reader::ReaderCore;
 use crate::support::ActiveTransports;
 use crate::writer::WriterCore;
@@ -35,6 +36,9 @@ const MONITOR_PERIOD: Duration = Duration::from_millis(5);
 /// The longest sleep of the listener and async-notifier threads, which bounds a participant's
 /// shutdown.
 const LISTEN_PERIOD: Duration = Duration::from_millis(20);
+
+/// How long a sample waits for the discovery of its writer, if that is a bridge's. Cyclone DDS may match a writer before it reports it.
+const ORIGIN_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How many events a subscriber may fall behind before it misses some.
 const EVENT_BACKLOG: usize = 4096;
@@ -152,6 +156,11 @@ impl Core {
         {
             self.points.forget(&participant.prefix);
         }
+        if let DdsEvent::WriterFound(writer) = event
+            && let Some(origin) = Origin::of(&writer.qos)
+        {
+            self.points.set_origin(writer.guid, origin);
+        }
         self.services.note(event);
         self.followers.note(self, event);
         for writer in self.writers().iter() {
@@ -242,6 +251,41 @@ impl Core {
 
     pub fn point(&self, prefix: &Prefix) -> Arc<str> {
         self.points.of(prefix, self.shm.as_ref(), self.dds.as_ref())
+    }
+
+    /// The collection point of a writer's samples.
+    pub fn point_of(&self, writer: &Guid) -> Arc<str> {
+        let origin = self.origin(writer);
+        if origin.is_none() {
+            self.points.assume_no_origin(writer);
+        }
+        origin.and_then(|known| known.point).unwrap_or_else(|| self.point(&writer.prefix()))
+    }
+
+    pub(crate) fn origin(&self, writer: &Guid) -> Option<KnownOrigin> {
+        self.points.origin(writer, || self.discover_origins(writer))
+    }
+
+    fn discover_origins(&self, writer: &Guid) -> Vec<(Guid, Option<Origin>)> {
+        let prefix = writer.prefix();
+        if prefix == self.prefix {
+            return Vec::new();
+        }
+        if let Some(shm) = self.shm.as_ref().filter(|shm| shm.is_local(&prefix)) {
+            let writers = shm.endpoints().into_iter().filter(|endpoint| endpoint.writer);
+            return writers.map(|writer| (writer.guid, Origin::of(&writer.qos))).collect();
+        }
+        let Some(dds) = &self.dds else { return Vec::new() };
+        let is_bridge = self.point(&prefix).starts_with(BRIDGE_PREFIX);
+        let begun = Instant::now();
+        loop {
+            let found =
+                dds.with_discovered(|known| Some(Origin::of(&known.writers.get(writer)?.qos)));
+            if found.is_some() || !is_bridge || begun.elapsed() > ORIGIN_TIMEOUT {
+                return found.map(|origin| (*writer, origin)).into_iter().collect();
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     /// A GUID for an endpoint that DDS does not number.

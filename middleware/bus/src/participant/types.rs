@@ -8,6 +8,7 @@ use tidewire_qos::names::is_ros;
 
 use super::{EndpointInfo, Participant, TopicInfo};
 use crate::error::BusError;
+use crate::origin::Origin;
 
 impl Participant {
     /// The type of a topic's samples: the one of that name in `known`, else the first that a
@@ -36,9 +37,11 @@ impl Participant {
         timeout: Duration,
     ) -> Option<TypeHandle> {
         self.local_type(topic, writer).or_else(|| {
-            // ROS 2 nodes do not respond.
-            let dds = self.core.dds.as_ref().filter(|_| !is_ros(topic, &writer.type_name))?;
-            dds.type_of(&writer.guid, timeout).ok().map(Arc::new)
+            // ROS 2 nodes do not respond, but their proxies do.
+            if is_ros(topic, &writer.type_name) && Origin::of(&writer.qos).is_none() {
+                return None;
+            }
+            self.core.dds.as_ref()?.type_of(&writer.guid, timeout).ok().map(Arc::new)
         })
     }
 

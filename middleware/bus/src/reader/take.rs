@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tidewire_idl::SampleInfo;
+use tidewire_idl::{Guid, SampleInfo};
 use tidewire_shm::{ShmError, ShmReader, ShmSample, SubscriberPort};
 use tidewire_transport::buffer;
 use tidewire_transport::dds::DdsSample;
-use tidewire_transport::{Prefix, SampleMeta, now_ns};
+use tidewire_transport::{SampleMeta, now_ns};
 
 use super::core::{ReaderCore, State};
 use super::dedup::Tracks;
@@ -66,7 +66,7 @@ impl ReaderCore {
                 (self.info_at(&meta, reception_time, last), Payload::Shm(sample))
             },
             |arrived, last| {
-                let point = self.point(last, &arrived.sample.writer.prefix());
+                let point = self.point(last, &arrived.sample.writer);
                 (arrived.info(point), Payload::Dds(arrived.sample.payload))
             },
         );
@@ -344,7 +344,7 @@ impl ReaderCore {
     }
 
     pub fn info_of(&self, meta: &SampleMeta, reception_time: i64) -> SampleInfo {
-        info_of(meta, reception_time, self.core.point(&meta.writer.prefix()))
+        info_of(meta, reception_time, self.core.point_of(&meta.writer))
     }
 
     /// Like [`info_of`](Self::info_of), with the cached collection point of the last sample.
@@ -354,11 +354,11 @@ impl ReaderCore {
         reception_time: i64,
         last: &mut LastPoint,
     ) -> SampleInfo {
-        info_of(meta, reception_time, self.point(last, &meta.writer.prefix()))
+        info_of(meta, reception_time, self.point(last, &meta.writer))
     }
 
-    pub(super) fn point(&self, last: &mut LastPoint, prefix: &Prefix) -> Arc<str> {
-        last.of(&self.core.points, prefix, || self.core.point(prefix))
+    pub(super) fn point(&self, last: &mut LastPoint, writer: &Guid) -> Arc<str> {
+        last.of(&self.core.points, writer, || self.core.point_of(writer))
     }
 }
 

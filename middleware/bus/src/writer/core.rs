@@ -88,6 +88,11 @@ struct Served {
 impl WriterCore {
     pub fn new(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
         support::check(&spec.topic, &spec.qos, Role::Writer, core.transports())?;
+        Self::open(core, spec)
+    }
+
+    /// Like [`new`](Self::new), for policies that are checked already.
+    pub fn open(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
         durable::check(core, &spec, "a writer")?;
         if let (Some(shm), Some(ty)) = (&core.shm, &spec.ty) {
             shm.announce_type(&spec.topic, ty)?;

@@ -9,9 +9,11 @@ use tidewire_transport::EndpointSpec;
 
 use super::core::WriterCore;
 use super::status::writer_statuses;
+use crate::backend::Backend;
 use crate::error::{BusError, WriteError};
+use crate::origin::Origin;
 use crate::participant::{Core, RawTopic};
-use crate::support;
+use crate::support::{self, Role};
 
 /// Writes serialised samples, encapsulation header included, without knowing their type.
 pub struct RawWriter {
@@ -25,11 +27,37 @@ impl RawWriter {
         ty: Option<&TypeHandle>,
         qos: &Qos,
     ) -> Result<Self, BusError> {
+        Ok(Self { core: WriterCore::new(core, Self::spec(topic, ty, qos)?)? })
+    }
+
+    pub(crate) fn proxy(
+        core: &Arc<Core>,
+        topic: &RawTopic,
+        ty: Option<&TypeHandle>,
+        qos: &Qos,
+        origin: &Origin,
+    ) -> Result<Self, BusError> {
+        let mut spec = Self::spec(topic, ty, qos)?;
+        origin.announce(&mut spec.qos);
+        let mut checked = spec.qos.clone();
+        if core.transports().dds == Some(Backend::RustDds) {
+            // RustDDS leaves USER_DATA out, and shared memory still announces it.
+            checked.user_data.clear();
+        }
+        support::check(&spec.topic, &checked, Role::Writer, core.transports())?;
+        Ok(Self { core: WriterCore::open(core, spec)? })
+    }
+
+    fn spec(
+        topic: &RawTopic,
+        ty: Option<&TypeHandle>,
+        qos: &Qos,
+    ) -> Result<EndpointSpec, BusError> {
         let mut spec = EndpointSpec::new(&topic.name, &topic.type_name, topic.keyed);
         spec.qos = qos.clone();
         spec.ty = ty.cloned();
         support::check_raw_writer(&spec)?;
-        Ok(Self { core: WriterCore::new(core, spec)? })
+        Ok(spec)
     }
 
     /// Writes `payload` with `source_time` (ns since the Unix epoch). `key` is the key hash for

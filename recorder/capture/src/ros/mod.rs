@@ -1,13 +1,12 @@
 //! What a recorder learns from ROS 2 itself: the nodes of writers, the definitions of types, and the simulated time.
 
 mod clock;
-mod descriptions;
 
 use tidewire_bus::{Sample, now_ns};
 use tidewire_ros::Graph;
 
 pub(crate) use clock::SimClock;
-pub(crate) use descriptions::{Described, Descriptions};
+pub(crate) use tidewire_ros::{Described, Descriptions};
 
 pub(crate) struct Ros {
     pub graph: Graph,

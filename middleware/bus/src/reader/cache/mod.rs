@@ -267,7 +267,7 @@ impl ReaderCore {
                 NewChange { info, payload: Payload::Shm(sample).into_bytes(), expires, disposes }
             },
             |arrived, last| {
-                let point = self.point(last, &arrived.sample.writer.prefix());
+                let point = self.point(last, &arrived.sample.writer);
                 let info = arrived.info(point);
                 let (expires, disposes) = (arrived.expires, arrived.disposes);
                 NewChange { info, payload: arrived.sample.payload, expires, disposes }

@@ -1,29 +1,75 @@
-//! Requests the definitions of unknown types, or of other versions of known types, from the nodes that publish them.
+//! Requests the definitions of unknown types, or of other versions of known types, from the nodes or bridges that publish them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, TopicInfo};
+use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 use tidewire_idl::TypeHandle;
 use tidewire_qos::names::is_ros;
-use tidewire_ros::{Graph, describe};
 use tidewire_types::ros::type_hash;
+
+use crate::{Graph, describe};
 
 /// A node that does not spin never responds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A bridge responds at once, unless its own site does not know the type.
+const PROXY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many nodes are asked for one type.
 const MAX_ATTEMPTS: usize = 4;
 
 /// The state of a type request.
-pub(crate) enum Described {
+pub enum Described {
     /// The known type is right, or no node can describe it.
     Nothing,
     Pending,
     Type(TypeHandle),
     Failed(String),
+}
+
+/// What can be asked for the type of a writer.
+enum Source {
+    Node(Arc<str>),
+    /// A writer that stands for a node of another site, and announces the type itself.
+    Proxy(Box<EndpointInfo>),
+}
+
+impl Source {
+    fn of(writer: &EndpointInfo, graph: &Graph, bus: &Participant) -> Option<Self> {
+        if bus.origin_of(&writer.guid).is_some() {
+            return Some(Self::Proxy(Box::new(writer.clone())));
+        }
+        graph.node_of(&writer.guid).cloned().map(Self::Node)
+    }
+
+    fn name(&self) -> Arc<str> {
+        match self {
+            Self::Node(node) => node.clone(),
+            Self::Proxy(writer) => writer.guid.to_string().into(),
+        }
+    }
+
+    fn ask(
+        &self,
+        bus: &Participant,
+        topic: &TopicInfo,
+        hash: &str,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<TypeHandle, String> {
+        match self {
+            Self::Node(node) => {
+                let ty =
+                    describe(bus, node, (&topic.type_name, hash), (REQUEST_TIMEOUT, is_cancelled));
+                ty.map(Arc::new).map_err(|error| error.to_string())
+            }
+            Self::Proxy(writer) => bus
+                .writer_type(&topic.name, writer, PROXY_TIMEOUT)
+                .ok_or_else(|| format!("{} did not describe it", writer.participant_name)),
+        }
+    }
 }
 
 struct Request {
@@ -33,8 +79,9 @@ struct Request {
     result: Option<Result<TypeHandle, String>>,
 }
 
+/// The type requests of one program, each on a thread of its own.
 #[derive(Default)]
-pub(crate) struct Descriptions {
+pub struct Descriptions {
     /// By the hash of the type.
     requests: HashMap<String, Request>,
     /// The last hash of each topic. A response may be read after the topic's writers have gone.
@@ -83,26 +130,17 @@ impl Descriptions {
         let is_open = !matches!(request.result, Some(Ok(_))) && request.tried.len() < MAX_ATTEMPTS;
         let writers =
             topic.writers.iter().filter(|writer| writer.qos.ros_type_hash() == Some(hash));
-        let node = writers
-            .filter_map(|writer| graph.node_of(&writer.guid))
-            .find(|it| !request.tried.contains(it));
-        if let Some(node) = node.filter(|_| is_open && request.thread.is_none()).cloned() {
-            request.tried.push(node.clone());
-            let (bus, name, hash, alive) = (
-                bus.clone(),
-                topic.type_name.clone(),
-                hash.to_owned(),
-                Arc::downgrade(&self.alive),
-            );
-            let ask = move || {
-                let ty = describe(
-                    &bus,
-                    &node,
-                    (&name, &hash),
-                    (REQUEST_TIMEOUT, &|| alive.strong_count() == 0),
-                );
-                ty.map(Arc::new).map_err(|error| error.to_string())
-            };
+        let mut sources = writers.filter_map(|writer| Source::of(writer, graph, bus));
+        if is_open
+            && request.thread.is_none()
+            && let Some(source) = sources.find(|source| !request.tried.contains(&source.name()))
+        {
+            request.tried.push(source.name());
+            let bus = bus.clone();
+            let topic = topic.clone();
+            let hash = hash.to_owned();
+            let alive = Arc::downgrade(&self.alive);
+            let ask = move || source.ask(&bus, &topic, &hash, &|| alive.strong_count() == 0);
             request.thread =
                 std::thread::Builder::new().name("tidewire-type".into()).spawn(ask).ok();
         }

@@ -1,4 +1,4 @@
-//! Which QoS a recorder requests.
+//! Which QoS a recorder or a bridge requests.
 //!
 //! A reader matches only writers that offer at least what it requests (DDS 1.4, 2.2.3), and it gets no more than it
 //! requests. So the writers of a topic are grouped into classes of equal offers, and each class gets a reader that
@@ -9,7 +9,7 @@ use tidewire_qos::policy::{DataRepresentation, Durability, History, Ownership, R
 
 /// The policies that decide whether and how a writer matches a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct QosClass {
+pub struct QosClass {
     reliable: bool,
     /// The writer keeps history for late joiners.
     history: bool,
@@ -18,7 +18,7 @@ pub(crate) struct QosClass {
 }
 
 impl QosClass {
-    pub(crate) fn of(offered: &Qos) -> Self {
+    pub fn of(offered: &Qos) -> Self {
         let mut partition = offered.partition.clone();
         partition.sort();
         partition.dedup();
@@ -30,9 +30,9 @@ impl QosClass {
         }
     }
 
-    /// The reader QoS that receives all this class offers. History is KEEP_ALL: a recorder drops nothing, and when it
+    /// The reader QoS that receives all this class offers. History is KEEP_ALL: the reader drops nothing, and when it
     /// cannot keep up, a RELIABLE writer blocks.
-    pub(crate) fn request(&self) -> Qos {
+    pub fn request(&self) -> Qos {
         let mut qos = Qos::default_reader();
         if self.reliable {
             qos.reliability = Reliability::reliable();
@@ -50,7 +50,7 @@ impl QosClass {
     }
 
     /// Whether writers of this class also match the other class's reader.
-    pub(crate) fn serves(&self, reader: &Self) -> bool {
+    pub fn serves(&self, reader: &Self) -> bool {
         self.reliable >= reader.reliable
             && self.history >= reader.history
             && self.exclusive == reader.exclusive
