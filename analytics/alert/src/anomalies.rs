@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tidewire_bus::origin::point_of_key;
 use tidewire_bus::{Guid, Participant, Reader, now_ns};
 use tidewire_qos::Qos;
 use tidewire_types::event::Anomaly;
@@ -36,7 +37,10 @@ impl Anomalies {
         let (mut states, mut history) = (Vec::new(), false);
         loop {
             match self.reader.take() {
-                Ok(Some(sample)) => {
+                Ok(Some(mut sample)) => {
+                    // Detectors of several sites may report the same point.
+                    let point = point_of_key(&sample.info.point, &sample.data.point).into_owned();
+                    sample.data.point = point;
                     let is_live = sample.info.source_time >= self.since;
                     let passed = self.open.apply(sample.info.writer, sample.data);
                     history |= !is_live;

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use tidewire_bus::TopicInfo;
+use tidewire_bus::origin::point_of_key;
 use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_idl::{CdrError, InstanceState, Sample, TypeSupport};
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
@@ -142,7 +143,8 @@ fn put(
         }
         tags[taken].0 = free.into();
     }
-    let tags: Vec<(&str, &str)> = std::iter::once((POINT_TAG, &*row.point))
+    let point = point_of_key(&sample.info.point, &row.point);
+    let tags: Vec<(&str, &str)> = std::iter::once((POINT_TAG, &*point))
         .chain(tags.iter().map(|(name, value)| (&**name, &**value)))
         .collect();
     if tags.iter().any(|(name, _)| *name == TIME) {

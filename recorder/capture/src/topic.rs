@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use tidewire_bus::latency::{Stage, Stopwatch};
+use tidewire_bus::qos_class::QosClass;
 use tidewire_bus::{EndpointInfo, Filter, Participant, RawReader, RawTopic, TopicInfo, now_ns};
-use tidewire_idl::{Guid, InstanceState, KeyHash, KeyReader, Sample, TypeHandle, TypeSupport};
+use tidewire_idl::{Guid, InstanceState, KeyReader, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::names::ros_topic;
 use tidewire_qos::{Durability, Profile};
 use tidewire_store::{Store, TableName, TopicId, TopicMeta};
@@ -14,8 +15,8 @@ use tidewire_types::line::Row;
 use crate::durable::{Durable, DurableSample, DurableTopic};
 use crate::error::CaptureError;
 use crate::history::RecordedIds;
+use crate::instances::Instances;
 use crate::latency::Histogram;
-use crate::qos_class::QosClass;
 use crate::rate::Throttle;
 use crate::receipts::TopicReceipts;
 use crate::ros::{Descriptions, Ros, SimClock};
@@ -24,9 +25,6 @@ use crate::types::has_other_members;
 
 /// Samples taken from one reader before the next reader is polled.
 const MAX_SAMPLES_PER_POLL: usize = 512;
-
-/// Instances whose collection point is cached. Beyond it the cache is cleared.
-const MAX_INSTANCES: usize = 1 << 16;
 
 /// Bytes of samples that wait for the name of their node, or for their type.
 const MAX_WAITING_BYTES: usize = 64 << 20;
@@ -71,7 +69,9 @@ pub(crate) struct TopicRecorder {
     writers: HashMap<Guid, QosClass>,
     /// Writers whose type has the name of the topic's, and other members. Their samples are rejected.
     mismatched: HashSet<Guid>,
-    points: HashMap<KeyHash, Arc<str>>,
+    /// Writers that stand for others, such as a bridge's. Their collection point is that of the original.
+    proxies: HashSet<Guid>,
+    instances: Instances,
     latency: Histogram,
     /// For each batch: its journal sequence number, the samples up to it, and when its last one was received.
     unacknowledged: VecDeque<(u64, u64, i64)>,
@@ -152,7 +152,8 @@ impl TopicRecorder {
             slots: Vec::new(),
             writers: HashMap::new(),
             mismatched: HashSet::new(),
-            points: HashMap::new(),
+            proxies: HashSet::new(),
+            instances: Instances::default(),
             latency: Histogram::default(),
             unacknowledged: VecDeque::new(),
             to_disk: Stopwatch::new(Stage::Disk, &info.name),
@@ -336,7 +337,14 @@ impl TopicRecorder {
                 })?;
                 self.slots.push(ClassReader { class: class.clone(), reader });
             }
-            self.writers.insert(writer.guid, class);
+            let is_new = self.writers.insert(writer.guid, class).is_none();
+            if is_new
+                && participant
+                    .origin_of(&writer.guid)
+                    .is_some_and(|origin| !origin.point.is_empty())
+            {
+                self.proxies.insert(writer.guid);
+            }
         }
         Ok(())
     }
@@ -391,7 +399,7 @@ impl TopicRecorder {
                 continue;
             }
             // A row carries its own key.
-            if self.id.is_some() || durable.is_some() {
+            if self.id.is_some() {
                 self.identify(&mut sample);
             }
             self.stats.received += 1;
@@ -410,6 +418,10 @@ impl TopicRecorder {
                 Appended::Rejected => continue,
             }
             if let Some((durable, topic)) = &durable {
+                // IMPORTANT: identify a row only after it is appended. Its table needs the writer's point, which has the site.
+                if self.id.is_none() {
+                    self.identify(&mut sample);
+                }
                 durable.feed(DurableSample { topic: topic.clone(), sample, again: false });
             }
         }
@@ -452,7 +464,10 @@ impl TopicRecorder {
         }
         let mut sample = queue.pop_front()?;
         *bytes -= sample.payload.len();
-        if let Some(node) = is_ros.then(|| ros.graph.node_of(&sample.info.writer)).flatten() {
+        if is_ros
+            && !self.proxies.contains(&sample.info.writer)
+            && let Some(node) = ros.graph.node_of(&sample.info.writer)
+        {
             sample.info.point = node.clone();
         }
         Some(sample)
@@ -500,45 +515,10 @@ impl TopicRecorder {
 
     /// Fills in instance and collection point from the payload, where the type is known.
     fn identify(&mut self, sample: &mut Sample) {
-        let info = &mut sample.info;
-        let Some(key) = &self.key else {
-            return;
-        };
-        if info.state != InstanceState::Alive {
-            if info.key == KeyHash::default() {
-                info.key = key.key_hash_of_key(&sample.payload).unwrap_or_default();
-            }
-            if let Some(point) = self.points.get(&info.key) {
-                info.point = point.clone();
-            } else if let Ok(Some(point)) = key.point_of_key(&sample.payload) {
-                info.point = point.into();
-            }
-            return;
-        }
-        if info.key == KeyHash::default() {
-            match key.key_hash(&sample.payload) {
-                Ok(hash) => info.key = hash,
-                Err(_) => {
-                    self.stats.malformed += 1;
-                    return;
-                }
-            }
-        }
-        if let Some(point) = self.points.get(&info.key) {
-            info.point = point.clone();
-            return;
-        }
-        match key.point(&sample.payload) {
-            Ok(point) => {
-                if let Some(point) = point {
-                    info.point = point.into();
-                }
-                if self.points.len() >= MAX_INSTANCES {
-                    self.points.clear();
-                }
-                self.points.insert(info.key, info.point.clone());
-            }
-            Err(_) => self.stats.malformed += 1,
+        if let Some(key) = &self.key
+            && self.instances.identify(key, sample).is_err()
+        {
+            self.stats.malformed += 1;
         }
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
+use tidewire_bus::origin::point_of_key;
 use tidewire_idl::{Codec, Encoding, KeyReader, SampleInfo, TypeHandle};
 
 pub use self::loan::Lender;
@@ -119,8 +120,10 @@ impl Sample {
     /// The collection point: the member `point`, or else the name of the writer's participant.
     #[getter]
     fn point(&self, py: Python<'_>) -> String {
-        let own = || self.data.bind(py).getattr("point")?.extract::<String>();
-        own().unwrap_or_else(|_| self.info.point.to_string())
+        match self.data.bind(py).getattr("point").and_then(|own| own.extract::<String>()) {
+            Ok(own) => point_of_key(&self.info.point, &own).into_owned(),
+            Err(_) => self.info.point.to_string(),
+        }
     }
 
     /// The writer's sequence number, from 1.

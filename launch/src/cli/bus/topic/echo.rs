@@ -2,6 +2,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use serde_json::json;
+use tidewire_bus::origin::point_of_key;
 use tidewire_bus::{BusError, Filter, FilterError};
 use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo, TypeDescriptor};
 
@@ -87,7 +88,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                     _ => key.point_of_key(&sample.payload).ok().flatten(),
                 });
                 if let Some(point) = point {
-                    sample.info.point = point.into();
+                    sample.info.point = point_of_key(&sample.info.point, &point).into();
                 }
                 last_sample = Instant::now();
                 left -= 1;
