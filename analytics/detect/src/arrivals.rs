@@ -109,6 +109,11 @@ impl Arrivals {
         (self.live_until, self.recorded_until, self.is_restored) = (newest, newest, true);
     }
 
+    /// The writer of the last row.
+    pub fn writer(&self) -> Guid {
+        Guid(self.writer)
+    }
+
     pub fn is_restored(&self) -> bool {
         self.is_restored
     }

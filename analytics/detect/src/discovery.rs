@@ -10,6 +10,9 @@ use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Incident, Inci
 
 use crate::DetectError;
 
+/// What detectors publish for ROS 2.
+pub(crate) const DIAGNOSTICS_TYPE: &str = "diagnostic_msgs::msg::dds_::DiagnosticArray_";
+
 /// Timeout and number of attempts for looking up a type that is not known locally.
 const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 const MAX_TYPE_LOOKUPS: u32 = 12;
@@ -115,6 +118,7 @@ pub(crate) fn is_data(type_name: &str) -> bool {
         FaultTruth::TYPE_NAME,
         Alert::TYPE_NAME,
         Step::TYPE_NAME,
+        DIAGNOSTICS_TYPE,
     ];
     !found_out.contains(&type_name)
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use tidewire_idl::Sample;
+use tidewire_idl::{Guid, Sample};
 use tidewire_types::event::Anomaly;
 
 use crate::arrivals::{Arrivals, Delivery, InputState, Loss, Route};
@@ -39,17 +39,41 @@ impl Engine {
         find: &FindType<'_>,
         stats: Arc<DetectStats>,
     ) -> Result<Self, DetectError> {
+        let lanes = options.models.iter().map(|chosen| Lane::new(chosen, options, find));
+        Self::with_lanes(options, lanes.collect::<Result<_, _>>()?, stats)
+    }
+
+    /// Starts with the lanes of some of the models; [`Self::add_lane`] takes the others.
+    pub(crate) fn with_lanes(
+        options: &DetectOptions,
+        lanes: Vec<Lane>,
+        stats: Arc<DetectStats>,
+    ) -> Result<Self, DetectError> {
         if options.models.is_empty() && options.topics.is_empty() {
             return Err(DetectError::NoModel);
         }
-        let lanes = options.models.iter().map(|chosen| Lane::new(chosen, options, find));
         Ok(Self {
-            lanes: lanes.collect::<Result<_, _>>()?,
+            lanes,
             fresh: Vec::new(),
             scope: Scope { points: options.points.iter().cloned().collect(), fields: 0 },
             cool_down: options.events.cool_down_ns(),
             stats,
         })
+    }
+
+    /// Returns the lane's input. Those of the topics without a model move up by one.
+    pub(crate) fn add_lane(&mut self, lane: Lane) -> usize {
+        self.lanes.push(lane);
+        self.lanes.len() - 1
+    }
+
+    /// The writer of the last sample of an anomaly's collection point and topic.
+    pub(crate) fn writer_of(&mut self, anomaly: &Anomaly) -> Option<Guid> {
+        let lanes = self.lanes.iter_mut().filter(|lane| lane.topic() == anomaly.topic);
+        let fresh = self.fresh.iter_mut().filter(|topic| topic.topic() == anomaly.topic);
+        let mut all =
+            lanes.flat_map(Lane::arrivals).chain(fresh.flat_map(OnlineDetector::arrivals));
+        all.find(|(point, _)| *point == anomaly.point).map(|(_, arrivals)| arrivals.writer())
     }
 
     /// Reloads models whose files have changed. If a new model does not fit, the old one stays.

@@ -11,7 +11,7 @@ use tidewire_bus::{Participant, RawReader, now_ns};
 use tidewire_forecast::{GridForecast, GridForecaster, Prediction, Pretrained, Zone};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;
-use tidewire_replay::{Selection, Timeline};
+use tidewire_replay::Selection;
 use tidewire_types::event::Forecast;
 
 use crate::discovery::Discovery;
@@ -192,6 +192,7 @@ pub fn forecast_with(
         for forecast in forecasts(topic, key) {
             on_forecast(&forecast);
             stats.opened.fetch_add(1, Relaxed);
+            let forecast = Forecast { point: crate::point::published(&forecast.point), ..forecast };
             if let Err(error) = writer.write(&forecast) {
                 stats.unpublished.fetch_add(1, Relaxed);
                 tracing::warn!(%error, "forecast not published");
@@ -344,7 +345,7 @@ fn read<T: Rows>(
     let (sources, mut topics): (Vec<_>, Vec<_>) = found.into_iter().unzip();
     let selection = Selection { sources, ..part };
     let mut watched = 0;
-    for item in Timeline::new(&recording.reader, &selection)? {
+    for item in recording.samples(&selection)? {
         match item {
             Ok((source, sample)) => {
                 drop(topics[source].push(&sample, i64::MAX, &mut watched, stats))

@@ -10,7 +10,7 @@ use tidewire_stream::Extractor;
 use tidewire_types::line::Row;
 
 use crate::online::MAX_CLOCK_SKEW_NS;
-use crate::{DetectError, DetectStats};
+use crate::{DetectError, DetectStats, point};
 
 /// Limits the forecast fields, summed over all series.
 const MAX_FIELDS: usize = 2000;
@@ -90,7 +90,7 @@ impl<T: Rows> Topic<T> {
             return None;
         };
         let count = row.values.len();
-        let key = (Arc::from(row.point.unwrap_or(&sample.info.point)), Arc::from(row.group));
+        let key = (Arc::from(point::of_sample(&sample.info, row.point)), Arc::from(row.group));
         if !row.concerned {
             return None;
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tidewire_idl::TypeRegistry;
-use tidewire_replay::{Selection, Source, Timeline};
+use tidewire_replay::{Selection, Source};
 
 use crate::arrivals::InputState;
 use crate::engine::Engine;
@@ -107,7 +107,7 @@ pub fn scan_incidents(
     let selection = Selection { sources, points: None, start, end };
     let mut out = Vec::new();
     let (mut now, mut ticked, mut gathered) = (i64::MIN, i64::MIN, 0);
-    for item in Timeline::new(&recording.reader, &selection)? {
+    for item in recording.samples(&selection)? {
         let (source, sample) = match item {
             Ok(item) => item,
             Err(error) => {

@@ -17,7 +17,7 @@ use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
 use crate::online::{Near, Scope};
 use crate::past::RecentRows;
-use crate::{DetectError, DetectOptions, DetectStats, ModelRef};
+use crate::{DetectError, DetectOptions, DetectStats, ModelRef, point};
 
 /// One model on one topic.
 pub struct Lane {
@@ -228,11 +228,10 @@ impl Lane {
             stats.undecodable.fetch_add(1, Relaxed);
             return;
         };
-        // The collection point is the sample's `point`, or the writer's name if the type has none.
-        let point = match row.point {
-            Some(point) if point != sample.info.point.as_ref() => point.into(),
-            _ => sample.info.point.clone(),
-        };
+        let point = point::of_sample(&sample.info, row.point);
+        // Most samples can share the string of their writer.
+        let point: Arc<str> =
+            if *point == *sample.info.point { sample.info.point.clone() } else { point.into() };
         if !row.concerned || !scope.includes(&point) {
             return;
         }

@@ -10,6 +10,7 @@ use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::names;
 use tidewire_replay::{Damage, Selection, Source, Timeline};
 use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
+use tidewire_stream::RecordedPoints;
 use tidewire_types::line::Row;
 
 use crate::DetectError;
@@ -21,6 +22,25 @@ pub(crate) struct Recording<'a> {
     pub damage: Damage,
     types: &'a TypeRegistry,
     sources: Vec<Source>,
+}
+
+/// Recorded samples, each with the index of its source.
+pub(crate) struct RecordedSamples {
+    timeline: Timeline,
+    /// By source.
+    points: Vec<RecordedPoints>,
+}
+
+impl Iterator for RecordedSamples {
+    type Item = <Timeline as Iterator>::Item;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut item = self.timeline.next()?;
+        if let Ok((source, sample)) = &mut item {
+            self.points[*source].restore(sample);
+        }
+        Some(item)
+    }
 }
 
 impl<'a> Recording<'a> {
@@ -144,13 +164,26 @@ impl<'a> Recording<'a> {
         Ok(if measured.is_empty() { labels } else { measured })
     }
 
+    /// The selected samples in time order, with the collection points that they had on the bus.
+    pub fn samples(&self, selection: &Selection) -> Result<RecordedSamples, DetectError> {
+        let points = selection.sources.iter().map(|source| self.points_of(source)).collect();
+        Ok(RecordedSamples { timeline: Timeline::new(&self.reader, selection)?, points })
+    }
+
+    fn points_of(&self, source: &Source) -> RecordedPoints {
+        // The key of a table's row has its whole point.
+        let Source::Topic(topic) = source else { return RecordedPoints::default() };
+        let types = self.reader.types(topic);
+        RecordedPoints::new(types.iter().rev().find_map(|meta| meta.descriptor.as_ref()))
+    }
+
     /// Visits all readable data samples in time order.
     pub fn each(
         &mut self,
         selection: &Selection,
         mut take: impl FnMut(&Sample),
     ) -> Result<(), DetectError> {
-        for item in Timeline::new(&self.reader, selection)? {
+        for item in self.samples(selection)? {
             match item {
                 Ok((_, sample)) if sample.info.state == InstanceState::Alive => take(&sample),
                 Ok(_) => {}

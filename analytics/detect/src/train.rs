@@ -13,7 +13,7 @@ use tidewire_types::event::FaultTruth;
 use tidewire_types::line;
 
 use crate::recording::Recording;
-use crate::{DetectError, TrainOptions};
+use crate::{DetectError, TrainOptions, point};
 
 /// Rows that are later than this in a recording are not learned.
 const MAX_LATENESS_NS: i64 = 1_000_000_000;
@@ -71,11 +71,11 @@ pub fn learn(
             skipped += 1;
             return;
         };
-        let point = row.point.unwrap_or(&sample.info.point);
-        if !row.concerned || faults.overlap(point, sample.info.source_time) {
+        let point = point::of_sample(&sample.info, row.point);
+        if !row.concerned || faults.overlap(&point, sample.info.source_time) {
             return;
         }
-        let key = SeriesKey::new(&topic, point, row.group);
+        let key = SeriesKey::new(&topic, &point, row.group);
         let values = row.values.to_vec();
         let row = Row { time: sample.info.source_time, sequence: sample.info.sequence, values };
         series.entry(key).or_insert_with(|| SeriesRows::new(extractor.is_sparse())).push(row);
@@ -169,7 +169,7 @@ fn extractor(
     let type_name = recorded.map(|t| t.meta.type_name.clone()).unwrap_or_default();
     let ty = recording.type_of(topic, &type_name);
     let ty = ty.ok_or_else(|| DetectError::UnknownType { topic: topic.clone(), type_name })?;
-    Ok(Extractor::new(&ty, (!fields.is_empty()).then_some(fields))?)
+    Ok(crate::fields::extractor(&ty, fields)?)
 }
 
 /// Collects the rows of one series in time order.
@@ -272,7 +272,8 @@ impl Faults {
             let Ok(fault) = FaultTruth::decode(&sample.payload) else { return };
             // The announcement of a start has no end yet; the update at its end has both.
             let end = if fault.end_ns > 0 { fault.end_ns } else { fault.start_ns };
-            faults.push((fault.point, fault.start_ns, end.saturating_add(FAULT_AFTERMATH_NS)));
+            let point = point::of_sample(&sample.info, Some(&fault.point)).into_owned();
+            faults.push((point, fault.start_ns, end.saturating_add(FAULT_AFTERMATH_NS)));
         })?;
         Ok(Self(faults))
     }

@@ -11,6 +11,7 @@ use tidewire_detect::options::FALSE_ALARMS;
 use tidewire_detect::{DetectOptions, DetectStats, LiveOptions, StateDir};
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
+use tidewire_qos::names::ros_topic;
 
 use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, Role};
 use super::params::{self, Declared};
@@ -62,6 +63,10 @@ params::declare! {
         #[arg(long, value_name = "DIR")]
         pub state: Option<PathBuf> => optional(Path)
             .help("Folder that keeps incidents, their verdicts and what was learned [default: in the run's folder]"),
+        /// Publish anomalies on /diagnostics too; use ROS 2 names, ROS_DOMAIN_ID and AMENT_PREFIX_PATH
+        #[arg(long)]
+        pub ros: bool => optional(Bool)
+            .help("Also publish anomalies as ROS 2 diagnostics, and use ROS 2 names of topics and nodes"),
         /// History depth of the readers [default: 4096]
         #[arg(skip)]
         pub depth: Option<u32> => optional(Int),
@@ -80,16 +85,34 @@ fn defaults(launch: &Launch, params: &mut ParamMap) {
     launch.default_dir(params);
 }
 
-/// Splits the parameters into the detector's options, `dir` and `state`.
-fn parse(params: &Value) -> Result<(DetectOptions, Option<PathBuf>, Option<PathBuf>), String> {
+/// The detector's options, and the parameters that only the node has.
+struct Settings {
+    options: DetectOptions,
+    dir: Option<PathBuf>,
+    state: Option<PathBuf>,
+    is_ros: bool,
+}
+
+fn parse(params: &Value) -> Result<Settings, String> {
     let mut params = if params.is_null() { ParamMap::new() } else { params::check(params)? };
     let mut folder = |key| params::check(&params.remove(key).unwrap_or_default());
     let (dir, state) = (folder("dir")?, folder("state")?);
-    Ok((params::check(&params.into())?, dir, state))
+    let ros: Option<bool> = params::check(&params.remove("ros").unwrap_or_default())?;
+    let is_ros = ros.unwrap_or(false);
+    Ok(Settings { options: params::check(&params.into())?, dir, state, is_ros })
+}
+
+/// Lets `battery` mean `/battery` too, as in ROS 2. It still means a topic that is no ROS 2 topic.
+fn add_ros_names(topics: &mut Vec<String>) {
+    let is_relative =
+        |topic: &&String| !topic.starts_with(['/', '*']) && ros_topic(topic).is_none();
+    let absolute: Vec<String> =
+        topics.iter().filter(is_relative).map(|topic| format!("/{topic}")).collect();
+    topics.extend(absolute);
 }
 
 fn check(params: &Value) -> Result<(), String> {
-    let (DetectOptions { models, topics, .. }, ..) = parse(params)?;
+    let DetectOptions { models, topics, .. } = parse(params)?.options;
     match models.is_empty() && topics.is_empty() {
         true => Err("it needs `models`, or `topics` to watch without any".into()),
         false => Ok(()),
@@ -111,18 +134,24 @@ pub fn run(
     counts: &Counts,
     emit: impl FnMut(&Notice),
 ) -> anyhow::Result<()> {
-    let (mut options, dir, state) = params::validated(spec, parse(&spec.params))?;
+    let Settings { mut options, dir, state, is_ros } =
+        params::validated(spec, parse(&spec.params))?;
     options.qos = spec.qos.clone().or(options.qos);
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
         *topic = spec.topic(topic);
+    }
+    if is_ros {
+        add_ros_names(&mut options.topics);
     }
     for model in &options.models {
         check_model(&model.file)
             .remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")?;
     }
     let incidents = spec.topic(incident::TOPIC);
-    let mut live =
-        LiveOptions::default().with_recording(dir).with_incident_topic(incidents.clone());
+    let mut live = LiveOptions::default()
+        .with_recording(dir)
+        .with_incident_topic(incidents.clone())
+        .with_ros(is_ros);
     if let Some(state) = state {
         live = live.with_state(StateDir::lock(&state)?)?;
     }

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::{Guid, Sample, SampleInfo, TypeRegistry};
-use tidewire_replay::{Selection, Source, Timeline};
+use tidewire_replay::{Selection, Source};
 
 use crate::DetectError;
 use crate::arrivals::{Delivery, Loss, Route};
-use crate::recording::Recording;
+use crate::recording::{RecordedSamples, Recording};
 
 /// The recorder may not have the samples yet: they are looked for this often, at this interval.
 const MAX_ATTEMPTS: u32 = 30;
@@ -111,7 +111,7 @@ struct Reading {
     restart: Option<(i64, i64)>,
     writers: Vec<Guid>,
     source: Source,
-    timeline: Option<Timeline>,
+    timeline: Option<RecordedSamples>,
     /// Attempts without a new sample, and the time of the next.
     attempts: (u32, i64),
 }
@@ -248,7 +248,7 @@ fn table_range(ranges: &HashMap<Guid, Range>, is_restart: bool) -> HashMap<Guid,
 
 impl Reading {
     /// Reads the recording as it is now, from where the ranges have got to.
-    fn query(&mut self, recording: &mut Recording<'_>) -> Result<Timeline, DetectError> {
+    fn query(&mut self, recording: &mut Recording<'_>) -> Result<RecordedSamples, DetectError> {
         recording.reader.refresh()?;
         for range in self.ranges.values_mut() {
             range.cursor.recorded_until = range.reached.or(range.cursor.recorded_until);
@@ -259,7 +259,7 @@ impl Reading {
             None => (open.map(|range| range.cursor.time).min(), None),
         };
         let selection = Selection { sources: vec![self.source.clone()], points: None, start, end };
-        Ok(Timeline::new(&recording.reader, &selection)?)
+        recording.samples(&selection)
     }
 
     fn take(

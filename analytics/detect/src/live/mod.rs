@@ -1,7 +1,10 @@
-//! The detector node: runs on live topics, and publishes anomalies and incidents.
+//! The detector node: runs on live topics, and publishes anomalies, incidents and diagnostics.
 
+mod awaited_model;
 mod catch_up;
 mod checkpoint;
+mod diagnostics;
+mod node_names;
 mod outputs;
 mod subscription;
 
@@ -13,6 +16,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{Participant, RawReader, RawTopic, now_ns};
 use tidewire_idl::{KeyReader, TypeRegistry};
+use tidewire_qos::names::{is_called, ros_topic};
 use tidewire_qos::{History, Qos};
 
 use crate::arrivals::InputState;
@@ -22,8 +26,11 @@ use crate::event::Detection;
 use crate::incident::{self, Incidents, Notice, Review};
 use crate::online::{Near, OnlineDetector};
 use crate::{DetectError, DetectOptions, DetectStats, StateDir, StateError};
+use awaited_model::AwaitedModel;
 use catch_up::{Archive, Item};
 use checkpoint::Checkpoints;
+use diagnostics::Diagnostics;
+use node_names::NodeNames;
 use outputs::Outputs;
 use subscription::{MAX_PASS_NS, Subscription};
 
@@ -40,12 +47,13 @@ pub struct LiveOptions {
     topic: String,
     state: Option<StateDir>,
     incidents: Incidents,
+    is_ros: bool,
 }
 
 impl Default for LiveOptions {
     fn default() -> Self {
         let (topic, incidents) = (incident::TOPIC.into(), Incidents::default());
-        Self { recording: None, topic, state: None, incidents }
+        Self { recording: None, topic, state: None, incidents, is_ros: false }
     }
 }
 
@@ -60,6 +68,13 @@ impl LiveOptions {
     #[must_use]
     pub fn with_incident_topic(self, topic: String) -> Self {
         Self { topic, ..self }
+    }
+
+    /// Also publishes anomalies as ROS 2 diagnostics, and names the collection points of ROS 2
+    /// topics after their nodes.
+    #[must_use]
+    pub fn with_ros(self, is_ros: bool) -> Self {
+        Self { is_ros, ..self }
     }
 
     /// Continues from this state, and keeps it up to date.
@@ -125,16 +140,25 @@ pub fn run_with(
     stats: &Arc<DetectStats>,
     mut on_notice: impl FnMut(&Notice),
 ) -> Result<(), DetectError> {
-    let engine = Engine::new(options, &|_, type_name| types.get(type_name), stats.clone())?;
+    let (lanes, awaited) = awaited_model::load(options, types)?;
+    let engine = Engine::with_lanes(options, lanes, stats.clone())?;
     let profile = options.qos.as_deref().map(|spec| {
         tidewire_qos::load(spec)
             .map_err(|source| DetectError::Qos { spec: spec.to_owned(), source })
     });
     let profile = profile.transpose()?;
+    let awaited = awaited
+        .iter()
+        .map(|model| AwaitedModel::new(model, options.depth, types, profile.as_ref()));
+    let has_diagnostics = live.is_ros || is_ros_name(&options.output);
+    let anomaly_topic = anomaly_topic(&options.output);
     let mut node = Node {
         engine,
-        outputs: Outputs::new(participant, &options.output, &live.topic, profile.as_ref())?,
+        outputs: Outputs::new(participant, &anomaly_topic, &live.topic, profile.as_ref())?,
+        diagnostics: if has_diagnostics { Diagnostics::new(participant) } else { None },
+        node_names: live.is_ros.then(|| NodeNames::new(participant)),
         inputs: Vec::new(),
+        awaited: awaited.collect(),
         incidents: live.incidents,
         checkpoints: live.state.map(|state| Checkpoints::open(state, stats.clone())),
         recording: live.recording,
@@ -152,8 +176,9 @@ pub fn run_with(
             Some(profile) => profile.reader_qos(&name),
             None => Qos { history: History::KeepLast(options.depth), ..Qos::sensor_data() },
         };
-        node.subscribe(participant.raw_reader_of(&topic, &ty, &qos)?, &name, &ty.name);
+        node.subscribe(input, participant.raw_reader_of(&topic, &ty, &qos)?, &name, &ty.name);
     }
+    node.count_inputs();
     let mut search = Discovery::new(&options.topics, options.depth, types, profile.as_ref());
     let (mut next_tick, mut ticks) = (Instant::now() + POLL_INTERVAL, 0_u64);
     let (stopwatch, mut last_pass) = (Stopwatch::new(Stage::Work, ""), now_ns());
@@ -183,8 +208,10 @@ pub fn run_with(
             for (topic, reader) in search.poll(participant, open)? {
                 let (name, ty) = (topic.topic().to_owned(), topic.ty().clone());
                 node.engine.watch(topic);
-                node.subscribe(reader, &name, &ty.name);
+                node.subscribe(node.inputs.len(), reader, &name, &ty.name);
             }
+            node.start_awaited_models(participant, options)?;
+            node.find_sites();
         }
         node.publish(&mut on_notice);
         if taken == 0 {
@@ -195,11 +222,31 @@ pub fn run_with(
     node.finish(&mut on_notice)
 }
 
+fn is_ros_name(topic: &str) -> bool {
+    topic.starts_with('/') || ros_topic(topic).is_some()
+}
+
+/// The topic of the `Anomaly` samples. They must not share a topic with the diagnostics.
+fn anomaly_topic(output: &str) -> String {
+    if is_called(diagnostics::TOPIC, output) {
+        return DetectOptions::default().output;
+    }
+    if is_ros_name(output) {
+        tracing::warn!(
+            "`{output}` has no ROS 2 type: ROS 2 nodes get its anomalies on /diagnostics"
+        );
+    }
+    output.to_owned()
+}
+
 struct Node<'a> {
     engine: Engine,
     /// In the order of the engine's inputs.
     inputs: Vec<Subscription<'a>>,
+    awaited: Vec<AwaitedModel<'a>>,
     outputs: Outputs,
+    diagnostics: Option<Diagnostics>,
+    node_names: Option<NodeNames>,
     incidents: Incidents,
     checkpoints: Option<Checkpoints>,
     recording: Option<PathBuf>,
@@ -209,29 +256,60 @@ struct Node<'a> {
 }
 
 impl Node<'_> {
-    /// Connects the engine's next input, which continues from its saved state.
-    fn subscribe(&mut self, reader: RawReader, topic: &str, type_name: &str) {
+    /// Connects a new input of the engine, which continues from its saved state.
+    fn subscribe(&mut self, input: usize, reader: RawReader, topic: &str, type_name: &str) {
         let archive =
             self.recording.clone().map(|dir| Archive::new(dir, self.types, topic, type_name));
         let mut subscription = Subscription::new(topic, reader, archive);
-        let (input, engine) = (self.inputs.len(), &mut self.engine);
+        let engine = &mut self.engine;
         if let Some(saved) =
             self.checkpoints.as_mut().and_then(|it| it.restore(engine, input, topic))
         {
             subscription.resume(saved);
         }
-        self.inputs.push(subscription);
-        self.stats.inputs.store(self.inputs.len() as u64, Relaxed);
+        self.inputs.insert(input, subscription);
+        self.count_inputs();
+    }
+
+    /// An awaited model counts: the node is ready, though no robot has connected yet.
+    fn count_inputs(&self) {
+        self.stats.inputs.store((self.inputs.len() + self.awaited.len()) as u64, Relaxed);
+    }
+
+    fn start_awaited_models(
+        &mut self,
+        participant: &Participant,
+        options: &DetectOptions,
+    ) -> Result<(), DetectError> {
+        for at in (0..self.awaited.len()).rev() {
+            let Some((lane, reader)) = self.awaited[at].poll(participant, options)? else {
+                continue;
+            };
+            self.awaited.remove(at);
+            let topic = lane.topic().to_owned();
+            let ty = lane.ty().clone();
+            tracing::info!(topic, model = lane.model().header().id, "detecting");
+            let input = self.engine.add_lane(lane);
+            self.subscribe(input, reader, &topic, &ty.name);
+        }
+        Ok(())
+    }
+
+    fn find_sites(&mut self) {
+        if let Some(diagnostics) = &mut self.diagnostics {
+            let topics: Vec<&str> = self.inputs.iter().map(Subscription::topic).collect();
+            diagnostics.find_sites(&topics);
+        }
     }
 
     /// Processes some samples of each input, and returns their number.
     fn read(&mut self, now: i64) -> Result<usize, DetectError> {
-        let Self { engine, inputs, detections, stats, .. } = self;
+        let Self { engine, inputs, node_names, detections, stats, .. } = self;
         let lag = stats.live(now).lag_ns;
         stats.max_lag_ns.fetch_max(lag, Relaxed);
         let mut taken = 0;
         for (input, subscription) in inputs.iter_mut().enumerate() {
-            taken += subscription.poll(now, &mut |item| match item {
+            taken += subscription.poll(now, node_names.as_mut(), &mut |item| match item {
                 Item::Sample(sample, delivery) => engine.take(input, sample, delivery, detections),
                 Item::Loss(loss) => engine.lose(input, loss),
             });
@@ -269,6 +347,7 @@ impl Node<'_> {
 
     fn refresh(&mut self) {
         self.engine.refresh();
+        self.node_names.iter_mut().for_each(NodeNames::refresh);
         self.incidents.refresh(|anomaly| self.engine.evidence(anomaly));
         if let Some(checkpoints) = &mut self.checkpoints {
             for review in checkpoints.new_reviews() {
@@ -288,7 +367,13 @@ impl Node<'_> {
         for notice in self.incidents.notices() {
             on_notice(&notice);
             match &notice {
-                Notice::Anomaly { detection, .. } => self.outputs.publish(detection, self.stats),
+                Notice::Anomaly { detection, incident, .. } => {
+                    self.outputs.publish(detection, self.stats);
+                    if let Some(diagnostics) = &mut self.diagnostics {
+                        let writer = self.engine.writer_of(&detection.anomaly);
+                        diagnostics.publish(detection, incident, writer);
+                    }
+                }
                 Notice::Incident(incident) => {
                     self.outputs.publish_incident(incident, self.stats);
                     self.checkpoints.iter_mut().for_each(Checkpoints::incidents_changed);
@@ -298,10 +383,12 @@ impl Node<'_> {
     }
 
     fn finish(mut self, on_notice: &mut impl FnMut(&Notice)) -> Result<(), DetectError> {
+        self.diagnostics.iter_mut().for_each(Diagnostics::begin_stop);
         self.engine.finish(now_ns(), &mut self.detections)?;
         self.engine.report(&mut self.detections, &mut self.incidents);
         self.engine.advance(&mut self.incidents, &|_| InputState::Gone);
         self.publish(on_notice);
+        self.diagnostics.iter().for_each(Diagnostics::flush);
         self.count();
         self.stats.current_until.store(i64::MAX, Relaxed);
         if let Some(checkpoints) = &mut self.checkpoints {

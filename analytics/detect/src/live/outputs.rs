@@ -8,9 +8,9 @@ use tidewire_bus::{BusError, Participant, Reader, Writer};
 use tidewire_qos::{Profile, Qos};
 use tidewire_types::event::{self, Anomaly, IncidentReview};
 
-use crate::DetectStats;
 use crate::event::Detection;
 use crate::incident::{self, Incident};
+use crate::{DetectStats, point};
 
 pub(super) struct Outputs {
     anomalies: Writer<Anomaly>,
@@ -40,14 +40,16 @@ impl Outputs {
 
     pub fn publish(&self, detection: &Detection, stats: &DetectStats) {
         tracing::info!(phase = ?detection.phase, anomaly = ?detection.anomaly, "anomaly");
-        let written = self.anomalies.write(&detection.anomaly);
+        let point = point::published(&detection.anomaly.point);
+        let written = self.anomalies.write(&Anomaly { point, ..detection.anomaly.clone() });
         let written = written.inspect_err(|error| tracing::warn!(%error, "anomaly not published"));
         if written.is_ok() { &stats.published } else { &stats.unpublished }.fetch_add(1, Relaxed);
     }
 
     pub fn publish_incident(&self, incident: &Incident, stats: &DetectStats) {
         let is_written = self.incidents.as_ref().is_some_and(|writer| {
-            let written = writer.write(&incident.to_sample());
+            let point = point::published(&incident.point);
+            let written = writer.write(&event::Incident { point, ..incident.to_sample() });
             written.inspect_err(|error| tracing::warn!(%error, "incident not published")).is_ok()
         });
         let count = if is_written { &stats.incidents } else { &stats.unpublished_incidents };

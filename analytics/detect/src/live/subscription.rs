@@ -7,8 +7,10 @@ use std::collections::{HashMap, VecDeque};
 
 use tidewire_bus::{RawReader, now_ns};
 use tidewire_idl::{Guid, Sample};
+use tidewire_qos::names::ros_topic;
 
 use super::catch_up::{Archive, Counts, Cursor, Item, Range};
+use super::node_names::NodeNames;
 use crate::arrivals::{Delivery, InputState, Loss, Route};
 
 /// If more time passes between two polls, the detector was held up, ns.
@@ -126,8 +128,14 @@ impl<'a> Subscription<'a> {
     }
 
     /// Delivers the next samples and losses, and returns the number of samples read. `polled` is a
-    /// time before the call.
-    pub fn poll(&mut self, polled: i64, deliver: &mut dyn FnMut(Item<'_>)) -> usize {
+    /// time before the call. With `node_names`, ROS 2 messages get the point of their node.
+    pub fn poll(
+        &mut self,
+        polled: i64,
+        node_names: Option<&mut NodeNames>,
+        deliver: &mut dyn FnMut(Item<'_>),
+    ) -> usize {
+        let mut node_names = if ros_topic(&self.topic).is_some() { node_names } else { None };
         let max = MAX_SAMPLES_PER_TURN;
         let is_drained =
             self.held_bytes < MAX_HELD_BYTES && self.reader.take_into(&mut self.batch, max) < max;
@@ -150,7 +158,15 @@ impl<'a> Subscription<'a> {
             archive.close_if_idle(now);
         }
         // More than a turn's worth, so that the held samples become fewer.
-        while read < 2 * max && !self.is_catching_up() && self.deliver_next(delivery, deliver) {
+        while read < 2 * max && !self.is_catching_up() {
+            if let (Some(names), Some(next)) = (&mut node_names, self.held.front_mut())
+                && !names.assign(&mut next.info)
+            {
+                break;
+            }
+            if !self.deliver_next(delivery, deliver) {
+                break;
+            }
             read += 1;
         }
         self.is_current = is_drained && self.held.is_empty() && !self.is_catching_up();

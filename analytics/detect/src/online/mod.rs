@@ -17,7 +17,7 @@ pub(crate) use crate::arrivals::MAX_CLOCK_SKEW_NS;
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState};
 use crate::event::Detection;
 use crate::incident::Evidence;
-use crate::{DetectError, DetectOptions, DetectStats};
+use crate::{DetectError, DetectOptions, DetectStats, point};
 pub use rows::{RowFinding, RowScan, scan_rows};
 pub use series::Near;
 use series::{Context, Series};
@@ -84,7 +84,7 @@ impl OnlineDetector {
         if ty.name == Row::TYPE_NAME && fields.is_empty() {
             return Err(DetectError::Lines { topic: topic.into() });
         }
-        let extractor = Extractor::new(&ty, Some(fields).filter(|fields| !fields.is_empty()))?;
+        let extractor = crate::fields::extractor(&ty, fields)?;
         Ok(Self {
             topic: topic.into(),
             ty,
@@ -129,8 +129,8 @@ impl OnlineDetector {
             stats.undecodable.fetch_add(1, Relaxed);
             return;
         };
-        let point = row.point.unwrap_or(&sample.info.point);
-        if !row.concerned || !scope.includes(point) {
+        let point = point::of_sample(&sample.info, row.point);
+        if !row.concerned || !scope.includes(&point) {
             return;
         }
         let (time, now) = (sample.info.source_time, delivery.now);

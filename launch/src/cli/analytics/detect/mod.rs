@@ -20,11 +20,13 @@ use crate::kinds::detect;
     after_help = "Examples:\n  tidewire detect data.csv --plot\n  \
                   tidewire detect --live vibration --domain 42\n  tidewire detect -d recordings/run1\n  \
                   tidewire detect --live '*' -d recordings/run1 --state plant.state\n  \
+                  tidewire detect --ros --live /battery\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
                   tidewire detect skab.twm -d recordings/skab --json\n\n\
                   Without a model it detects novelty: values unlike all earlier ones.\n\
                   Anomalies that are close in time are shown as one incident: see `tidewire incident`.\n\
-                  Live, anomalies are published on --output, and incidents on `incident`.",
+                  Live, anomalies are published on --output, and incidents on `incident`.\n\
+                  With --ros, ROS 2 nodes get them on /diagnostics.",
     mut_arg("from", of_recording),
     mut_arg("to", |to| of_recording(to))
 )]

@@ -1,0 +1,238 @@
+//! Publishes anomalies as `diagnostic_msgs/msg/DiagnosticArray`, which every ROS 2 node can read.
+//!
+//! The anomalies of another site go to that site's namespace, so that a bridge can send them to
+//! that site alone. As in `outputs`, a sample that a writer refuses is not retried.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidewire_bus::origin::in_namespace;
+use tidewire_bus::{Participant, RawTopic, RawWriter, now_ns};
+use tidewire_idl::{Codec, Encoding, Guid, TypeHandle};
+use tidewire_qos::names::ros_topic;
+use tidewire_qos::{History, Qos, Reliability};
+use tidewire_types::event::Anomaly;
+use tidewire_types::ros::type_hash;
+
+use crate::discovery::DIAGNOSTICS_TYPE;
+use crate::event::{Detection, Phase};
+
+/// The topic for the collection points of the detector's own site.
+pub(super) const TOPIC: &str = "rt/diagnostics";
+
+/// An anomaly that begins with this multiple of its threshold is an error rather than a warning.
+/// False alarms seldom score as high.
+const ERROR_RATIO: f64 = 2.0;
+
+/// Messages that a writer can send again to a reader that has missed them.
+const HISTORY_DEPTH: u32 = 256;
+
+/// How long a detector that stops waits for each topic's readers to confirm its last messages.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
+
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
+
+/// Stands for the detector's own site.
+const LOCAL_SITE: &str = "";
+
+/// The values of `DiagnosticStatus.level`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DiagnosticLevel {
+    Ok = 0,
+    Warn = 1,
+    Error = 2,
+    Stale = 3,
+}
+
+/// The open anomalies of one collection point and topic, which share one status.
+struct OpenStatus {
+    site: String,
+    anomalies: usize,
+    level: DiagnosticLevel,
+}
+
+pub(super) struct Diagnostics {
+    participant: Participant,
+    ty: TypeHandle,
+    codec: Codec,
+    /// By site. A writer that the bus has refused is `None`, so that the warning is not repeated.
+    writers: BTreeMap<String, Option<RawWriter>>,
+    /// By collection point and topic.
+    open: HashMap<(String, String), OpenStatus>,
+    /// The participant's count of discovery changes, and the number of inputs, at the last search.
+    searched: Option<(u64, usize)>,
+    is_stopping: bool,
+}
+
+impl Diagnostics {
+    /// Returns `None` if the built-in types lack the message.
+    pub fn new(participant: &Participant) -> Option<Self> {
+        // A registry with the user's types may have another definition under this name.
+        let ty = tidewire_types::registry().get(DIAGNOSTICS_TYPE)?;
+        let mut diagnostics = Self {
+            participant: participant.clone(),
+            codec: Codec::new(&ty).ok()?,
+            ty,
+            writers: BTreeMap::new(),
+            open: HashMap::new(),
+            searched: None,
+            is_stopping: false,
+        };
+        diagnostics.add_site(LOCAL_SITE);
+        Some(diagnostics)
+    }
+
+    /// Creates a writer for each site that writes to one of the inputs. Its readers then have
+    /// discovered it before the first anomaly.
+    pub fn find_sites(&mut self, inputs: &[&str]) {
+        let state = Some((self.participant.changes(), inputs.len()));
+        if std::mem::replace(&mut self.searched, state) == state {
+            return;
+        }
+        let mut topics = self.participant.topics();
+        topics.retain(|topic| inputs.contains(&topic.name.as_str()));
+        let writers = topics.iter().flat_map(|topic| &topic.writers);
+        for writer in writers {
+            if let Some(origin) = self.participant.origin_of(&writer.guid) {
+                self.add_site(&origin.site);
+            }
+        }
+    }
+
+    fn add_site(&mut self, site: &str) {
+        if self.writers.contains_key(site) {
+            return;
+        }
+        let topic = if site == LOCAL_SITE { TOPIC.to_owned() } else { in_namespace(site, TOPIC) };
+        // A reader with a full queue must not block detection.
+        let reliability = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::ZERO };
+        let history = History::KeepLast(HISTORY_DEPTH);
+        let mut qos = Qos { reliability, history, ..Qos::reliable() };
+        if self.participant.announces_data()
+            && let Some(hash) = type_hash(&self.ty)
+        {
+            qos.set_ros_type_hash(&hash);
+        }
+        let raw = RawTopic::new(&topic, DIAGNOSTICS_TYPE, false);
+        let writer = self.participant.raw_writer_of(&raw, &self.ty, &qos);
+        match &writer {
+            Ok(_) => tracing::info!(topic, "publishing diagnostics"),
+            Err(error) => tracing::warn!(topic, %error, "diagnostics are not published"),
+        }
+        self.writers.insert(site.to_owned(), writer.ok());
+    }
+
+    /// The site of a collection point whose last sample came from `writer`.
+    fn site_of(&self, point: &str, writer: Option<Guid>) -> String {
+        if let Some(writer) = writer {
+            if let Some(origin) = self.participant.origin_of(&writer) {
+                return origin.site.clone();
+            }
+            if self.participant.is_there(&writer) {
+                return LOCAL_SITE.to_owned();
+            }
+        }
+        // The writer has left, or the samples came from the recording.
+        match point.split('/').next() {
+            Some(site) if self.writers.contains_key(site) => site.to_owned(),
+            _ => LOCAL_SITE.to_owned(),
+        }
+    }
+
+    /// Publishes the status of the anomaly's collection point and topic. `writer` wrote its samples.
+    pub fn publish(&mut self, detection: &Detection, incident: &str, writer: Option<Guid>) {
+        let anomaly = &detection.anomaly;
+        let key = (anomaly.point.clone(), anomaly.topic.clone());
+        let (site, level) = match detection.phase {
+            Phase::Opened => {
+                let site = self.site_of(&anomaly.point, writer);
+                let new = OpenStatus { site, anomalies: 0, level: DiagnosticLevel::Warn };
+                let status = self.open.entry(key).or_insert(new);
+                status.anomalies += 1;
+                if anomaly.score >= ERROR_RATIO * anomaly.threshold {
+                    status.level = DiagnosticLevel::Error;
+                }
+                (status.site.clone(), status.level)
+            }
+            Phase::Closed => {
+                let Entry::Occupied(mut status) = self.open.entry(key) else { return };
+                status.get_mut().anomalies -= 1;
+                // Another model, or another instance, is still anomalous.
+                if status.get().anomalies > 0 {
+                    return;
+                }
+                let level =
+                    if self.is_stopping { DiagnosticLevel::Stale } else { DiagnosticLevel::Ok };
+                (status.remove().site, level)
+            }
+        };
+        if let Err(error) = self.write(&site, status(anomaly, level, incident)) {
+            tracing::warn!(point = anomaly.point, %error, "diagnostic not published");
+        }
+    }
+
+    fn write(&mut self, site: &str, status: Value) -> Result<(), Box<dyn std::error::Error>> {
+        self.add_site(site);
+        let Some(Some(writer)) = self.writers.get(site) else { return Ok(()) };
+        let now = now_ns();
+        let stamp = json!({ "sec": now / NANOS_PER_SECOND, "nanosec": now % NANOS_PER_SECOND });
+        let message = json!({ "header": { "stamp": stamp }, "status": [status] });
+        let payload = self.codec.encode(&self.codec.value_from_json(&message)?, Encoding::XCDR1)?;
+        Ok(writer.write(&payload, now, None)?)
+    }
+
+    /// The anomalies that close from now on have not ended: their status becomes STALE, not OK.
+    pub fn begin_stop(&mut self) {
+        self.is_stopping = true;
+    }
+
+    /// Gives the last messages time to arrive.
+    pub fn flush(&self) {
+        for writer in self.writers.values().flatten().filter(|writer| writer.written() > 0) {
+            writer.wait_for_acknowledgments(FLUSH_TIMEOUT);
+        }
+    }
+}
+
+/// A `DiagnosticStatus` in its JSON form.
+fn status(anomaly: &Anomaly, level: DiagnosticLevel, incident: &str) -> Value {
+    let topic = ros_topic(&anomaly.topic).unwrap_or(&anomaly.topic);
+    let fields = anomaly.fields.join(", ");
+    let subject = format!("anomaly in {fields} of {topic}");
+    let message = match level {
+        DiagnosticLevel::Ok => format!("the {subject} is over"),
+        DiagnosticLevel::Stale => format!("the detector has stopped during an {subject}"),
+        DiagnosticLevel::Warn | DiagnosticLevel::Error => subject,
+    };
+    let mut values = vec![
+        ("topic", topic.to_owned()),
+        ("fields", fields),
+        ("score", format!("{:.3}", anomaly.score)),
+        ("threshold", format!("{:.3}", anomaly.threshold)),
+        ("model", anomaly.model.clone()),
+        ("incident", incident.to_owned()),
+        ("start", seconds(anomaly.start_ns)),
+    ];
+    if level == DiagnosticLevel::Ok {
+        values.push(("end", seconds(anomaly.end_ns)));
+    }
+    let values = values.iter().map(|(key, value)| json!({ "key": key, "value": value }));
+    json!({
+        "level": level as u8,
+        // Aggregators keep one status for each name.
+        "name": format!("tidewire: {topic} of {}", anomaly.point),
+        "message": message,
+        "hardware_id": anomaly.point,
+        "values": values.collect::<Vec<_>>(),
+    })
+}
+
+/// A time as ROS 2 logs it: seconds since the Unix epoch, with nine decimals.
+fn seconds(time_ns: i64) -> String {
+    let sign = if time_ns < 0 { "-" } else { "" };
+    let whole = (time_ns / NANOS_PER_SECOND).abs();
+    let fraction = (time_ns % NANOS_PER_SECOND).abs();
+    format!("{sign}{whole}.{fraction:09}")
+}

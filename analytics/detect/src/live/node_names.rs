@@ -1,0 +1,59 @@
+//! Names the collection point of a ROS 2 message after its node, as a recorder does.
+//!
+//! All ROS 2 processes have the same participant name, so that name cannot tell them apart.
+
+use std::collections::HashSet;
+
+use tidewire_bus::{Participant, now_ns};
+use tidewire_idl::{Guid, SampleInfo};
+use tidewire_ros::Graph;
+
+/// Limits the remembered writers without a node. Forgetting them costs one more look at the graph.
+const MAX_UNNAMED_WRITERS: usize = 20_000;
+
+pub(super) struct NodeNames {
+    participant: Participant,
+    graph: Graph,
+    /// Writers that keep the point of their samples: bridged ones, and those of no listed node.
+    unnamed: HashSet<Guid>,
+}
+
+impl NodeNames {
+    pub fn new(participant: &Participant) -> Self {
+        Self { participant: participant.clone(), graph: Graph::default(), unnamed: HashSet::new() }
+    }
+
+    /// Reads what the nodes have listed since the last call.
+    pub fn refresh(&mut self) {
+        if let Err(error) = self.graph.take(&self.participant, &self.participant.topics()) {
+            tracing::debug!(%error, "the names of ROS 2 nodes cannot be read");
+        }
+    }
+
+    /// Sets the sample's point. Returns false if the sample has to wait for the name of its node:
+    /// under another name it would begin a series that falls silent at once.
+    pub fn assign(&mut self, info: &mut SampleInfo) -> bool {
+        if self.unnamed.contains(&info.writer) {
+            return true;
+        }
+        let origin = self.participant.origin_of(&info.writer);
+        if origin.is_none_or(|origin| origin.point.is_empty()) {
+            if self.graph.node_of(&info.writer).is_none() {
+                self.refresh();
+            }
+            if let Some(node) = self.graph.node_of(&info.writer) {
+                info.point = node.clone();
+                return true;
+            }
+            let waited = now_ns().saturating_sub(info.reception_time);
+            if self.graph.expects(&info.writer) && waited < Graph::TIMEOUT.as_nanos() as i64 {
+                return false;
+            }
+        }
+        if self.unnamed.len() >= MAX_UNNAMED_WRITERS {
+            self.unnamed.clear();
+        }
+        self.unnamed.insert(info.writer);
+        true
+    }
+}

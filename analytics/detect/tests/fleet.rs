@@ -1,0 +1,259 @@
+//! Robots with equal names behind a bridge: each has its own series, and its own diagnostics.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use tidewire_bus::origin::{Origin, any_point_at};
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter};
+use tidewire_detect::{
+    DetectError, DetectOptions, DetectStats, LiveOptions, Phase, TrainOptions, run_with, scan,
+    train,
+};
+use tidewire_idl::{Codec, Encoding, Sample, SampleInfo, TypeHandle, TypeRegistry, TypeSupport};
+use tidewire_models::Kind;
+use tidewire_qos::Qos;
+use tidewire_skip::until;
+use tidewire_store::{Store, StoreOptions, TopicMeta};
+use tidewire_types::event::{Anomaly, Incident};
+use tidewire_types::sensor::Vibration;
+
+use crate::common::*;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+const WARN: u64 = 1;
+const ERROR: u64 = 2;
+const STALE: u64 = 3;
+
+/// A ROS 2 type that the detector's registry lacks.
+const MOTOR_IDL: &str = "module rover { module msg { module dds_ {
+    @final struct Motor_ { float x; float y; float z; };
+}; }; };";
+
+/// A live detector with diagnostics, on a thread.
+struct Detector {
+    stop: Arc<AtomicBool>,
+    stats: Arc<DetectStats>,
+    thread: JoinHandle<Result<(), DetectError>>,
+}
+
+impl Detector {
+    fn start(domain: u16, options: DetectOptions) -> Self {
+        let stop = Arc::new(AtomicBool::new(false));
+        let stats = Arc::new(DetectStats::default());
+        let thread = std::thread::spawn({
+            let stop = stop.clone();
+            let stats = stats.clone();
+            move || {
+                let participant = join(domain, "detector");
+                let live = LiveOptions::default().with_ros(true);
+                let types = tidewire_types::registry();
+                run_with(&participant, &types, &options, live, &stop, &stats, |_| {})
+            }
+        });
+        Self { stop, stats, thread }
+    }
+
+    /// Writes the payloads 1 ms apart in event time, never far ahead of the detector.
+    fn feed(&self, writer: &RawWriter, payloads: &[Vec<u8>]) {
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        let before = self.stats.snapshot().samples;
+        for (at, payload) in payloads.iter().enumerate() {
+            writer.write(payload, START + at as i64 * MS, None).unwrap();
+            if at % 200 == 199 {
+                until("the detector has the samples", || {
+                    self.stats.snapshot().samples > before + at as u64
+                });
+            }
+        }
+    }
+
+    fn stop(self) {
+        self.stop.store(true, Ordering::Relaxed);
+        self.thread.join().unwrap().unwrap();
+    }
+}
+
+/// Reads one topic of diagnostics.
+struct Listener {
+    reader: RawReader,
+    codec: Codec,
+}
+
+impl Listener {
+    fn new(participant: &Participant, topic: &str) -> Self {
+        let ty = tidewire_types::registry().get("diagnostic_msgs/msg/DiagnosticArray").unwrap();
+        let topic = RawTopic::new(topic, &ty.name, false);
+        let reader = participant.raw_reader_of(&topic, &ty, &Qos::reliable()).unwrap();
+        until("the detector has a writer before any anomaly", || reader.matched_writers() > 0);
+        Self { reader, codec: Codec::new(&ty).unwrap() }
+    }
+
+    fn next(&self) -> Json {
+        let sample = self.reader.recv_timeout(TIMEOUT).unwrap().expect("a diagnostic");
+        self.codec.decode(&sample.payload).unwrap().to_json()["status"][0].take()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.reader.take().unwrap().is_none()
+    }
+}
+
+fn join(domain: u16, name: &str) -> Participant {
+    Participant::builder().domain(domain).name(name).build().unwrap()
+}
+
+fn proxy(
+    bridge: &Participant,
+    topic: &RawTopic,
+    ty: &TypeHandle,
+    site: &str,
+    point: &str,
+) -> RawWriter {
+    let origin = Origin { site: site.into(), point: point.into() };
+    bridge.proxy_writer(topic, Some(ty), &Qos::reliable(), &origin).unwrap()
+}
+
+/// Three seconds of `pump1`. If it is worn, that begins with the last second and does not end.
+fn pump(is_worn: bool) -> Vec<Vibration> {
+    vibration("pump1", 3, 21, |at| is_worn && at >= 2_000)
+}
+
+fn motor_payloads(ty: &TypeHandle, vibrations: &[Vibration]) -> Vec<Vec<u8>> {
+    let codec = Codec::new(ty).unwrap();
+    let encode = |it: &Vibration| {
+        let value = codec.value_from_json(&json!({ "x": it.x, "y": it.y, "z": it.z })).unwrap();
+        codec.encode(&value, Encoding::XCDR1).unwrap()
+    };
+    vibrations.iter().map(encode).collect()
+}
+
+/// Records healthy motors of two robots, and returns options with a model of them.
+fn motor_model(dir: &Path, ty: &TypeHandle) -> DetectOptions {
+    let recording = dir.join("normal");
+    let store = Store::open(&recording, StoreOptions::default()).unwrap();
+    let descriptor = Some(ty.as_ref().clone());
+    let meta = TopicMeta { descriptor, ..TopicMeta::raw("rt/motor", &*ty.name) };
+    let id = store.register_topic(&meta).unwrap();
+    for (seed, point) in [(1, "robot1/base"), (2, "robot2/base")] {
+        let payloads = motor_payloads(ty, &vibration("", 20, seed, |_| false));
+        for (at, payload) in payloads.into_iter().enumerate() {
+            let time = START + at as i64 * MS;
+            let info = SampleInfo {
+                source_time: time,
+                reception_time: time,
+                writer: Default::default(),
+                sequence: at as u64 + 1,
+                key: Default::default(),
+                state: Default::default(),
+                point: point.into(),
+            };
+            store.append(id, &Sample { info, payload: payload.into() }).unwrap();
+        }
+    }
+    store.close().unwrap();
+    let chosen = TrainOptions { topic: "/motor".into(), ..train_options(Kind::Autoencoder) };
+    let model = train(&recording, &tidewire_types::registry(), &chosen, &mut |_| {}).unwrap();
+    assert_eq!(model.header().training.series, ["robot1/base", "robot2/base"]);
+    let file = dir.join("motor.twm");
+    model.save(&file).unwrap();
+    options(file)
+}
+
+/// Checks that the next status is that of a new anomaly, and returns it.
+fn assert_begins(listener: &Listener, point: &str) -> Json {
+    let status = listener.next();
+    assert!([WARN, ERROR].contains(&status["level"].as_u64().unwrap()), "{status}");
+    assert_eq!(status["hardware_id"], point);
+    status
+}
+
+#[test]
+fn a_model_of_a_type_that_only_the_bridge_announces_tells_the_faulty_robot() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut types = TypeRegistry::new();
+    types.add_str("motor.idl", MOTOR_IDL).unwrap();
+    let ty = types.get("rover/msg/Motor").unwrap();
+    let domain = free_domain();
+    let detector = Detector::start(domain, motor_model(dir.path(), &ty));
+
+    let bridge = join(domain, "bridge");
+    let topic = RawTopic::new("rt/motor", &ty.name, false);
+    let long_point = format!("robot2/{}base", "namespace/".repeat(7));
+    let _idle = proxy(&bridge, &topic, &ty, "robot1", "robot1/base");
+    let faulty = proxy(&bridge, &topic, &ty, "robot2", &long_point);
+    let [local, robot1, robot2] =
+        ["rt/diagnostics", "rt/robot1/diagnostics", "rt/robot2/diagnostics"]
+            .map(|topic| Listener::new(&bridge, topic));
+    let anomalies = bridge.reader::<Anomaly>("anomaly", &Qos::event()).unwrap();
+    let incidents = bridge.reader::<Incident>("incident", &Qos::event()).unwrap();
+    detector.feed(&faulty, &motor_payloads(&ty, &pump(true)));
+
+    let status = assert_begins(&robot2, &long_point);
+    let anomaly = anomalies.recv_timeout(TIMEOUT).unwrap().expect("an anomaly").data;
+    let incident = incidents.recv_timeout(TIMEOUT).unwrap().expect("an incident").data;
+    assert!(anomaly.point.starts_with("robot2/namespace/"), "{anomaly:?}");
+    assert_eq!(incident.point, anomaly.point);
+    let values = status["values"].as_array().unwrap();
+    assert!(values.contains(&json!({ "key": "topic", "value": "/motor" })), "{status}");
+    assert!(values.contains(&json!({ "key": "incident", "value": incident.id })), "{status}");
+
+    // The fault lasts, so the robot must not be told that it is over.
+    detector.stop();
+    while robot2.next()["level"] != STALE {}
+    assert!(local.is_empty() && robot1.is_empty());
+}
+
+#[test]
+fn a_point_from_a_key_gets_the_diagnostics_of_its_writers_site() {
+    let dir = tempfile::tempdir().unwrap();
+    let model = trained(dir.path(), Kind::Autoencoder);
+    let topic = RawTopic::new("vibration", Vibration::TYPE_NAME, true);
+    let worn: Vec<Vec<u8>> = pump(true).iter().map(payload).collect();
+    let cases = [
+        ("robot2", any_point_at("robot2"), "rt/robot2/diagnostics", "robot2/pump1"),
+        ("robot2", "robot2/driver".to_owned(), "rt/robot2/diagnostics", "pump1"),
+        // A replay of the robot's samples concerns the office alone.
+        ("", any_point_at("robot2"), "rt/diagnostics", "robot2/pump1"),
+    ];
+    for (site, writer_point, diagnostics, point) in cases {
+        let domain = free_domain();
+        let detector = Detector::start(domain, options(model.clone()));
+        let bridge = join(domain, "bridge");
+        let writer = proxy(&bridge, &topic, &Vibration::descriptor(), site, &writer_point);
+        let listener = Listener::new(&bridge, diagnostics);
+        detector.feed(&writer, &worn);
+        assert_begins(&listener, point);
+        detector.stop();
+    }
+}
+
+#[test]
+fn equal_keys_of_two_sites_are_two_series_in_a_recording() {
+    let dir = tempfile::tempdir().unwrap();
+    let model = trained(dir.path(), Kind::Autoencoder);
+    let recording = dir.path().join("office");
+    let store = Store::open(&recording, StoreOptions::default()).unwrap();
+    let id = topic::<Vibration>(&store, "vibration");
+    for (point, is_worn) in [("robot1/pump1", false), ("robot2/pump1", true)] {
+        for (at, value) in pump(is_worn).iter().enumerate() {
+            store.append(id, &sample(value, point, START + at as i64 * MS, at as u64 + 1)).unwrap();
+        }
+    }
+    store.close().unwrap();
+
+    let mut points = Vec::new();
+    let types = tidewire_types::registry();
+    scan(&recording, &types, &options(model), (None, None), &Arc::default(), |detection| {
+        if detection.phase == Phase::Opened {
+            points.push(detection.anomaly.point.clone());
+        }
+    })
+    .unwrap();
+    assert_eq!(points, ["robot2/pump1"]);
+}
