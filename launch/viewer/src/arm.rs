@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use rerun::{LineStrips3D, RecordingStream};
+use tidewire_bus::origin::point_of_key;
 use tidewire_idl::{Sample, TypeSupport};
 use tidewire_sim::arm::dynamics::outline;
 use tidewire_types::sensor::JointState;
@@ -32,16 +33,17 @@ impl Arms {
         else {
             return Ok(());
         };
-        if self.drawn.get(&joints.point).is_some_and(|last| last.abs_diff(time) < self.period_ns) {
+        let point = point_of_key(&sample.info.point, &joints.point).into_owned();
+        if self.drawn.get(&point).is_some_and(|last| last.abs_diff(time) < self.period_ns) {
             return Ok(());
         }
         let points = outline(&joints.position).into_iter().map(|point| point.map(|it| it as f32));
         out.set_timestamp_nanos_since_epoch(TIMELINE, time);
         out.log(
-            self.path(&joints.point),
+            self.path(&point),
             &LineStrips3D::new([points.collect::<Vec<_>>()]).with_radii([0.03]),
         )?;
-        self.drawn.insert(joints.point, time);
+        self.drawn.insert(point, time);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Converts a time range of a recording for Rerun: samples of topics, and rows of tables.
 
+use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, RangeInclusive};
 use std::path::Path;
 
@@ -9,10 +10,12 @@ use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{
     Kind, Layer, StoreReader, TableName, TableView, Tables, TopicSummary, Value, Want,
 };
+use tidewire_stream::RecordedPoints;
 
 use crate::curve::Curve;
 use crate::plots::plots;
 use crate::renderer::Renderer;
+use crate::robot::{LOCAL_ROBOT, is_fleet, robot_of_point};
 use crate::scene::{Scene, field_path};
 use crate::{ViewError, sink};
 
@@ -87,7 +90,11 @@ impl<'a> Recorded<'a> {
         storage.drain_as_bytes().map_err(|error| ViewError::Rerun(error.to_string()))
     }
 
-    fn draw(&self, recording: &StoreReader, out: &RecordingStream) -> Result<u64, ViewError> {
+    pub(crate) fn draw(
+        &self,
+        recording: &StoreReader,
+        out: &RecordingStream,
+    ) -> Result<u64, ViewError> {
         let mut scene = Scene::default();
         let (mut sent, unknown) = self.topics(recording, out, &mut scene)?;
         let tables = recording.tables();
@@ -160,26 +167,30 @@ impl<'a> Recorded<'a> {
                     .map(|it| Ok((at, it))),
             );
         }
-        let (mut unknown, mut due, mut bytes) = (0, vec![i64::MIN; topics.len()], 0);
+        let mut fleet = RecordedFleet::new(recording, &topics);
+        let mut unknown = 0;
+        let mut bytes = 0;
         for (count, sample) in held.into_iter().chain(samples).enumerate() {
-            let (topic, sample) = match sample {
+            let (topic, mut sample) = match sample {
                 Ok(sample) => sample,
                 Err(error) => {
                     tracing::warn!(%error, "a part of the recording is not shown");
                     continue;
                 }
             };
+            let point = sample.info.point.clone();
+            let robot = fleet.robot_of(&point);
             if sample.payload.len() >= LARGE_BYTES {
-                let time = recording.order().time(&sample.info);
-                if time < due[topic] {
+                let pause = self.pause_after(&topics[topic], sample.payload.len());
+                if !fleet.is_due(topic, robot, recording.order().time(&sample.info), pause) {
                     continue;
                 }
-                due[topic] =
-                    time.saturating_add(self.pause_after(&topics[topic], sample.payload.len()));
             }
+            fleet.points[topic].restore(&mut sample);
             bytes += sample.payload.len();
             if sample.info.state == InstanceState::Alive {
-                let shown = pictures[topic].as_mut().map(|renderer| renderer.show(&sample, out));
+                let shown =
+                    pictures[topic].as_mut().map(|renderer| renderer.show(&sample, robot, out));
                 unknown += u64::from(!shown.transpose()?.unwrap_or(false));
             }
             if count % FLUSH_SAMPLES == FLUSH_SAMPLES - 1 || bytes >= FLUSH_BYTES {
@@ -257,6 +268,50 @@ impl<'a> Recorded<'a> {
             self.check_cancelled(sent)?;
         }
         Ok(sent)
+    }
+}
+
+/// Tells the robots of a recording apart. Its lists are by topic.
+struct RecordedFleet {
+    is_fleet: bool,
+    points: Vec<RecordedPoints>,
+    robot_counts: Vec<usize>,
+    /// By topic and robot, the time from which the next large sample is shown.
+    due: HashMap<(usize, String), i64>,
+}
+
+impl RecordedFleet {
+    fn new(recording: &StoreReader, topics: &[TopicSummary]) -> Self {
+        let mut fleet = Self {
+            is_fleet: is_fleet(topics),
+            points: Vec::new(),
+            robot_counts: Vec::new(),
+            due: HashMap::new(),
+        };
+        for topic in topics {
+            let types = recording.types(&topic.meta.name);
+            let recorded = types.iter().rev().find_map(|meta| meta.descriptor.as_ref());
+            fleet.points.push(RecordedPoints::new(recorded));
+            let robots: BTreeSet<&str> =
+                topic.points.iter().map(|point| fleet.robot_of(point)).collect();
+            fleet.robot_counts.push(robots.len().max(1));
+        }
+        fleet
+    }
+
+    fn robot_of<'p>(&self, point: &'p str) -> &'p str {
+        if self.is_fleet { robot_of_point(point) } else { LOCAL_ROBOT }
+    }
+
+    /// Whether a large sample is shown. The robots share the bytes that a topic may have, so each
+    /// pauses longer than one alone would.
+    fn is_due(&mut self, topic: usize, robot: &str, time: i64, pause: i64) -> bool {
+        let due = self.due.entry((topic, robot.to_owned())).or_insert(i64::MIN);
+        if time < *due {
+            return false;
+        }
+        *due = time.saturating_add(pause.saturating_mul(self.robot_counts[topic] as i64));
+        true
     }
 }
 

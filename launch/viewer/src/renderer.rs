@@ -1,13 +1,14 @@
 //! Renders the samples of a topic: as curves, as parts of a robot, or events as lines of text.
 
 use rerun::{RecordingStream, Scalars, TextLog, TextLogLevel};
+use tidewire_bus::origin::point_of_key;
 use tidewire_idl::{Sample, TypeHandle, TypeSupport};
 use tidewire_types::event::{Anomaly, FaultTruth, Forecast};
 use tidewire_types::sensor::JointState;
 
 use crate::ViewError;
 use crate::arm::Arms;
-use crate::robot::Robot;
+use crate::robot::Fleet;
 use crate::scene::{Scene, TIMELINE, topic_path};
 use crate::series::TopicCurves;
 
@@ -15,7 +16,7 @@ use crate::series::TopicCurves;
 pub enum Renderer {
     /// With the arms in 3D, where it has their joints.
     Curves(Box<TopicCurves>, Option<Arms>),
-    Robot(Box<Robot>),
+    Robot(Box<Fleet>),
     /// With the name of the site.
     Anomalies(String),
     /// With the name of the site.
@@ -29,7 +30,7 @@ impl Renderer {
             Anomaly::TYPE_NAME => Self::Anomalies(site.to_owned()),
             FaultTruth::TYPE_NAME => Self::Truths(site.to_owned()),
             Forecast::TYPE_NAME => Self::Forecasts(site.to_owned()),
-            name => match Robot::new(site, topic, ty) {
+            name => match Fleet::new(site, topic, ty) {
                 Some(robot) => Self::Robot(Box::new(robot)),
                 None => {
                     let arms = (name == JointState::TYPE_NAME).then(|| Arms::new(site, max_hz));
@@ -39,28 +40,51 @@ impl Renderer {
         }
     }
 
-    /// Shows a sample. Returns whether its bytes fit its type.
+    /// Keeps the frames of this site apart from those of the other sites that are shown.
+    pub fn qualify_frames(&mut self) {
+        if let Self::Robot(fleet) = self {
+            fleet.qualify_frames();
+        }
+    }
+
+    /// Shows a sample, which a bridge may have brought from `robot`. Returns whether its bytes fit
+    /// its type.
     ///
     /// # Errors
     /// Rerun refused it.
-    pub fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
+    pub fn show(
+        &mut self,
+        sample: &Sample,
+        robot: &str,
+        out: &RecordingStream,
+    ) -> Result<bool, ViewError> {
         let payload = &sample.payload;
+        let point = |key_point: &str| point_of_key(&sample.info.point, key_point).into_owned();
         match self {
-            Self::Robot(robot) => robot.show(sample, out),
+            Self::Robot(fleet) => fleet.show(sample, robot, out),
             Self::Curves(curves, arms) => {
                 arms.iter_mut().try_for_each(|arms| arms.show(sample, out))?;
                 Ok(curves.push(&sample.info.point, sample.info.source_time, payload).is_ok())
             }
             Self::Anomalies(site) => match Anomaly::decode(payload) {
-                Ok(anomaly) => log_anomaly(site, &anomaly, out).map(|()| true),
+                Ok(mut anomaly) => {
+                    anomaly.point = point(&anomaly.point);
+                    log_anomaly(site, &anomaly, out).map(|()| true)
+                }
                 Err(_) => Ok(false),
             },
             Self::Truths(site) => match FaultTruth::decode(payload) {
-                Ok(truth) => log_truth(site, &truth, out).map(|()| true),
+                Ok(mut truth) => {
+                    truth.point = point(&truth.point);
+                    log_truth(site, &truth, out).map(|()| true)
+                }
                 Err(_) => Ok(false),
             },
             Self::Forecasts(site) => match Forecast::decode(payload) {
-                Ok(forecast) => log_forecast(site, &forecast, out).map(|()| true),
+                Ok(mut forecast) => {
+                    forecast.point = point(&forecast.point);
+                    log_forecast(site, &forecast, out).map(|()| true)
+                }
                 Err(_) => Ok(false),
             },
         }

@@ -3,6 +3,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rerun::RecordingStream;
+use tidewire_bus::origin::Origin;
 use tidewire_bus::select::is_ros_service;
 use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, STEPS_TOPIC};
 use tidewire_idl::{InstanceState, Sample, TypeRegistry};
@@ -10,6 +11,7 @@ use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros};
 use tidewire_qos::{Durability, History, Profile, Qos};
 
 use crate::renderer::Renderer;
+use crate::robot::{LOCAL_ROBOT, robot_of_point};
 use crate::scene::Scene;
 use crate::{SiteSource, ViewError, ViewOptions, sink};
 
@@ -99,6 +101,15 @@ fn is_chosen(sample: &Sample, every: u32) -> bool {
     ((sample.info.sequence.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as u32).is_multiple_of(every)
 }
 
+/// A replay has no site, but may announce a recorded point that begins with one.
+fn robot_of_origin(origin: &Origin) -> &str {
+    if origin.site.is_empty() && origin.point.contains('/') {
+        robot_of_point(&origin.point)
+    } else {
+        &origin.site
+    }
+}
+
 /// Sends the buffered points; with `at_once` also those of open intervals.
 fn flush(
     sites: &mut [Site],
@@ -120,6 +131,7 @@ struct Site {
     exclude: Vec<String>,
     profile: Option<Profile>,
     max_hz: f64,
+    is_one_of_several: bool,
     discovered: Option<Instant>,
     batch: Vec<Sample>,
 }
@@ -157,6 +169,7 @@ impl Site {
             exclude: options.exclude.clone(),
             profile,
             max_hz: options.max_hz,
+            is_one_of_several: options.sites.len() > 1,
             discovered: None,
             batch: Vec::new(),
         })
@@ -208,7 +221,10 @@ impl Site {
                 };
                 match self.participant.raw_reader_of(&raw, &ty, &qos) {
                     Ok(reader) => {
-                        let renderer = Renderer::new(&self.name, &topic.name, &ty, self.max_hz);
+                        let mut renderer = Renderer::new(&self.name, &topic.name, &ty, self.max_hz);
+                        if self.is_one_of_several {
+                            renderer.qualify_frames();
+                        }
                         Some(Feed { reader, renderer })
                     }
                     Err(error) => {
@@ -241,7 +257,13 @@ impl Site {
                         continue;
                     }
                     stats.samples.fetch_add(1, Ordering::Relaxed);
-                    if !feed.renderer.show(sample, out)? {
+                    let origin = if matches!(feed.renderer, Renderer::Robot(_)) {
+                        self.participant.origin_of(&sample.info.writer)
+                    } else {
+                        None
+                    };
+                    let robot = origin.as_deref().map_or(LOCAL_ROBOT, robot_of_origin);
+                    if !feed.renderer.show(sample, robot, out)? {
                         stats.undecoded.fetch_add(1, Ordering::Relaxed);
                     } else if matches!(feed.renderer, Renderer::Anomalies(_)) {
                         stats.anomalies.fetch_add(1, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use rerun::{CoordinateFrame, EntityPath, RecordingStream};
 
 use crate::ViewError;
 use crate::plots::Plot;
-use crate::robot::Layout;
+use crate::robot::{Layout, RobotName};
 
 /// The timeline all entities are on: source time.
 pub const TIMELINE: &str = "time";
@@ -21,8 +21,8 @@ pub const TIMELINE: &str = "time";
 #[derive(Default)]
 pub struct Scene {
     sites: BTreeMap<String, BTreeMap<String, BTreeMap<String, Vec<Plot>>>>,
-    /// By site, with the frame that its 3D view was last given.
-    robots: BTreeMap<String, (Layout, Option<String>)>,
+    /// Each with the frame that its 3D view was last given.
+    robots: BTreeMap<RobotName, (Layout, Option<String>)>,
     /// The entities of each site's arms.
     arms: BTreeMap<String, BTreeSet<String>>,
     changed: bool,
@@ -37,9 +37,9 @@ impl Scene {
     }
 
     /// Notes what topics of ROS 2 have shown.
-    pub fn add_robot(&mut self, site: &str, layout: Layout) {
-        self.sites.entry(site.to_owned()).or_default();
-        self.changed |= self.robots.entry(site.to_owned()).or_default().0.merge(layout);
+    pub fn add_robot(&mut self, name: &RobotName, layout: Layout) {
+        self.sites.entry(name.site.clone()).or_default();
+        self.changed |= self.robots.entry(name.clone()).or_default().0.merge(layout);
     }
 
     /// Notes the entity of an arm.
@@ -53,12 +53,9 @@ impl Scene {
     /// # Errors
     /// Rerun refused the blueprint.
     pub fn send(&mut self, stream: &RecordingStream) -> Result<(), ViewError> {
-        for (site, (layout, sent)) in &mut self.robots {
+        for (name, (layout, sent)) in &mut self.robots {
             if let Some(root) = layout.root().filter(|root| sent.as_deref() != Some(root)) {
-                stream.log_static(
-                    EntityPath::from_single_string(&**site),
-                    &CoordinateFrame::new(root),
-                )?;
+                stream.log_static(name.path(), &CoordinateFrame::new(root))?;
                 *sent = Some(root.to_owned());
             }
         }
@@ -96,17 +93,19 @@ impl Scene {
             })
             .chain(self.arms.get(site).into_iter().flatten().map(arm))
             .collect();
-        let robot = self.robots.get(site).and_then(|(layout, _)| layout.views(site));
+        let robots = self.robots.iter().filter(|(name, _)| name.site == site);
+        let mut tabs: Vec<ContainerLike> =
+            robots.filter_map(|(name, (layout, _))| layout.views(name)).collect();
         let has_plots = !plots.is_empty();
         let columns = (plots.len() as f64).sqrt().ceil().clamp(1.0, 5.0) as u32;
         let plots = Grid::new(plots).with_grid_columns(columns);
-        match robot {
-            Some(robot) if has_plots => {
-                Tabs::new([robot, plots.with_name("curves").into()]).with_name(site).into()
-            }
-            Some(robot) => robot,
-            None => plots.with_name(site).into(),
+        if tabs.is_empty() {
+            return plots.with_name(site).into();
         }
+        if has_plots {
+            tabs.push(plots.with_name("curves").into());
+        }
+        if tabs.len() == 1 { tabs.remove(0) } else { Tabs::new(tabs).with_name(site).into() }
     }
 }
 

@@ -1,10 +1,12 @@
 //! The numeric columns of one topic, as curves by point and instance.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 use rerun::RecordingStream;
+use tidewire_bus::origin::point_of_key;
 use tidewire_idl::{CdrError, Column, ColumnSink, ColumnType, Columns, TypeHandle};
 
 use crate::ViewError;
@@ -62,6 +64,8 @@ impl TopicCurves {
         self.columns.read(payload, &mut self.row)?;
         if self.row.point.is_empty() {
             self.row.point.push_str(writer);
+        } else if let Cow::Owned(with_site) = point_of_key(writer, &self.row.point) {
+            self.row.point = with_site;
         }
         let instance = topic_path(&self.site, &self.row.point, &self.topic) + &self.row.key;
         if !self.sets.contains_key(&instance) {

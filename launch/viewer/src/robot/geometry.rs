@@ -13,14 +13,16 @@ const AXES: (f32, f32) = (0.15, 0.4);
 /// Each child frame is an entity: a static one keeps only its last value.
 pub(super) fn transforms(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     for one in message.list("transforms")? {
-        let (parent, frame) = (one.frame()?, frame_name(one.text("child_frame_id")?));
+        let name = frame_name(one.text("child_frame_id")?);
+        let parent = canvas.frame(one.frame()?);
+        let frame = canvas.frame(name);
         let transform = Transform3D::from_translation(one.xyz("transform.translation")?)
             .with_quaternion(one.rotation("transform.rotation")?);
-        let path = child(&canvas.topic.path, frame);
-        canvas.log_at(&path, &transform.with_parent_frame(parent).with_child_frame(frame));
+        let path = child(&canvas.topic.path, name);
+        canvas.log_at(&path, &transform.with_parent_frame(&*parent).with_child_frame(&*frame));
         canvas.log_at(&path, &TransformAxes3D::new(AXES.0));
-        canvas.topic.layout.add_shape(&canvas.topic.path, parent);
-        canvas.topic.layout.parents.insert(frame.to_owned(), parent.to_owned());
+        canvas.topic.layout.add_shape(&canvas.topic.path, &parent);
+        canvas.topic.layout.parents.insert(frame, parent);
     }
     Some(())
 }

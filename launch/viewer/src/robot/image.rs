@@ -15,9 +15,9 @@ fn plane(frame: &str) -> String {
 }
 
 fn place(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let frame = message.frame()?;
-    canvas.log(&CoordinateFrame::new(plane(frame)));
-    canvas.topic.layout.images.insert(canvas.topic.path.clone(), frame.to_owned());
+    let frame = canvas.frame(message.frame()?);
+    canvas.log(&CoordinateFrame::new(plane(&frame)));
+    canvas.topic.layout.images.insert(canvas.topic.path.clone(), frame);
     Some(())
 }
 
@@ -100,7 +100,8 @@ pub(super) fn compressed(canvas: &mut Canvas<'_>, message: &Value) -> Option<()>
 }
 
 pub(super) fn camera(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let (frame, k) = (message.frame()?, message.list("k")?);
+    let frame = canvas.frame(message.frame()?);
+    let k = message.list("k")?;
     let k: Vec<f32> = k.iter().map(|it| it.as_f64().unwrap_or_default() as f32).collect();
     let [fx, skew, cx, _, fy, cy, ..] = k[..] else { return None };
     // A camera that is not calibrated has zeros.
@@ -108,9 +109,9 @@ pub(super) fn camera(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
         let pinhole = Pinhole::new([[fx, 0.0, 0.0], [skew, fy, 0.0], [cx, cy, 1.0]])
             .with_resolution([message.number("width")? as f32, message.number("height")? as f32])
             .with_image_plane_distance(0.3);
-        canvas.log(&pinhole.with_parent_frame(frame).with_child_frame(plane(frame)));
-        canvas.topic.layout.add_shape(&canvas.topic.path, frame);
-        canvas.topic.layout.cameras.insert(frame.to_owned());
+        canvas.log(&pinhole.with_parent_frame(&*frame).with_child_frame(plane(&frame)));
+        canvas.topic.layout.add_shape(&canvas.topic.path, &frame);
+        canvas.topic.layout.cameras.insert(frame);
     }
     Some(())
 }

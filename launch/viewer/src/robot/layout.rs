@@ -7,7 +7,9 @@ use rerun::blueprint::{
     ContainerLike, Grid, Horizontal, MapView, Spatial2DView, Spatial3DView, Tabs, TimeSeriesView,
 };
 
-/// What the topics of one site have shown.
+use super::RobotName;
+
+/// What the topics of one robot have shown.
 #[derive(Clone, Default, PartialEq)]
 pub struct Layout {
     /// Topics in the 3D view, each with its first frame.
@@ -65,9 +67,13 @@ impl Layout {
         counts.into_iter().max_by_key(|(_, count)| *count).map(|(frame, _)| frame)
     }
 
-    pub fn views(&self, site: &str) -> Option<ContainerLike> {
+    pub fn views(&self, name: &RobotName) -> Option<ContainerLike> {
+        let origin = name.path();
         let title = |path: &EntityPath| {
-            path.iter().skip(1).map(|part| format!("/{}", part.unescaped_str())).collect::<String>()
+            path.iter()
+                .skip(origin.len())
+                .map(|part| format!("/{}", part.unescaped_str()))
+                .collect::<String>()
         };
         let image = |path: &EntityPath| {
             Spatial2DView::new(title(path))
@@ -102,10 +108,13 @@ impl Layout {
             .map(|(path, _)| path.to_string());
         let contents: Vec<String> =
             self.shapes.keys().map(|path| format!("{path}/**")).chain(images).collect();
-        let origin = EntityPath::from_single_string(site);
-        let space = (!contents.is_empty())
-            .then(|| Spatial3DView::new(site).with_origin(origin).with_contents(contents).into());
+        let space = (!contents.is_empty()).then(|| {
+            Spatial3DView::new(name.title())
+                .with_origin(origin.clone())
+                .with_contents(contents)
+                .into()
+        });
         let all: Vec<ContainerLike> = space.into_iter().chain(beside).collect();
-        (!all.is_empty()).then(|| Horizontal::new(all).with_name(site).into())
+        (!all.is_empty()).then(|| Horizontal::new(all).with_name(name.title()).into())
     }
 }

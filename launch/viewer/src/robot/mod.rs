@@ -5,6 +5,7 @@
 
 mod cloud;
 mod fields;
+mod fleet;
 mod geometry;
 mod image;
 mod layout;
@@ -16,12 +17,14 @@ use rerun::{
     AsComponents, CoordinateFrame, EntityPath, GeoPoints, RecordingStream, Scalars, TextLog,
     TextLogLevel,
 };
+use tidewire_bus::origin::out_of_namespace;
 use tidewire_idl::{Codec, Sample, TypeHandle, Value};
 use tidewire_qos::names::{ros_topic, ros_type};
 
 use crate::ViewError;
 use crate::scene::{Scene, TIMELINE};
 use fields::Fields;
+pub use fleet::{Fleet, LOCAL_ROBOT, is_fleet, robot_of_point};
 pub use layout::Layout;
 
 /// Bytes of a message that count as one point of a curve.
@@ -60,10 +63,33 @@ fn draw_of(type_name: &str) -> Option<Draw> {
     })
 }
 
-/// Renders one ROS 2 topic.
-pub struct Robot {
-    site: String,
+/// Identifies a robot among all that are shown.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RobotName {
+    /// The bus or recording that is shown.
+    pub site: String,
+    /// The site that a bridge has brought its samples from, or [`LOCAL_ROBOT`].
+    pub robot: String,
+}
+
+impl RobotName {
+    /// The entity that its topics are below.
+    pub fn path(&self) -> EntityPath {
+        let site = EntityPath::from_single_string(&*self.site);
+        if self.robot == LOCAL_ROBOT { site } else { child(&site, &self.robot) }
+    }
+
+    pub fn title(&self) -> &str {
+        if self.robot == LOCAL_ROBOT { &self.site } else { &self.robot }
+    }
+}
+
+/// Renders one ROS 2 topic of one robot.
+struct Robot {
+    name: RobotName,
     path: EntityPath,
+    /// Comes before the name of each frame. It is empty if there can be only one robot.
+    frame_prefix: String,
     is_static: bool,
     codec: Codec,
     draw: Draw,
@@ -84,15 +110,20 @@ struct Canvas<'a> {
 
 impl Robot {
     /// `None` for a type that is shown as curves.
-    pub fn new(site: &str, topic: &str, ty: &TypeHandle) -> Option<Self> {
-        let parts = [site].into_iter().chain(ros_topic(topic).unwrap_or(topic).split('/'));
+    fn new(name: RobotName, topic: &str, ty: &TypeHandle) -> Option<Self> {
+        // The path names a bridged robot already, so its namespace is not repeated.
+        let is_local = name.robot == LOCAL_ROBOT;
+        let short = if is_local { None } else { out_of_namespace(&name.robot, topic) };
+        let topic = short.as_deref().unwrap_or(topic);
+        let parts = ros_topic(topic).unwrap_or(topic).split('/');
         Some(Self {
             draw: draw_of(&ty.name)?,
             codec: Codec::new(ty).ok()?,
-            site: site.to_owned(),
             path: parts
                 .filter(|part| !part.is_empty())
-                .fold(EntityPath::root(), |path, part| child(&path, part)),
+                .fold(name.path(), |path, part| child(&path, part)),
+            name,
+            frame_prefix: String::new(),
             is_static: topic.ends_with("tf_static"),
             layout: Layout::default(),
             markers: BTreeSet::new(),
@@ -101,7 +132,7 @@ impl Robot {
     }
 
     /// Returns whether the sample could be shown.
-    pub fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
+    fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
         let (Ok(message), draw) = (self.codec.decode(&sample.payload), self.draw) else {
             return Ok(false);
         };
@@ -113,12 +144,12 @@ impl Robot {
     }
 
     /// The data sent so far, as a number of curve points.
-    pub fn sent(&self) -> usize {
+    fn sent(&self) -> usize {
         self.bytes / POINT_BYTES
     }
 
-    pub fn lay_out(&mut self, scene: &mut Scene) {
-        scene.add_robot(&self.site, std::mem::take(&mut self.layout));
+    fn lay_out(&mut self, scene: &mut Scene) {
+        scene.add_robot(&self.name, std::mem::take(&mut self.layout));
     }
 }
 
@@ -141,11 +172,16 @@ impl Canvas<'_> {
         self.log_at(&self.topic.path.clone(), what);
     }
 
+    /// What Rerun calls a frame of this robot.
+    fn frame(&self, name: &str) -> String {
+        format!("{}{name}", self.topic.frame_prefix)
+    }
+
     /// Puts an entity into the 3D view, in the frame of a message's header.
     fn place_at(&mut self, path: &EntityPath, message: &Value) -> Option<()> {
-        let frame = message.frame()?;
-        self.topic.layout.add_shape(&self.topic.path, frame);
-        self.log_at(path, &CoordinateFrame::new(frame));
+        let frame = self.frame(message.frame()?);
+        self.topic.layout.add_shape(&self.topic.path, &frame);
+        self.log_at(path, &CoordinateFrame::new(frame.as_str()));
         Some(())
     }
 
