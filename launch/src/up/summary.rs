@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use tidewire_qos::names::ros_topic;
 
 /// What `tidewire up --json` prints last.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -54,7 +55,11 @@ impl TopicCounts {
     pub fn counts_match(&self) -> bool {
         let kept =
             self.received == self.recorded || self.snapshots && self.recorded < self.received;
-        (self.written == self.received || self.written == 0) && kept && self.is_found()
+        // ROS 2 nodes may write the same topic as a bridge or a detector does, such as /diagnostics.
+        let has_other_writers = self.written == 0 || ros_topic(&self.topic).is_some();
+        let has_all =
+            self.written == self.received || has_other_writers && self.written < self.received;
+        has_all && kept && self.is_found()
     }
 
     /// Whether a query finds what was recorded.
@@ -177,6 +182,21 @@ fn median(mut values: Vec<f64>) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_ros_topic_may_have_more_samples_than_the_nodes_wrote() {
+        let counts = |topic: &str, received| TopicCounts {
+            topic: topic.into(),
+            written: 2,
+            received,
+            recorded: received,
+            queried: received,
+            ..TopicCounts::default()
+        };
+        assert!(counts("rt/diagnostics", 3).counts_match());
+        assert!(!counts("rt/diagnostics", 1).counts_match());
+        assert!(!counts("anomaly", 3).counts_match());
+    }
 
     fn fault(id: u64, start_s: i64, end_s: i64) -> Fault {
         Fault {
