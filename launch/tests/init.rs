@@ -69,6 +69,25 @@ fn the_launch_file_of_a_plant_runs() {
 }
 
 #[test]
+fn the_two_launch_files_of_a_fleet_are_valid_and_written_together() {
+    let dir = tempfile::tempdir().unwrap();
+    let init = ["init", "fleet", "-o", "farm.yaml", "--json"];
+    std::fs::write(dir.path().join("farm-robot.yaml"), "mine").unwrap();
+    assert!(exits_with(1, &run(dir.path(), &init)).contains("--force"));
+    assert!(!dir.path().join("farm-office.yaml").exists());
+
+    let output = run(dir.path(), &[&init[..], &["--force"]].concat());
+    exits_with(0, &output);
+    let office: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(office["file"], "farm-office.yaml");
+    for printed in [&office, &office["robot"]] {
+        let next = printed["next"].as_str().unwrap();
+        let check = next.replace("tidewire up", "check").replace(" --for 0", "");
+        exits_with(0, &run(dir.path(), &Vec::from_iter(check.split(' '))));
+    }
+}
+
+#[test]
 fn a_csv_file_of_any_name_is_played_and_its_dashboard_stays() {
     let dir = tempfile::tempdir().unwrap();
     let (name, time) = ("-it's \"${x}\" #1: 水\\\n.csv", "when: ${y} #");

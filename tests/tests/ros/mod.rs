@@ -27,6 +27,8 @@ macro_rules! on_both_releases {
 }
 
 mod bags;
+mod diagnostics;
+mod fleet;
 mod foxglove;
 mod record;
 mod replay;

@@ -2,6 +2,7 @@
 
 mod csv;
 mod extract;
+mod fleet;
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -20,12 +21,12 @@ const TEMPLATES: [(&str, &str); 2] =
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire init robot\n  tidewire init plant -o line1.yaml\n  \
-                  tidewire init data.csv")]
+                  tidewire init fleet\n  tidewire init data.csv")]
 pub struct Args {
-    /// `robot` (ROS 2), `plant`, or a table to play: a CSV file, or a workbook or ZIP with one
-    #[arg(value_name = "robot|plant|FILE")]
+    /// `robot` (ROS 2), `plant`, `fleet` (robots and their office), or a table to play: a CSV file, or a workbook or ZIP with one
+    #[arg(value_name = "robot|plant|fleet|FILE")]
     pub source: PathBuf,
-    /// The launch file to write [default: robot.yaml, plant.yaml, or named after the CSV file]
+    /// The launch file to write [default: robot.yaml, plant.yaml, or named after the CSV file]; `fleet` adds -robot and -office to the name
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
     /// Replace the launch file if it exists
@@ -37,16 +38,16 @@ pub struct Args {
 
 /// Writes the launch file, and prints the command that runs it.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    // A table in a file of this name is still played.
+    if args.source.as_os_str() == fleet::NAME && !args.source.is_file() {
+        return fleet::run(args, json);
+    }
     let template = TEMPLATES.iter().find(|(name, _)| args.source.as_os_str() == *name);
     let name = template.map_or_else(|| csv::stem(&args.source), |(name, _)| (*name).to_owned());
     let file = args.output.clone().unwrap_or_else(|| format!("{name}.yaml").into());
     let (text, options) = match template {
         Some((_, text)) => {
-            if let Some(key) = csv::given(&args.csv_format)?.keys().next() {
-                let option = key.replace('_', "-");
-                let what = format!("--{option} is for a CSV file: leave it out of `init {name}`");
-                return Err(Usage(what).into());
-            }
+            refuse_csv_options(args, &name)?;
             ((*text).to_owned(), "--for 0")
         }
         None => {
@@ -60,13 +61,27 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     write(&file, &text, args.force)?;
     let shown = file.display().to_string();
-    let word = if shown.starts_with('-') { format!("./{shown}") } else { shown.clone() };
-    let next = format!("tidewire up {} {options}", shell_word(&word));
+    let next = up_command(&file, options);
     if json {
         return output::json(&json!({ "file": shown, "next": next }));
     }
     output::say(&format!("wrote {}. Run it, and open the link that it prints:", plain(&shown)));
     output::say(&format!("  {}", plain(&next)));
+    Ok(())
+}
+
+fn up_command(file: &Path, options: &str) -> String {
+    let shown = file.display().to_string();
+    let word = if shown.starts_with('-') { format!("./{shown}") } else { shown };
+    format!("tidewire up {} {options}", shell_word(&word))
+}
+
+fn refuse_csv_options(args: &Args, template: &str) -> anyhow::Result<()> {
+    if let Some(key) = csv::given(&args.csv_format)?.keys().next() {
+        let option = key.replace('_', "-");
+        let what = format!("--{option} is for a CSV file: leave it out of `init {template}`");
+        return Err(Usage(what).into());
+    }
     Ok(())
 }
 
@@ -78,10 +93,10 @@ fn check_source(source: &Path, launch_file: &Path) -> anyhow::Result<()> {
         ));
     }
     if !source.is_file() {
-        let names = TEMPLATES.map(|(name, _)| name);
+        let names = TEMPLATES.map(|(name, _)| name).into_iter().chain([fleet::NAME]);
         let remedy = match tidewire_idl::nearest(&source.to_string_lossy(), names) {
             Some(name) => format!("did you mean `tidewire init {name}`?"),
-            None => "write `robot`, `plant`, or the path of a CSV file".to_owned(),
+            None => "write `robot`, `plant`, `fleet`, or the path of a CSV file".to_owned(),
         };
         return Err(anyhow!("there is no file {}", source.display())).remedy(remedy);
     }
@@ -92,11 +107,19 @@ fn check_source(source: &Path, launch_file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn refuse_existing(file: &Path) -> anyhow::Result<()> {
+    if file.symlink_metadata().is_ok() { exists_already(file) } else { Ok(()) }
+}
+
+fn exists_already(file: &Path) -> anyhow::Result<()> {
+    Err(anyhow!("{} exists already", file.display()))
+        .remedy("name another file with -o FILE, or replace it with --force")
+}
+
 fn write(file: &Path, text: &str, replace: bool) -> anyhow::Result<()> {
     let created = if replace { File::create(file) } else { File::create_new(file) };
     if created.as_ref().is_err_and(|error| error.kind() == ErrorKind::AlreadyExists) {
-        return Err(anyhow!("{} exists already", file.display()))
-            .remedy("name another file with -o FILE, or replace it with --force");
+        return exists_already(file);
     }
     created
         .and_then(|mut created| created.write_all(text.as_bytes()))

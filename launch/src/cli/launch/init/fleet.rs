@@ -1,0 +1,50 @@
+//! `tidewire init fleet`: one launch file for all robots, and one for their office.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use super::{Args, refuse_csv_options, refuse_existing, up_command, write};
+use crate::base::output::{self, plain};
+
+pub const NAME: &str = "fleet";
+
+const OFFICE: &str = include_str!("fleet-office.yaml");
+const ROBOT: &str = include_str!("fleet-robot.yaml");
+
+/// Writes both files or neither, and prints the commands that run them.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    refuse_csv_options(args, NAME)?;
+    let base = args.output.as_deref().unwrap_or(Path::new(NAME));
+    let office_file = file_of(base, "office");
+    let robot_file = file_of(base, "robot");
+    if !args.force {
+        refuse_existing(&office_file)?;
+        refuse_existing(&robot_file)?;
+    }
+    write(&office_file, OFFICE, args.force)?;
+    write(&robot_file, ROBOT, args.force)?;
+
+    // As printed, the commands connect two DDS domains of this machine.
+    let office_next = up_command(&office_file, "--for 0 domain:=1");
+    let robot_next = up_command(&robot_file, "--for 0 name:=robot1 office:=127.0.0.1:7447");
+    let office_file = office_file.display().to_string();
+    let robot_file = robot_file.display().to_string();
+    if json {
+        let robot = json!({ "file": robot_file, "next": robot_next });
+        return output::json(&json!({ "file": office_file, "next": office_next, "robot": robot }));
+    }
+    output::say(&format!("wrote {} and {}.", plain(&office_file), plain(&robot_file)));
+    output::say("Try them on this machine, in two terminals:");
+    output::say(&format!("  {}", plain(&office_next)));
+    output::say(&format!("  {}", plain(&robot_next)));
+    output::say("For robots on other machines, give the office listen:=ADDRESS:7447.");
+    Ok(())
+}
+
+/// `farm.yaml` gives `farm-office.yaml`.
+fn file_of(base: &Path, role: &str) -> PathBuf {
+    let mut name = base.file_stem().unwrap_or(NAME.as_ref()).to_owned();
+    name.push(format!("-{role}.yaml"));
+    base.with_file_name(name)
+}

@@ -1,0 +1,325 @@
+//! `docs/guides/fleet.md`, as typed: three rclpy robots and their office, each in a network namespace.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsStr;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tidewire_tests::{
+    Child, CommandOutput, Impairment, Mesh, Namespace, Peer, TIMEOUT, binary, root, scratch, until,
+    wait_for,
+};
+
+use super::{request, stop};
+
+/// The office's index in the mesh. The robots follow it.
+const OFFICE: usize = 0;
+
+const ROBOT_NAMES: [&str; 3] = ["robot1", "robot2", "robot3"];
+
+/// The index of the robot whose motor fails.
+const FAULTY: usize = 1;
+
+/// A robot's motor publishes at most this many messages in a second.
+const MESSAGES_PER_SECOND: u64 = 100;
+
+/// Two seconds of the camera.
+const FRAMES_AROUND_FAULT: u64 = 20;
+
+/// The `sh` blocks of the guide that have not run yet.
+struct Guide(VecDeque<String>);
+
+impl Guide {
+    fn read() -> Self {
+        let page = std::fs::read_to_string(root().join("docs/guides/fleet.md")).unwrap();
+        let page = page.replace("10.0.0.7", &Mesh::address(OFFICE));
+        let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
+        Self(blocks.map(str::to_owned).collect())
+    }
+
+    /// The commands of the next block, without the comment that says where they run.
+    fn next(&mut self, place: &str, command: &str) -> String {
+        let block = self.0.pop_front().expect("the guide has another block");
+        let (comment, commands) = block.split_once('\n').unwrap();
+        assert!(comment.contains(place) && commands.contains(command), "{block}");
+        commands.to_owned()
+    }
+}
+
+/// A computer with its own network, working directory and shared memory.
+struct Host<'a> {
+    network: &'a Namespace,
+    home: TempDir,
+    shared_memory: TempDir,
+}
+
+impl<'a> Host<'a> {
+    fn new(network: &'a Namespace) -> Self {
+        Self { network, home: scratch(), shared_memory: tempfile::tempdir_in("/dev/shm").unwrap() }
+    }
+
+    fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let folder = binary().parent().unwrap().display().to_string();
+        let mut command = self.network.command(program);
+        command.current_dir(&self.home);
+        command.env("PATH", format!("{folder}:{}", std::env::var("PATH").unwrap()));
+        command.env("XDG_CACHE_HOME", self.home.path().join("cache"));
+        command.env("TIDEWIRE_SHM_DIR", self.shared_memory.path());
+        for name in ["TIDEWIRE_DDS", "TIDEWIRE_DOMAIN", "ROS_DOMAIN_ID", "AMENT_PREFIX_PATH"] {
+            command.env_remove(name);
+        }
+        command
+    }
+
+    fn run(&self, script: &str) -> CommandOutput {
+        CommandOutput::of(self.command("bash").args(["-ec", script])).succeeds()
+    }
+
+    /// Starts a command that runs until Ctrl-C.
+    fn start(&self, line: &str) -> Child {
+        Child::spawn(self.command("bash").args(["-c", &format!("exec {line}")]))
+    }
+
+    /// The rows of a query on the office's recording; null while that lacks the topic.
+    fn query(&self, sql: &str) -> Value {
+        let mut command = self.command(binary());
+        let output =
+            CommandOutput::of(command.args(["query", "-d", "office/recording", "--json", sql]));
+        serde_json::from_str(&output.out).unwrap_or_default()
+    }
+
+    /// The TCP addresses on which it listens, other than those of loopback.
+    fn open_ports(&self) -> Vec<String> {
+        let sockets = self.run("ss --listening --tcp --numeric --no-header").out;
+        let addresses = sockets.lines().map(|line| line.split_whitespace().nth(3).unwrap());
+        addresses.filter(|address| !address.starts_with("127.")).map(str::to_owned).collect()
+    }
+}
+
+/// A failed test shows the logs of the launched nodes.
+impl Drop for Host<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let logs = self.command("sh").args(["-c", "tail recordings/*/logs/*.log"]).output();
+            eprintln!("{}", String::from_utf8_lossy(&logs.map(|it| it.stdout).unwrap_or_default()));
+        }
+    }
+}
+
+/// A robot with its launcher and its ROS 2 node: see `tests/interop/ros/fleet.py`.
+struct Robot<'a> {
+    name: &'static str,
+    launcher: Child,
+    node: Child,
+    host: Host<'a>,
+}
+
+impl<'a> Robot<'a> {
+    fn start(index: usize, mesh: &'a Mesh, office: &Host<'_>, up: &str) -> Self {
+        let name = ROBOT_NAMES[index];
+        let host = Host::new(&mesh.hosts[OFFICE + 1 + index]);
+        let file = "fleet-robot.yaml";
+        std::fs::copy(office.home.path().join(file), host.home.path().join(file)).unwrap();
+        let launcher = host.start(&up.replace(ROBOT_NAMES[0], name));
+
+        let ros = Peer::ros_command("kilted", 0, &[]);
+        let mut python = host.command(ros.get_program());
+        python.envs(ros.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        python.arg("-B").arg(root().join("tests/interop/ros/fleet.py"));
+        let node = Child::spawn(python.arg((index + 1).to_string()));
+        node.send_line("start");
+        Self { name, launcher, node, host }
+    }
+
+    fn point(&self) -> String {
+        format!("{}/base", self.name)
+    }
+
+    fn request(&self, command: &str) -> Value {
+        request(&self.node, command, "report")
+    }
+
+    /// The messages that its motor has published.
+    fn sent(&self) -> u64 {
+        self.request("report")["sent"].as_u64().unwrap()
+    }
+
+    /// The diagnostic statuses that its node has received.
+    fn statuses(&self) -> Vec<Value> {
+        self.request("report")["statuses"].as_array().unwrap().clone()
+    }
+
+    /// Whether its node has received a status for the second time.
+    fn has_repeated_status(&self) -> bool {
+        let statuses = self.statuses();
+        let distinct: BTreeSet<String> = statuses.iter().map(Value::to_string).collect();
+        distinct.len() < statuses.len()
+    }
+
+    /// The messages of its motor in the office's recording.
+    fn recorded(&self, office: &Host<'_>) -> u64 {
+        let sql = format!(r#"SELECT count(*) AS n FROM "/motor" WHERE point = '{}'"#, self.point());
+        office.query(&sql)[0]["n"].as_u64().unwrap_or(0)
+    }
+}
+
+/// Waits until the office has recorded what the robots have sent, and so many seconds more.
+fn await_recording(office: &Host<'_>, robots: &[Robot<'_>], seconds: u64) {
+    let goals = robots.iter().map(|robot| robot.sent() + seconds * MESSAGES_PER_SECOND);
+    for (robot, goal) in robots.iter().zip(Vec::from_iter(goals)) {
+        let what = format!("the office has {goal} messages of {}", robot.name);
+        until(&what, || robot.recorded(office) >= goal);
+    }
+}
+
+fn cut_links(mesh: &Mesh, is_cut: bool) {
+    for robot in OFFICE + 1..mesh.hosts.len() {
+        mesh.cut(OFFICE, robot, is_cut);
+        mesh.cut(robot, OFFICE, is_cut);
+    }
+}
+
+/// Cuts all links for four seconds of the robots' messages.
+fn survive_an_outage(mesh: &Mesh, office: &Host<'_>, robots: &[Robot<'_>]) {
+    cut_links(mesh, true);
+    let sent_at_cut: Vec<u64> = robots.iter().map(Robot::sent).collect();
+    for (robot, sent) in robots.iter().zip(sent_at_cut) {
+        until("the robot goes on", || robot.sent() >= sent + 4 * MESSAGES_PER_SECOND);
+        // It counts a message after it has published it.
+        assert!(robot.recorded(office) <= sent + 1, "the link of {} is cut", robot.name);
+    }
+    cut_links(mesh, false);
+    await_recording(office, robots, 0);
+}
+
+/// Injects the fault, and waits until the robot is warned and the office has its camera's frames. Returns the incident's id.
+fn report_a_fault(office: &Host<'_>, robot: &Robot<'_>) -> String {
+    let before = robot.request("fail");
+    let known = before["statuses"].as_array().unwrap().len();
+    let warning = wait_for("the robot is warned", || {
+        let is_warning = |status: &Value| status["level"] == 1 || status["level"] == 2;
+        let is_fault =
+            |status: &Value| status["fields"].as_str().unwrap().contains("float64_value");
+        robot.statuses().into_iter().skip(known).find(|it| is_warning(it) && is_fault(it))
+    });
+    let sql = format!(
+        "SELECT count(*) > 0 AS found FROM anomaly WHERE point = '{}' AND model LIKE '%/autoencoder'",
+        robot.point()
+    );
+    until("the autoencoder has found the fault", || office.query(&sql)[0]["found"] == true);
+
+    let frame = before["frame"].as_u64().unwrap();
+    let frames = frame - FRAMES_AROUND_FAULT..=frame + FRAMES_AROUND_FAULT;
+    let sql = format!(
+        r#"SELECT * FROM (SELECT CAST(header.frame_id AS INT) AS frame FROM "/camera" WHERE point = '{}')
+           WHERE frame BETWEEN {} AND {} ORDER BY frame"#,
+        robot.point(),
+        frames.start(),
+        frames.end()
+    );
+    let expected: Value = frames.map(|frame| json!({ "frame": frame })).collect();
+    until("the office has each frame around the fault once", || office.query(&sql) == expected);
+    warning["incident"].as_str().unwrap().to_owned()
+}
+
+/// Stops the motors. The noise makes each of their messages unique.
+fn assert_recorded_once(office: &Host<'_>, robots: &[Robot<'_>]) {
+    let mut expected = Vec::new();
+    for robot in robots {
+        let sent = &robot.request("stop")["sent"];
+        expected.push(json!({ "point": robot.point(), "messages": sent, "currents": sent }));
+    }
+    await_recording(office, robots, 0);
+    let sql = r#"SELECT point, count(*) AS messages, count(DISTINCT float64_value) AS currents
+                 FROM "/motor" GROUP BY point ORDER BY point"#;
+    assert_eq!(office.query(sql), json!(expected));
+}
+
+/// Sends a robot a status. Once that has arrived, so has whatever the office sent before.
+fn send_marker(office: &Host<'_>, robot: &str) {
+    let status = format!("{{status: [{{hardware_id: {robot}/marker}}]}}");
+    let topic = format!("/{robot}/diagnostics diagnostic_msgs/msg/DiagnosticArray");
+    office.run(&format!("tidewire topic pub --ros {topic} '{status}' --once"));
+}
+
+fn replay_at_the_office(office: &Host<'_>, robots: &[Robot<'_>], replay: &str) {
+    office.run("tidewire export -d office/recording --topic /robot2/diagnostics -o own.mcap");
+    let played =
+        office.run(replay).stderr_contains(&["kept from the bridge", "/robot2/diagnostics"]);
+    assert!(
+        played.out.contains("robot1/cmd_vel") && !played.err.contains("will forward"),
+        "{played}"
+    );
+    std::thread::scope(|scope| {
+        for robot in robots {
+            let name = robot.name;
+            scope.spawn(move || send_marker(office, name));
+        }
+    });
+    for robot in robots {
+        let marker = format!("{}/marker", robot.name);
+        until("the marker arrives", || {
+            robot.statuses().iter().any(|it| it["hardware_id"] == *marker)
+        });
+        assert_eq!(robot.request("report")["repeated_commands"], 0, "{}", robot.name);
+        assert!(!robot.has_repeated_status(), "the replay has reached {}", robot.name);
+    }
+
+    // Without `--local` the office's own diagnostics cross, and the replay says so.
+    let replay = "tidewire replay --ros -d own.mcap --rate inf --json";
+    office
+        .run(replay)
+        .stderr_contains(&["will forward the replay of /robot2/diagnostics", "--local"]);
+    until("the old diagnostics arrive", || robots[FAULTY].has_repeated_status());
+}
+
+#[test]
+fn the_fleet_guide_works_as_typed() {
+    let Some(mesh) = Mesh::of(1 + ROBOT_NAMES.len(), Impairment::default()) else { return };
+    let mut guide = Guide::read();
+    let office = Host::new(&mesh.hosts[OFFICE]);
+    office.run(&guide.next("office", "init fleet"));
+    let office_launcher = office.start(&guide.next("office", "up fleet-office.yaml"));
+    let up = guide.next("each robot", "up fleet-robot.yaml");
+    let robots = [0, 1, 2].map(|index| Robot::start(index, &mesh, &office, &up));
+    for robot in &robots {
+        robot.node.event("report", 2 * TIMEOUT);
+    }
+    await_recording(&office, &robots, 3);
+    assert_eq!(office.open_ports(), [format!("{}:7447", Mesh::address(OFFICE))]);
+    assert_eq!(robots[0].host.open_ports(), [""; 0]);
+    survive_an_outage(&mesh, &office, &robots);
+
+    let answers = office.run(&guide.next("office", "query")).out;
+    let words = Vec::from_iter(answers.split_whitespace()).join(" ");
+    for (robot, voltage) in robots.iter().zip(21..) {
+        let battery = format!("/{}/battery_state {voltage}", robot.name);
+        assert!(words.contains(&robot.point()) && words.contains(&battery), "{answers}");
+    }
+
+    office.run(&guide.next("office", "train"));
+    stop(office_launcher);
+    let office_launcher = office.start(&guide.next("office", "model:=motor.twm"));
+    // A detector takes a fault in its first three seconds for a new baseline.
+    await_recording(&office, &robots, 4);
+    let incident = report_a_fault(&office, &robots[FAULTY]);
+    let show = guide.next("office", "incident show").replace("3f09a1c27b", &incident);
+    let shown = office.run(&show).out;
+    let (_, snapshot) = shown.split_once("\nsnapshot ").unwrap_or_else(|| panic!("{shown}"));
+    assert!(snapshot.contains("/camera") && snapshot.contains("robot2/"), "{shown}");
+
+    assert_recorded_once(&office, &robots);
+    replay_at_the_office(&office, &robots, &guide.next("office", "replay"));
+    assert!(guide.0.is_empty(), "not run: {:?}", guide.0);
+    for robot in &robots {
+        for status in robot.statuses() {
+            let about = status["hardware_id"].as_str().unwrap();
+            assert!(about.starts_with(robot.name), "{} has got {status}", robot.name);
+        }
+    }
+    stop(office_launcher);
+    for robot in robots {
+        stop(robot.launcher);
+    }
+}
