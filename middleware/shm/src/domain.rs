@@ -83,7 +83,7 @@ pub struct LocalEndpoint {
     pub topic: String,
     /// Type name.
     pub type_name: String,
-    /// The policies that affect matching, and its user, topic and group data. All others have their defaults.
+    /// The policies that affect matching, its lifespan, and its user, topic and group data. All others have their defaults.
     pub qos: Qos,
 }
 

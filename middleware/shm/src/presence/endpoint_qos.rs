@@ -1,4 +1,4 @@
-//! The policies that decide matching, as a presence file stores them.
+//! The policies that decide matching, and the lifespan, as a presence file stores them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,6 +13,9 @@ use tidewire_transport::Prefix;
 use super::annex;
 
 const WORDS: usize = 6;
+
+/// The lifespan is stored in µs, in the bits that release 0.1 leaves 0. That stands for infinite, as does more than a year.
+const LIFESPAN_BITS: u32 = 45;
 
 /// What an endpoint offers or requests (DDS 1.4, 2.2.3, the policies with RxO = yes), its other
 /// announced policies, and its entity id.
@@ -42,6 +45,7 @@ impl EndpointQos {
             durability,
             deadline,
             latency_budget,
+            lifespan: qos.lifespan,
             liveliness,
             ownership,
             ownership_strength,
@@ -78,6 +82,8 @@ impl EndpointQos {
             bits.put(2, representation.map_or(0, |representation| *representation as u64 + 1));
         }
         bits.put(1, u64::from(annex::is_needed(qos)));
+        let lifespan_us = qos.lifespan.nanos().map(|nanos| nanos.div_ceil(1000).max(1));
+        bits.put(LIFESPAN_BITS, lifespan_us.filter(|us| *us < 1 << LIFESPAN_BITS).unwrap_or(0));
         let nanos = |duration: Duration| duration.nanos().unwrap_or(u64::MAX);
         let identity = u64::from(u32::from_le_bytes(self.entity)) << 32;
         let blocking = match qos.reliability {
@@ -139,6 +145,10 @@ impl EndpointQos {
             })
             .collect();
         let annexed = bits.take(1) == 1;
+        qos.lifespan = match bits.take(LIFESPAN_BITS) {
+            0 => Duration::INFINITE,
+            micros => Duration::from_micros(micros),
+        };
         qos.deadline = span(deadline);
         qos.latency_budget = span(latency_budget);
         qos.liveliness.lease = span(lease);
@@ -198,6 +208,7 @@ mod tests {
         let mut unusual = Qos::reliable();
         unusual.durability = Durability::Persistent;
         unusual.deadline = Duration::from_millis(3);
+        unusual.lifespan = Duration::from_millis(500);
         unusual.latency_budget = Duration::from_secs(5);
         unusual.liveliness.kind = LivelinessKind::ManualByTopic;
         unusual.liveliness.lease = Duration::from_millis(7);
@@ -219,6 +230,7 @@ mod tests {
             assert!(tidewire_qos::check(&endpoint_qos.qos, &found.qos).is_empty());
             assert_eq!(found.qos.ownership_strength, qos.ownership_strength);
             assert_eq!(found.qos.reliability, qos.reliability);
+            assert_eq!(found.qos.lifespan, qos.lifespan);
             words.identify(Guid([9; 16]));
             let (found, _) = words.load();
             assert_eq!(
