@@ -352,7 +352,7 @@ fn a_late_joiner_on_a_slow_link_gets_the_last_sample_of_every_instance() {
         received > sent as usize / 2,
         "other topics wait for the history: {received} of {sent}"
     );
-    assert!(link.carried() > 48 << 20);
+    assert!(link.carried() > INSTANCES as u64 * (8 << 10));
     assert_eq!(link.breaks(), 0, "the link was lost on the way");
     assert_eq!(bridges[1].stats.missed.load(Ordering::Relaxed), 0);
 }

@@ -1,3 +1,8 @@
+use std::path::{Path, PathBuf};
+
+/// An error of a collaborator in the [`Hooks`](crate::Hooks).
+pub type Failure = Box<dyn std::error::Error + Send + Sync>;
+
 /// What can stop a bridge, and what to do about it.
 #[derive(Debug, thiserror::Error)]
 pub enum BridgeError {
@@ -24,6 +29,55 @@ pub enum BridgeError {
 impl From<zenoh::Error> for BridgeError {
     fn from(error: zenoh::Error) -> Self {
         Self::Zenoh(plain(&error.to_string()))
+    }
+}
+
+/// What can stop a bridge or its log, and what to do about it.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// What can stop any bridge.
+    #[error(transparent)]
+    Bridge(#[from] BridgeError),
+    /// An I/O error.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    Io {
+        /// The action that failed.
+        doing: &'static str,
+        /// The file or folder.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// The folder is not this bridge's, or a file in it is invalid.
+    #[error("{}: {what}", path.display())]
+    Folder {
+        /// The file or folder.
+        path: PathBuf,
+        /// What is wrong, and what helps.
+        what: String,
+    },
+    /// An option is invalid.
+    #[error("{0}")]
+    Option(String),
+    /// The log is at its limit of topics.
+    #[error("the bridge has {0} topics of all sites, counting each QoS: deny some")]
+    TooManyFeeds(usize),
+}
+
+impl Error {
+    pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        move |source| Self::Io { doing, path: path.to_owned(), source }
+    }
+
+    pub(crate) fn folder(path: &Path, what: impl Into<String>) -> Self {
+        Self::Folder { path: path.to_owned(), what: what.into() }
+    }
+}
+
+impl From<zenoh::Error> for Error {
+    fn from(error: zenoh::Error) -> Self {
+        Self::Bridge(error.into())
     }
 }
 

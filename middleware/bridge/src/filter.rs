@@ -7,11 +7,14 @@
 //! assert!(!filter.passes("arm/imu"));
 //! let all = tidewire_bridge::filter::Filter::new(&["*".into()], &[]).unwrap();
 //! assert!(!all.passes(tidewire_bus::STEPS_TOPIC) && !all.passes("rq/brakeRequest"));
+//! assert!(!all.passes("ros_discovery_info"));
+//! assert!(tidewire_bridge::filter::Filter::new(&["/cmd_*".into()], &[]).unwrap().passes("rt/cmd_vel"));
 //! assert!(tidewire_bridge::filter::Filter::new(&["rq/*".into()], &[]).unwrap().passes("rq/brakeRequest"));
 //! ```
 
 use regex::{Regex, RegexSet};
 use tidewire_bus::select::is_ros_service;
+use tidewire_qos::names::ROS_GRAPH;
 
 use crate::BridgeError;
 
@@ -26,7 +29,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// `*` stands for any run of characters, `?` for one.
+    /// `*` stands for any run of characters, `?` for one. A pattern that begins with `/` also matches the names of ROS 2.
     ///
     /// # Errors
     /// Too large a pattern.
@@ -38,14 +41,17 @@ impl Filter {
     /// Whether samples of `topic` cross.
     pub fn passes(&self, topic: &str) -> bool {
         let allow = if is_ros_service(topic) { &self.services } else { &self.allow };
-        topic != tidewire_bus::STEPS_TOPIC && allow.is_match(topic) && !self.deny.is_match(topic)
+        // These describe one site alone.
+        let is_local = topic == tidewire_bus::STEPS_TOPIC || topic == ROS_GRAPH;
+        !is_local && allow.is_match(topic) && !self.deny.is_match(topic)
     }
 }
 
 fn set(patterns: &[String]) -> Result<RegexSet, BridgeError> {
     let regex = |pattern: &String| {
         let body = regex::escape(pattern).replace(r"\*", ".*").replace(r"\?", ".");
-        let text = format!("^{body}$");
+        let ros_prefix = if pattern.starts_with('/') { "(rt)?" } else { "" };
+        let text = format!("^{ros_prefix}{body}$");
         Regex::new(&text).map(|_| text).map_err(|error| BridgeError::Pattern {
             pattern: pattern.clone(),
             detail: error.to_string(),

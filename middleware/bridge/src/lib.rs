@@ -2,23 +2,20 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! This is the only crate that uses zenoh. A sample's path:
+//! This is the only crate that uses zenoh. Every sample goes through a log at each site, which is in memory or on disk:
 //!
-//! 1. `outbound` reads it from the bus and appends it to the topic's in-memory `log`.
-//! 2. The other site's bridge requests as many bytes of the topic as it can buffer (`lane`).
-//! 3. `serve` replies from the log. zenoh carries the reply ([`wire`]).
-//! 4. `inbound` writes it onto the other bus, byte for byte, and waits for RELIABLE readers there.
-//! 5. The next request acknowledges it; the log drops what every site has acknowledged.
+//! ```text
+//! bus → intake → log → sender ~ zenoh ~ receiver → log → outlet → bus
+//!                                                      → sender → the next site
+//!                                                      → recording
+//! ```
 //!
-//! This is credit-based flow control, so zenoh's own threads never block. A topic whose reader is stopped fills only its own log.
+//! Each consumer of a log remembers its index, and the log is trimmed to what some consumer still lacks. The origin site numbers
+//! each sample, and every log accepts each number once, so a sample may be resent or come by two routes. The outlet publishes
+//! through one proxy writer for each remote writer, and no intake reads a proxy, so there are no loops.
 //!
-//! | where | what waits at most | what then |
-//! |---|---|---|
-//! | log, per topic | 8 MiB, or one sample, that some site has not written yet | RELIABLE: the bridge reads no more, so writers wait as their QoS says. BEST_EFFORT: the oldest are dropped and are counted |
-//! | log, history | `history_mib` over all topics | the topic's oldest samples are dropped |
-//! | lane, per topic and site | 3 MiB, or one sample | no more is requested |
-//!
-//! Start reading at [`run`]; [`filter`] selects the topics, and `dedup` detects samples that were written here already.
+//! Start reading at [`run_with`]. `log` has the feeds and their two storages, `link` the protocol between two sites, `bus` the
+//! readers and writers within one, and [`Routes`] decides what goes where. `docs/guides/bridge.md` has the guarantees.
 //!
 //! ```
 //! use tidewire_bridge::BridgeOptions;
@@ -30,36 +27,50 @@
 //! assert!(options.filter().unwrap().passes("anomaly"));
 //! assert!(!options.filter().unwrap().passes("vibration"));
 //! ```
-//!
-//! No loops: a sample crosses once. A bridge never forwards what a bridge has written, so sites
-//! are joined as a full mesh (zenoh peers, or all through one router), not in a chain.
-//!
-//! [`durable`] is the store-and-forward bridge, for links that break and for chains. [`Tls`] encrypts the links of both.
 
 #[doc(hidden)]
 pub mod bare;
-mod connect;
-mod dedup;
+mod bus;
+mod context;
 pub mod durable;
 mod error;
 pub mod filter;
-mod inbound;
-mod lane;
-mod lanes;
+mod forwarding;
+mod link;
 mod log;
+mod loss;
 mod options;
-mod outbound;
-mod outlet;
+mod points;
+mod record;
+mod routes;
 mod run;
-mod serve;
 mod signal;
-mod source;
+mod stats;
+mod status;
 #[cfg(test)]
 mod testing;
 mod tls;
+mod trim;
+mod upload;
 pub mod wire;
 
-pub use error::BridgeError;
+pub use bus::backfill::Past;
+pub use bus::is_bridge;
+pub use error::{BridgeError, Error, Failure};
+pub use forwarding::Options;
+pub use log::topic::Topic;
 pub use options::{BridgeOptions, Mode};
-pub use run::{BridgeStats, is_bridge, run};
+pub use record::Recording;
+pub use routes::Routes;
+pub use run::{Hooks, run_with};
+pub use stats::{BridgeStats, run};
+pub use status::{Behind, Flow, Status, forget};
 pub use tls::{Tls, TlsError};
+pub use upload::{Inbox, Outbox};
+
+fn spawn(
+    name: &str,
+    work: impl FnOnce() + Send + 'static,
+) -> Result<std::thread::JoinHandle<()>, BridgeError> {
+    Ok(std::thread::Builder::new().name(name.into()).spawn(work)?)
+}

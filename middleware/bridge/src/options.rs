@@ -1,8 +1,8 @@
 use serde::{Deserialize, Serialize};
+use tidewire_bus::origin::BRIDGE_PREFIX;
 
 use crate::BridgeError;
 use crate::filter::Filter;
-use crate::run::BRIDGE_NAME;
 use crate::tls::is_secured;
 
 /// How the bridge takes part in the zenoh network.
@@ -26,7 +26,7 @@ pub struct BridgeOptions {
     pub domain: u16,
     /// Peer, or client of a router.
     pub mode: Mode,
-    /// Endpoints to listen on, e.g. `tcp/0.0.0.0:7447`. Empty: none but zenoh's own for peers.
+    /// Endpoints to listen on, e.g. `tcp/0.0.0.0:7447`. Empty: none, or a port on loopback with `scouting`.
     pub listen: Vec<String>,
     /// Endpoints of the other sites or of the router. Lost connections are retried for ever.
     pub connect: Vec<String>,
@@ -42,8 +42,8 @@ pub struct BridgeOptions {
     pub interfaces: Vec<String>,
     /// Addresses of hosts to look for the domain's participants on instead of by multicast.
     pub peers: Vec<String>,
-    /// The limit on the history for sites that join later, over all topics, in MiB: the last samples of TRANSIENT_LOCAL writers.
-    /// Beyond it a topic's oldest are dropped.
+    /// The limit on the history that a log in memory keeps for sites that join later, over all topics, in MiB: the last samples of
+    /// TRANSIENT_LOCAL writers. Beyond it a topic's oldest are dropped.
     pub history_mib: u64,
     /// The participant's name, else the site's. Bridges recognise each other's samples by its prefix `tidewire-bridge:`.
     pub name: Option<String>,
@@ -81,7 +81,7 @@ impl BridgeOptions {
     /// What other participants see.
     pub(crate) fn participant_name(&self) -> String {
         let name = self.name.as_deref().unwrap_or(&self.site);
-        format!("{BRIDGE_NAME}{}", name.strip_prefix(BRIDGE_NAME).unwrap_or(name))
+        format!("{BRIDGE_PREFIX}{}", name.strip_prefix(BRIDGE_PREFIX).unwrap_or(name))
     }
 
     pub(crate) fn check(&self) -> Result<(), BridgeError> {
@@ -112,19 +112,15 @@ impl BridgeOptions {
             })
         };
         set("mode", mode.into())?;
-        if !self.listen.is_empty() {
-            set("listen/endpoints", list(&self.listen))?;
-        } else if self.connect.iter().any(|endpoint| is_secured(endpoint)) {
-            // No listener without certificates.
-            set("listen/endpoints", "[]".into())?;
-        } else if self.mode == Mode::Peer {
-            // Zenoh's default listens on every interface: only on request.
+        let is_secure = self.listen.iter().chain(&self.connect).any(|it| is_secured(it));
+        if self.listen.is_empty() && self.scouting && self.mode == Mode::Peer && !is_secure {
+            // Bridges that find each other need a listener. Zenoh's default would be on every interface.
             set("listen/endpoints", "[\"tcp/127.0.0.1:0\"]".into())?;
+        } else {
+            set("listen/endpoints", list(&self.listen))?;
         }
-        if self.listen.iter().chain(&self.connect).any(|endpoint| is_secured(endpoint)) {
-            // Nor a link to an address that another site names.
-            set("scouting/gossip/enabled", "false".into())?;
-        }
+        // Only configured links exist, never one to an address that another site names.
+        set("scouting/gossip/enabled", "false".into())?;
         set("connect/endpoints", list(&self.connect))?;
         set("connect/timeout_ms", "-1".into())?;
         set("connect/exit_on_failure", "false".into())?;
@@ -138,10 +134,15 @@ impl BridgeOptions {
     }
 }
 
+pub(crate) const MAX_SITE_BYTES: usize = 200;
+
 /// Whether a name can stand in zenoh's keys and in the names of files.
 pub(crate) fn is_site(name: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    (1..=200).contains(&name.len()) && name.chars().all(plain)
+    (1..=MAX_SITE_BYTES).contains(&name.len()) && name.chars().all(is_site_character)
+}
+
+pub(crate) fn is_site_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '-' || character == '_'
 }
 
 /// `tcp/address:port` or `tls/address:port` with certificates: no other transport is built in.

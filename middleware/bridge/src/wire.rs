@@ -1,15 +1,8 @@
-//! The wire format between sites: zenoh keys and attachments.
+//! How a plain zenoh program sends samples to bridges.
 //!
-//! | key | who declares it | for what |
-//! |---|---|---|
-//! | `tidewire/SITE/@here/RUN` | each bridge, as a liveliness token | others see it come and go |
-//! | `tidewire/SITE/@feed/RUN/TOPIC` | the bridge of a site with writers of the topic, as a token | others request the topic's samples with a query to this key ([`Request`]) |
-//! | `tidewire/SITE/TOPIC` | any zenoh program | it may put samples here, which bridges write to their domains |
-//!
-//! RUN is new with each start of a bridge. A payload is the sample's CDR, untouched. Its attachment is a
-//! [`Header`] as JSON, a few hundred bytes; `v` guards against a layout that the other side does not
-//! know. In replies to a query a [`Position`] comes before the header. The header of the first reply that a site
-//! gets has the topic's type as `descriptor`, if it is known; earlier releases ignore it.
+//! It puts each sample's CDR on the key `tidewire/SITE/TOPIC`, with a [`Header`] as JSON in the attachment. `v` guards against a
+//! layout that the other side does not know. Bridges use another protocol among themselves (`docs/reference/file-formats.md`).
+//! [`Request`] and [`Position`] belong to the in-memory bridge of release 0.1, and remain only for programs that name them.
 //!
 //! ```
 //! use tidewire_bridge::wire::{Header, topic_of, key_of};
@@ -20,7 +13,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, TypeDescriptor};
+use tidewire_idl::{Guid, InstanceState, KeyHash, Sample};
 
 /// Version of the attachment's layout.
 pub const VERSION: u32 = 1;
@@ -149,23 +142,7 @@ pub struct Position {
 impl Position {
     /// The attachment of a reply.
     pub fn before(self, header: &Header) -> Vec<u8> {
-        self.before_typed(header, None)
-    }
-
-    /// The same with the description of the sample's type.
-    pub(crate) fn before_typed(self, header: &Header, ty: Option<&TypeDescriptor>) -> Vec<u8> {
-        #[derive(Serialize)]
-        struct Typed<'a> {
-            #[serde(flatten)]
-            header: &'a Header,
-            descriptor: &'a TypeDescriptor,
-        }
-        let json = match ty {
-            Some(descriptor) => serde_json::to_vec(&Typed { header, descriptor })
-                .expect("plain numbers and strings always serialise"),
-            None => header.to_bytes(),
-        };
-        [&self.at.to_le_bytes(), &self.missed.to_le_bytes(), &json[..]].concat()
+        [&self.at.to_le_bytes(), &self.missed.to_le_bytes(), &header.to_bytes()[..]].concat()
     }
 
     /// Reads an attachment that [`before`](Self::before) made.
@@ -182,33 +159,10 @@ impl Position {
     }
 }
 
-/// The type in the attachment of a reply, if it has a valid one.
-pub(crate) fn type_in(attachment: &[u8]) -> Option<TypeDescriptor> {
-    let json: serde_json::Value = serde_json::from_slice(attachment.get(16..)?).ok()?;
-    TypeDescriptor::from_json(json.get("descriptor")?.to_string().as_bytes())
-}
-
-/// The token of a bridge that is there.
-pub(crate) fn here_key(site: &str, run: &str) -> String {
-    format!("tidewire/{site}/@here/{run}")
-}
-
-/// The site and the run of a key that [`here_key`] made.
-pub(crate) fn here_of(key: &str) -> Option<(&str, &str)> {
-    let (site, run) = key.strip_prefix("tidewire/")?.split_once("/@here/")?;
-    Some((site, run))
-}
-
-/// The key to which requests for a site's topic are sent.
-pub(crate) fn feed_key(site: &str, run: &str, topic: &str) -> String {
-    escaped(format!("tidewire/{site}/@feed/{run}/"), topic)
-}
-
-/// The site, the run and the topic of a key that [`feed_key`] made.
-pub(crate) fn feed_of(key: &str) -> Option<(&str, &str, String)> {
-    let (site, rest) = key.strip_prefix("tidewire/")?.split_once("/@feed/")?;
-    let (run, topic) = rest.split_once('/')?;
-    Some((site, run, unescaped(topic)?))
+/// The topic in a token `tidewire/SITE/@feed/RUN/TOPIC` of an in-memory bridge of release 0.1.
+pub(crate) fn feed_topic_of(key: &str) -> Option<String> {
+    let (_, rest) = key.split_once("/@feed/")?;
+    unescaped(rest.split_once('/')?.1)
 }
 
 /// The zenoh key of a topic of a site. Characters that mean something to zenoh are %-escaped.
@@ -288,13 +242,10 @@ mod tests {
             "水位/三号",
         ];
         for topic in names {
-            let (key, feed) = (key_of("s", topic), feed_key("s", "1f", topic));
-            for key in [&key, &feed] {
-                let parsed = zenoh::key_expr::KeyExpr::new(key.clone());
-                assert!(!parsed.unwrap_or_else(|e| panic!("{key}: {e}")).is_wild(), "{key}");
-            }
+            let key = key_of("s", topic);
+            let parsed = zenoh::key_expr::KeyExpr::new(key.clone());
+            assert!(!parsed.unwrap_or_else(|e| panic!("{key}: {e}")).is_wild(), "{key}");
             assert_eq!(topic_of(&key), Some(("s", topic.to_owned())), "{key}");
-            assert_eq!(feed_of(&feed), Some(("s", "1f", topic.to_owned())), "{feed}");
         }
     }
 
@@ -311,20 +262,6 @@ mod tests {
         let header = crate::testing::header();
         assert_eq!(Position::parse(&position.before(&header)).unwrap(), (position, header));
         assert!(matches!(Position::parse(b"short"), Err(HeaderError::Place(5))));
-    }
-
-    #[test]
-    fn a_type_in_a_reply_does_not_disturb_its_header() {
-        let (position, header) = (Position { at: 1, missed: 0 }, crate::testing::header());
-        let mut types = tidewire_idl::TypeRegistry::new();
-        types.add_str("t.idl", "struct T { @key long id; };").unwrap();
-        let mut ty = (*types.get("T").unwrap()).clone();
-        let attachment = position.before_typed(&header, Some(&ty));
-        assert_eq!(Position::parse(&attachment).unwrap(), (position, header.clone()));
-        assert_eq!(type_in(&attachment), Some(ty.clone()));
-        assert_eq!(type_in(&position.before(&header)), None);
-        ty.types.clear();
-        assert_eq!(type_in(&position.before_typed(&header, Some(&ty))), None, "incomplete");
     }
 
     #[test]

@@ -168,6 +168,10 @@ fn convert_scalar(text: &Text, ty: ParamType, scope: &Scope) -> Option<Json> {
 
 /// The topics a kind says it reads and writes with these parameters.
 pub(super) fn topics(kind: &KindSchema, params: &Map<String, Json>) -> TopicHints {
+    // A kind has all topics by default only as long as no parameter names some.
+    let is_given =
+        |hint: &TopicHint| matches!(hint, TopicHint::Param(param) if params.contains_key(*param));
+    let names_topics = kind.reads.iter().chain(&kind.writes).any(is_given);
     let names = |hints: &[TopicHint]| {
         let mut names: Vec<String> = Vec::new();
         for hint in hints {
@@ -177,6 +181,7 @@ pub(super) fn topics(kind: &KindSchema, params: &Map<String, Json>) -> TopicHint
                     continue;
                 }
                 TopicHint::Param(param) => (param, None),
+                TopicHint::ParamOr(param, "*") if names_topics => (param, None),
                 TopicHint::ParamOr(param, default) => (param, Some(default)),
             };
             match params.get(param) {

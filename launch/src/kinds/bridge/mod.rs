@@ -1,20 +1,27 @@
 //! The `bridge` kind: forwards topics between sites over zenoh.
 
-pub mod durable;
+pub mod forwarding;
 mod recording;
+mod report;
+mod uploads;
+mod values;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::Serialize;
-use tidewire_bridge::{BridgeOptions, BridgeStats, Tls};
+use tidewire_bridge::{BridgeOptions, Routes, Status, Tls};
 use tidewire_graph::{Class, TopicHint};
+use tidewire_idl::TypeRegistry;
 
-use self::durable::Durable;
+use self::forwarding::{Forwarding, is_same_folder};
+use self::recording::{Recorded, Recorder};
+use self::uploads::{SnapshotInbox, SnapshotOutbox};
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
 use super::params::{self, Declared};
-use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
+use super::shared::retention;
+use crate::base::{Counts, NodeSpec, Report, Stop, Usage, bus};
 
 pub static KIND: Kind = Kind {
     name: "bridge",
@@ -27,8 +34,8 @@ pub static KIND: Kind = Kind {
     stop_phase: Phase::Bridge,
     resources: Profile::new(Class::Record, UrgentThread::Unknown),
     placement: Placement::Local,
-    reads: &[TopicHint::ParamOr("allow", "*")],
-    writes: &[TopicHint::ParamOr("allow", "*")],
+    reads: &[TopicHint::ParamOr("allow", "*"), TopicHint::Param("send")],
+    writes: &[TopicHint::ParamOr("allow", "*"), TopicHint::Param("receive")],
     hooks: Hooks::NONE,
 };
 
@@ -51,18 +58,18 @@ params::declare! {
         /// Discover other bridges by multicast
         #[arg(long)]
         pub scouting: bool => optional(Bool),
-        /// Names or patterns of topics to forward [default: all but rq/* and rr/*]
+        /// Names or patterns of topics that cross both ways [default: all but rq/* and rr/*, unless a direction is given]
         #[arg(long, num_args = 1.., value_name = "TOPIC")]
         pub allow: Vec<String> => optional(List(&Text)),
         /// Topics never to forward
         #[arg(long, num_args = 1.., value_name = "TOPIC")]
         pub deny: Vec<String> => optional(List(&Text)),
-        /// TRANSIENT_LOCAL history kept for sites that join later, MiB
+        /// TRANSIENT_LOCAL history kept in memory for sites that join later, MiB
         #[arg(long, default_value_t = 1024, value_name = "MIB")]
         pub history_mib: u64 => optional(Int),
         #[command(flatten)]
         #[serde(flatten)]
-        pub durability: Durable => group(),
+        pub forwarding: Forwarding => group(),
     }
 }
 
@@ -77,16 +84,24 @@ pub enum Mode {
 }
 
 fn check(params: &serde_json::Value) -> Result<(), String> {
-    let (own, rest) = Durable::split(params)?;
+    let (own, rest) = Forwarding::split(params)?;
     params::check::<BridgeOptions>(&rest)?;
     own.check()
 }
 
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (own, params) = Durable::split(&spec.params).map_err(Usage)?;
-    own.check().map_err(Usage)?;
+    let (forwarding, params) = Forwarding::split(&spec.params).map_err(Usage)?;
+    forwarding.check().map_err(Usage)?;
     let mut options = options(&NodeSpec { params, ..spec.clone() })?;
-    if let Some(tls) = own.tls() {
+    if forwarding.has_directions() && spec.params.get("allow").is_none() {
+        options.allow.clear();
+    }
+    if forwarding.durable.is_some() && options.history_mib != BridgeOptions::default().history_mib {
+        tracing::warn!(
+            "`history_mib` has no effect, since a durable bridge keeps the history on disk"
+        );
+    }
+    if let Some(tls) = forwarding.tls() {
         tls.secure(&mut options)?;
         options.connect.iter().for_each(|endpoint| try_tls(tls.clone(), endpoint.clone()));
     } else if let Some(bare) =
@@ -94,19 +109,46 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     {
         anyhow::bail!("{bare} needs certificates: give `tls_ca`, `tls_cert` and `tls_key`");
     }
-    let types = bus::registry(&spec.types)?;
-    if own.is_durable() {
-        return durable::run(&options, own, &types, stop, counts);
-    }
-    let stats = Arc::new(BridgeStats::default());
-    let ready = Arc::new(AtomicBool::new(false));
+    forward(&options, forwarding, &bus::registry(&spec.types)?, stop, counts)
+}
+
+/// Opens the recordings that the parameters name, and bridges until it is stopped.
+fn forward(
+    bridge: &BridgeOptions,
+    params: Forwarding,
+    types: &TypeRegistry,
+    stop: &Stop,
+    counts: &Counts,
+) -> anyhow::Result<()> {
+    let options = params.options(bridge)?;
+    let routes = Arc::new(Routes::new(bridge, &options)?);
+    let keep = retention::keep(params.keep.try_into().map_err(anyhow::Error::msg)?, None, None);
+    let mut recorder = params.record.as_ref().map(|dir| Recorder::open(dir, keep)).transpose()?;
+    let mut past = params.fill_from.map(Recorded);
+    let mut outbox =
+        params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir, routes.clone()));
+    let is_own_recording = is_same_folder(params.upload_to.as_ref(), params.record.as_ref());
+    let own_store = if is_own_recording { recorder.as_ref().map(Recorder::store) } else { None };
+    let mut inbox =
+        params.upload_to.map(|recording| SnapshotInbox { recording, own_store, routes });
+
+    let last = Arc::new(Mutex::new(Report::default()));
     counts.provide({
-        let (stats, ready) = (stats.clone(), ready.clone());
-        move || report(&stats, ready.load(Ordering::Acquire))
+        let last = last.clone();
+        move || last.lock().clone()
     });
-    let opened = || ready.store(true, Ordering::Release);
-    tidewire_bridge::run(&options, &types, stop.flag(), &stats, opened)?;
-    Ok(())
+    let is_durable = params.durable.is_some();
+    let on_status = |status: &Status| *last.lock() = report::report(status, is_durable);
+    let mut hooks = tidewire_bridge::Hooks::default();
+    hooks.recording = recorder.as_mut().map(|recorder| recorder as _);
+    hooks.past = past.as_mut().map(|past| past as _);
+    hooks.outbox = outbox.as_mut().map(|outbox| outbox as _);
+    hooks.inbox = inbox.as_mut().map(|inbox| inbox as _);
+    hooks.told = Some(&on_status);
+    tidewire_bridge::run_with(bridge, &options, types, stop.flag(), hooks)?;
+    // It shares the recorder's store.
+    drop(inbox);
+    recorder.map_or(Ok(()), Recorder::close)
 }
 
 /// Warns if the TLS handshake with an endpoint fails, as soon as the endpoint is reachable.
@@ -134,66 +176,12 @@ fn options(spec: &NodeSpec) -> anyhow::Result<BridgeOptions> {
     Ok(options)
 }
 
-fn report(stats: &BridgeStats, ready: bool) -> Report {
-    let written = stats.written.lock();
-    let topics = written.iter().map(|(topic, count)| {
-        (topic.clone(), TopicReport { written: *count, ..TopicReport::default() })
-    });
-    let note = note(stats);
-    Report { ready, topics: topics.collect(), note, ..Report::default() }
-}
-
-/// The status line: connected sites, and refused, lost and blocked samples.
-fn note(stats: &BridgeStats) -> String {
-    let refused = stats.refused.load(Ordering::Relaxed);
-    let [other, missed, unsent] =
-        [&stats.other_type, &stats.missed, &stats.unsent].map(|n| n.load(Ordering::Relaxed));
-    let mut notes = Vec::new();
-    let sites = stats.sites.lock().keys().cloned().collect::<Vec<_>>();
-    if !sites.is_empty() {
-        notes.push(format!("connected to {}", sites.join(", ")));
-    }
-    if refused > 0 {
-        let why = format!(", {other} with a type that differs from the local topic's");
-        let why = if other > 0 { &why } else { "" };
-        notes.push(format!("{refused} samples of other sites refused{why}"));
-    }
-    if missed > 0 {
-        notes.push(format!("{missed} samples of other sites did not arrive"));
-    }
-    if unsent > 0 {
-        notes.push(format!("{unsent} samples did not reach another site"));
-    }
-    let held = stats.held.lock();
-    if !held.is_empty() {
-        notes.push(format!("waiting for a stalled local reader: {}", held.join(", ")));
-    }
-    notes.join("; ")
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
     use crate::base::bus::Network;
-
-    #[test]
-    fn the_note_lists_sites_losses_and_blocked_topics() {
-        let stats = BridgeStats::default();
-        assert_eq!(note(&stats), "");
-        stats.sites.lock().insert("yard".into(), "1f".into());
-        stats.refused.store(3, Ordering::Relaxed);
-        assert_eq!(note(&stats), "connected to yard; 3 samples of other sites refused");
-        stats.other_type.store(2, Ordering::Relaxed);
-        stats.unsent.store(7, Ordering::Relaxed);
-        stats.held.lock().push("pump1/health".into());
-        assert_eq!(
-            note(&stats),
-            "connected to yard; 3 samples of other sites refused, 2 with a type that differs from the local topic's; 7 samples did \
-             not reach another site; waiting for a stalled local reader: pump1/health"
-        );
-    }
 
     #[test]
     fn the_node_says_where_the_bridge_looks_for_others() {

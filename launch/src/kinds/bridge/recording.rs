@@ -1,14 +1,16 @@
-//! The recordings of a durable bridge: the one that it writes, and the one that it backfills from.
+//! The recordings of a bridge: the one that it writes, and the one that it backfills from.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::Context;
-use tidewire_bridge::durable::{Failure, Past, Recording, Topic};
-use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo};
+use tidewire_bridge::{Failure, Past, Recording, Topic};
+use tidewire_bus::origin::{Origin, point_of_key};
+use tidewire_idl::{Guid, InstanceState, KeyReader, Sample, SampleInfo};
 use tidewire_qos::Qos;
 use tidewire_store::tables::Retention;
-use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
+use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicId, TopicMeta};
 
 use crate::base::shards;
 
@@ -16,7 +18,7 @@ const BATCH_SAMPLES: usize = 256;
 
 /// Records the forwarded samples, with their original writers, sequence numbers, times and collection points.
 pub struct Recorder {
-    store: Store,
+    store: Arc<Store>,
     /// A snapshot of the recording from the start of this round, opened on first use.
     before: Option<StoreReader>,
     /// Topics whose last batch had duplicates. More may follow: a bridge with a new log receives again all that other sites still have.
@@ -36,11 +38,33 @@ impl Recorder {
         let store = Store::open(dir, StoreOptions::default());
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
         store.configure_rollups(&[], Some(keep))?;
-        Ok(Self { store, before: None, repeating: HashSet::new() })
+        Ok(Self { store: Arc::new(store), before: None, repeating: HashSet::new() })
+    }
+
+    pub fn store(&self) -> Arc<Store> {
+        self.store.clone()
     }
 
     pub fn close(self) -> anyhow::Result<()> {
-        Ok(self.store.close()?)
+        Ok(Arc::into_inner(self.store).map_or(Ok(()), Store::close)?)
+    }
+
+    /// Registers a topic with the QoS and the origin of these samples' writers.
+    fn register(&self, topic: &Topic, samples: &[Sample]) -> Result<TopicId, StoreError> {
+        let mut meta = self.store.with_known_offers(TopicMeta {
+            keyed: topic.keyed,
+            descriptor: topic.descriptor.clone(),
+            ..TopicMeta::raw(&*topic.name, &*topic.type_name)
+        });
+        let mut writers: HashSet<Guid> = HashSet::new();
+        for info in samples.iter().map(|it| &it.info).filter(|info| writers.insert(info.writer)) {
+            let mut qos = topic.qos.clone();
+            if let Some(origin) = Origin::of(&qos) {
+                Origin { point: info.point.to_string(), ..origin }.announce(&mut qos);
+            }
+            meta.add_writer(info.writer, &qos);
+        }
+        self.store.register_topic(&meta)
     }
 
     /// The recorded samples of a topic in the time range of `samples`.
@@ -83,12 +107,7 @@ impl Recorder {
         if samples.iter().any(|it| !known.is_empty() && known.contains(&identity(&it.info))) {
             self.repeating.insert(topic.name.clone());
         }
-        let id = self.store.register_topic(&TopicMeta {
-            keyed: topic.keyed,
-            descriptor: topic.descriptor.clone(),
-            qos: serde_json::to_value(&topic.qos)?,
-            ..TopicMeta::raw(&*topic.name, &*topic.type_name)
-        })?;
+        let id = self.register(topic, samples)?;
         let key = topic.descriptor.as_ref().and_then(KeyReader::new);
         for sample in
             samples.iter().filter(|it| known.is_empty() || !known.contains(&identity(&it.info)))
@@ -99,7 +118,9 @@ impl Recorder {
                 _ => key.point_of_key(&sample.payload).ok()?,
             });
             let mut sample = sample.clone();
-            sample.info.point = point.map_or(sample.info.point, Into::into);
+            if let Some(point) = point {
+                sample.info.point = point_of_key(&sample.info.point, &point).into();
+            }
             self.store.append(id, &sample)?;
         }
         Ok(())
@@ -136,14 +157,20 @@ impl Past for Recorded {
             if !wanted(&name) || summary.last.is_none_or(|last| last < time) {
                 continue;
             }
+            let offers = summary.meta.offers();
+            let origins: Vec<Origin> = offers.all().iter().filter_map(Origin::of).collect();
+            let is_local = |sample: &Sample| {
+                let site = sample.info.point.split('/').next();
+                !origins.iter().any(|origin| Some(&*origin.site) == site)
+            };
             let qos = serde_json::from_value(qos).unwrap_or_else(|_| Qos::reliable());
             let topic = Topic { name, type_name, keyed, descriptor, qos };
             let warn = |error: &StoreError| {
                 tracing::warn!("samples of topic {:?} cannot be backfilled: {error}", topic.name)
             };
             let samples = reader.merged_at(&[&topic.name], None, Some(time), None)?;
-            let mut samples =
-                samples.filter_map(|read| Some(read.inspect_err(warn).ok()?.1)).peekable();
+            let samples = samples.filter_map(|read| Some(read.inspect_err(warn).ok()?.1));
+            let mut samples = samples.filter(is_local).peekable();
             while samples.peek().is_some() {
                 if !take(&topic, samples.by_ref().take(BATCH_SAMPLES).collect()) {
                     return Ok(());

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use tidewire_bridge::durable::{self, Behind, Status};
+use tidewire_bridge::{Behind, Status};
 
 use crate::base::output::{self, bytes, count};
-use crate::kinds::bridge::durable::default_log_dir;
+use crate::kinds::bridge::forwarding::default_log_dir;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -42,7 +42,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             show(&status);
         }
         Command::Forget { site, dir } => {
-            durable::forget(&folder(dir.as_deref())?, site)?;
+            tidewire_bridge::forget(&folder(dir.as_deref())?, site)?;
             if json {
                 return output::json(&serde_json::json!({"forgotten": site}));
             }
@@ -66,7 +66,7 @@ fn folder(named: Option<&Path>) -> anyhow::Result<PathBuf> {
     match &all[..] {
         [one] => Ok(one.clone()),
         [] => bail!(
-            "there is no bridge log in {}: name the folder that `--durable` was given",
+            "there is no bridge log in {}: name the folder that `--durable` was given; a bridge without one shows its status itself",
             usual.display()
         ),
         _ => {
@@ -137,7 +137,10 @@ fn show(status: &Status) {
             .then(|| format!("{} skipped by its rate limit", count(flow.thinned)));
         let dropped =
             flow.dropped.iter().map(|it| format!("{} dropped: {}", count(it.samples), it.why));
-        let notes: Vec<String> = flow.why.iter().cloned().chain(thinned).chain(dropped).collect();
+        let undemanded = (flow.undemanded > 0)
+            .then(|| format!("{} skipped for lack of a reader", count(flow.undemanded)));
+        let notes: Vec<String> =
+            flow.why.iter().cloned().chain(thinned).chain(undemanded).chain(dropped).collect();
         vec![
             flow.topic.clone(),
             flow.from.clone(),

@@ -1,0 +1,272 @@
+//! The parameters of a bridge that say where its log is and how each topic is forwarded, and those of TLS.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use tidewire_bridge::{BridgeOptions, Mode, Options, Tls};
+
+use super::values::{self, Bandwidth, log_dir, pairs, pattern_and, pattern_and_age};
+use crate::base::process;
+use crate::kinds::params::{self, Declared};
+use crate::kinds::shared::retention::{MaxAges, Size};
+
+const TOPICS: &str = "Topics";
+const DURABLE: &str = "Store and forward";
+const RECORDING: &str = "Recording";
+
+params::declare! {
+    /// What a bridge has beyond [`BridgeOptions`].
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Forwarding {
+        /// Topics that only leave this site
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub send: Vec<String> => optional(List(&Text)),
+        /// Topics that only enter this site
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub receive: Vec<String> => optional(List(&Text)),
+        /// Topics with a namespace for each other site: /robot1/cmd_vel here is /cmd_vel at robot1 alone
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub namespaced: Vec<String> => optional(List(&Text)),
+        /// Never publish samples that are older than this: '/cmd_vel=500ms' (repeatable)
+        #[arg(long, value_name = "TOPIC=AGE", value_parser = pattern_and_age, help_heading = TOPICS)]
+        #[serde(with = "pairs")]
+        pub max_age: Vec<(String, Value)> => optional(Map(&ParamType::Duration))
+            .help("Age beyond which a sample is never published, per topic pattern"),
+        /// Topics that cross only while the receiving site has a reader
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub on_demand: Vec<String> => optional(List(&Text)),
+        /// Limit this site's topics to this many samples per second, writer and instance: 'camera*=2' (repeatable)
+        #[arg(long = "max-hz", alias = "rate", value_name = "TOPIC=HZ", value_parser = pattern_and::<f64>, help_heading = TOPICS)]
+        #[serde(with = "pairs")]
+        pub rate: Vec<(String, Value)> => optional(Map(&Float))
+            .help("Maximum samples per second, writer and instance, per topic pattern"),
+        /// Topics with a higher priority are sent first; others have 0: 'alarm*=10' (repeatable)
+        #[arg(long, value_name = "TOPIC=N", value_parser = pattern_and::<i32>, help_heading = TOPICS)]
+        #[serde(with = "pairs")]
+        pub priority: Vec<(String, Value)> => optional(Map(&Int))
+            .help("Priority per topic pattern; higher is sent first"),
+        /// Topics to compress
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub compress: Vec<String> => optional(List(&Text)),
+        /// This site's topics whose live samples wait for the backlog, as all do without a log on disk
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub in_order: Vec<String> => optional(List(&Text)),
+        /// Topics not to backfill after an outage
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub live_only: Vec<String> => optional(List(&Text)),
+        /// Bandwidth limit per site: 2Mbit or 250kB
+        #[arg(long, value_name = "RATE")]
+        pub bandwidth: Option<String> => optional(Text),
+        /// Retain samples for these sites before their first connection
+        #[arg(long, num_args = 1.., value_name = "SITE")]
+        pub sites: Vec<String> => optional(List(&Text)),
+        /// Do not relay samples from one site to the others
+        #[arg(long = "no-relay", num_args = 0, default_missing_value = "false")]
+        pub relay: Option<bool> => optional(Bool)
+            .help("Relay samples between other sites [default: true for a durable peer without `send`, `receive` and `namespaced`]"),
+        /// Keep the log on disk, so that outages and restarts lose nothing [default: ~/.local/state/tidewire/bridge/SITE]
+        #[arg(long, value_name = "DIR", help_heading = DURABLE)]
+        #[serde(with = "log_dir")]
+        pub durable: Option<Option<PathBuf>> => optional(Any)
+            .help("Keep the log on disk: true, or its folder; the next four keys require it"),
+        /// Drop the oldest samples above this log size: 100GB [default: a nearly full disk]
+        #[arg(long, value_name = "SIZE", help_heading = DURABLE)]
+        pub max_size: Option<String> => optional(Text),
+        /// Backfill the bridge's own downtime from this recording of the site
+        #[arg(long, value_name = "DIR", help_heading = DURABLE)]
+        pub fill_from: Option<PathBuf> => optional(Path),
+        /// Upload the snapshots of this recording in the background
+        #[arg(long, value_name = "DIR", help_heading = DURABLE)]
+        pub upload_from: Option<PathBuf> => optional(Path),
+        /// Add the snapshots that other sites upload to this recording
+        #[arg(long, value_name = "DIR", help_heading = DURABLE)]
+        pub upload_to: Option<PathBuf> => optional(Path),
+        /// Record both directions here, each sample exactly once
+        #[arg(long, value_name = "DIR", help_heading = RECORDING)]
+        pub record: Option<PathBuf> => optional(Path),
+        /// Retention of that recording: 30d, or cpu*=7d (repeatable)
+        #[arg(long, value_name = "[TOPIC=]AGE", requires = "record", help_heading = RECORDING)]
+        pub keep: Vec<String> => optional(List(&Text)),
+        /// CA certificate that all sites trust, for tls/ endpoints
+        #[arg(long, value_name = "FILE", requires_all = ["tls_cert", "tls_key"], help_heading = "TLS")]
+        pub tls_ca: Option<PathBuf> => optional(InputFile),
+        /// This site's certificate
+        #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "TLS")]
+        pub tls_cert: Option<PathBuf> => optional(InputFile),
+        /// Its private key
+        #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "TLS")]
+        pub tls_key: Option<PathBuf> => optional(InputFile),
+    }
+}
+
+/// The parent folder of the logs of bridges that name none (XDG Base Directory Specification).
+pub fn default_log_dir() -> anyhow::Result<PathBuf> {
+    let state = process::xdg_dir("XDG_STATE_HOME", ".local/state");
+    Ok(state
+        .context("there is no home folder: name the folder of the bridge's log")?
+        .join("bridge"))
+}
+
+/// Whether two paths name one folder.
+pub fn is_same_folder(one: Option<&PathBuf>, other: Option<&PathBuf>) -> bool {
+    let place = |path: &PathBuf| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
+    one.and_then(place).is_some_and(|one| Some(one) == other.and_then(place))
+}
+
+impl Forwarding {
+    /// Splits a bridge's parameters into these and the rest.
+    pub fn split(all: &Value) -> Result<(Self, Value), String> {
+        let names: Vec<&str> = Self::keys().iter().map(|key| key.spec.name).collect();
+        let all = all.as_object().cloned().unwrap_or_default().into_iter();
+        let (own, rest): (Map<_, _>, Map<_, _>) =
+            all.partition(|(name, _)| names.contains(&&**name));
+        Ok((params::check(&own.into())?, rest.into()))
+    }
+
+    /// Whether some topic is given a direction.
+    pub fn has_directions(&self) -> bool {
+        !self.send.is_empty() || !self.receive.is_empty()
+    }
+
+    pub fn tls(&self) -> Option<Tls> {
+        Some(Tls {
+            ca: self.tls_ca.clone()?,
+            cert: self.tls_cert.clone()?,
+            key: self.tls_key.clone()?,
+        })
+    }
+
+    pub fn check(&self) -> Result<(), String> {
+        MaxAges::try_from(self.keep.clone())?;
+        let has_tls_file =
+            [&self.tls_ca, &self.tls_cert, &self.tls_key].iter().any(|it| it.is_some());
+        if has_tls_file && self.tls().is_none() {
+            return Err("TLS needs all of `tls_ca`, `tls_cert` and `tls_key`".to_owned());
+        }
+        if self.durable.is_none() {
+            self.check_in_memory()?;
+        }
+        if self.record.is_none() && !self.keep.is_empty() {
+            return Err(
+                "`keep` applies to the recording that `record` names; `max_size` limits the log"
+                    .to_owned(),
+            );
+        }
+        if is_same_folder(self.record.as_ref(), self.fill_from.as_ref()) {
+            return Err("`fill_from` names the recording of a recorder that runs while the bridge is down, not the bridge's own".to_owned());
+        }
+        self.apply_to(Options::in_memory())?.check().map_err(|error| error.to_string())
+    }
+
+    fn check_in_memory(&self) -> Result<(), String> {
+        let resumes = "an upload resumes from the log on disk";
+        let needs_disk = [
+            ("max_size", self.max_size.is_some(), "a log in memory has 8 MiB for each topic"),
+            (
+                "fill_from",
+                self.fill_from.is_some(),
+                "only a log on disk tells where the bridge stopped",
+            ),
+            ("upload_from", self.upload_from.is_some(), resumes),
+            ("upload_to", self.upload_to.is_some(), resumes),
+        ];
+        match needs_disk.iter().find(|(_, is_given, _)| *is_given) {
+            Some((name, _, why)) => {
+                Err(format!("`{name}` is for durable bridges, since {why}: set `durable`, too"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub fn options(&self, bridge: &BridgeOptions) -> anyhow::Result<Options> {
+        let log = match &self.durable {
+            None => Options::in_memory(),
+            Some(Some(dir)) => Options::new(dir),
+            Some(None) => Options::new(default_log_dir()?.join(&bridge.site)),
+        };
+        let mut options = self.apply_to(log).map_err(anyhow::Error::msg)?;
+        // Behind a router all sites are linked directly. With directions or namespaces, a site is a hub of its own kind of topics:
+        // it must not hand one robot's commands to another.
+        let relays_by_default = self.durable.is_some()
+            && bridge.mode == Mode::Peer
+            && !self.has_directions()
+            && self.namespaced.is_empty();
+        options.relay = self.relay.unwrap_or(relays_by_default);
+        Ok(options)
+    }
+
+    fn apply_to(&self, mut options: Options) -> Result<Options, String> {
+        options.sites.clone_from(&self.sites);
+        options.max_size = self.max_size.clone().map(Size::try_from).transpose()?.map(Size::bytes);
+        options.bandwidth =
+            self.bandwidth.clone().map(Bandwidth::try_from).transpose()?.map(|it| it.0);
+        options.rate = by_pattern(&self.rate, "rate", Value::as_f64)?;
+        options.priority =
+            by_pattern(&self.priority, "priority", |value| value.as_i64()?.try_into().ok())?;
+        options.max_age = by_pattern(&self.max_age, "age", values::age)?;
+        options.compress.clone_from(&self.compress);
+        options.in_order.clone_from(&self.in_order);
+        options.live_only.clone_from(&self.live_only);
+        options.send.clone_from(&self.send);
+        options.receive.clone_from(&self.receive);
+        options.on_demand.clone_from(&self.on_demand);
+        options.namespaced.clone_from(&self.namespaced);
+        Ok(options)
+    }
+}
+
+fn by_pattern<T>(
+    all: &[(String, Value)],
+    what: &str,
+    read: fn(&Value) -> Option<T>,
+) -> Result<Vec<(String, T)>, String> {
+    let mut values = Vec::new();
+    for (topic, value) in all {
+        let read =
+            read(value).ok_or_else(|| format!("{value} is not a valid {what} for `{topic}`"))?;
+        values.push((topic.clone(), read));
+    }
+    Ok(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_would_do_nothing_is_refused() {
+        for (params, words) in [
+            (json!({"max_size": "1GB"}), "`max_size` is for durable"),
+            (json!({"durable": false, "upload_from": "run"}), "resumes from the log on disk"),
+            (json!({"durable": true, "rate": {"a": 0}}), "not a valid rate for `a`"),
+            (json!({"max_age": {"a": "soon"}}), "not a valid age for `a`"),
+            (json!({"max_age": {"a": 0}}), "above 0"),
+            (json!({"durable": true, "keep": ["30d"]}), "`record`"),
+            (json!({"durable": "log", "record": "run", "fill_from": "run"}), "bridge's own"),
+            (json!({"durable": 5}), "folder of the log"),
+            (json!({"tls_ca": "ca.pem"}), "all of"),
+        ] {
+            let error = Forwarding::split(&params).and_then(|(own, _)| own.check()).unwrap_err();
+            assert!(error.contains(words), "{params}: {error}");
+        }
+    }
+
+    #[test]
+    fn only_a_durable_bridge_without_directions_relays_unasked() {
+        for (params, relays) in [
+            (json!({"durable": "log"}), true),
+            (json!({}), false),
+            (json!({"relay": true}), true),
+            (json!({"durable": "log", "send": ["/cmd_vel"]}), false),
+            (json!({"durable": "log", "namespaced": ["*"]}), false),
+        ] {
+            let (own, _) = Forwarding::split(&params).unwrap();
+            assert_eq!(own.options(&BridgeOptions::default()).unwrap().relay, relays, "{params}");
+        }
+    }
+}

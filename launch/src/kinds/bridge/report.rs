@@ -1,0 +1,76 @@
+//! A bridge's status as the report of a node.
+
+use tidewire_bridge::Status;
+
+use crate::base::{Report, output};
+
+pub fn report(status: &Status, is_durable: bool) -> Report {
+    let mut report = Report { ready: true, note: note(status), ..Report::default() };
+    if is_durable {
+        report.bytes_on_disk = status.log_bytes;
+    }
+    for flow in status.topics.iter().filter(|flow| flow.from != status.site && flow.written > 0) {
+        let topic = flow.published_as.as_ref().unwrap_or(&flow.topic);
+        report.topics.entry(topic.clone()).or_default().written += flow.written;
+    }
+    report.details = serde_json::json!(status);
+    report
+}
+
+/// The status line: connected and lagging sites, and blocked, dropped and refused samples.
+fn note(status: &Status) -> String {
+    let mut notes = Vec::new();
+    let connected = status.sites.iter().filter(|site| site.why.is_none());
+    let connected: Vec<&str> = connected.map(|site| &*site.site).collect();
+    if !connected.is_empty() {
+        notes.push(format!("connected to {}", connected.join(", ")));
+    }
+    for site in &status.sites {
+        match &site.why {
+            Some(why) if site.behind.samples > 0 => {
+                let samples = output::number(site.behind.samples, "sample");
+                notes.push(format!("{} lacks {samples}: {why}", site.site));
+            }
+            Some(why) => notes.push(format!("{}: {why}", site.site)),
+            None => {}
+        }
+    }
+    for flow in &status.topics {
+        notes.extend(flow.why.as_ref().map(|why| format!("{} waits: {why}", flow.topic)));
+    }
+    let dropped: u64 =
+        status.topics.iter().flat_map(|flow| &flow.dropped).map(|it| it.samples).sum();
+    if dropped > 0 {
+        notes.push(format!("{} dropped", output::number(dropped, "sample")));
+    }
+    if status.refused > 0 {
+        notes.push(format!(
+            "{} of zenoh programs refused",
+            output::number(status.refused, "sample")
+        ));
+    }
+    notes.extend(status.troubles.iter().cloned());
+    notes.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_note_lists_sites_losses_and_blocked_topics() {
+        assert_eq!(note(&Status::default()), "");
+        let status = json!({
+            "sites": [{"site": "yard"}, {"site": "ship", "why": "the link is down", "behind": {"samples": 2}}],
+            "topics": [{"topic": "health", "why": "a reader is slow", "dropped": [{"samples": 7}]}],
+            "refused": 3,
+        });
+        assert_eq!(
+            note(&serde_json::from_value(status).unwrap()),
+            "connected to yard; ship lacks 2 samples: the link is down; health waits: a reader is slow; 7 samples dropped; \
+             3 samples of zenoh programs refused"
+        );
+    }
+}

@@ -1,0 +1,148 @@
+//! Between the logs and this site's bus.
+//!
+//! The `intake` has a `source` for each topic, which reads its `writer`s and hands their samples to the `inlet` of their feed. There
+//! is a `throttle` where a rate is set, and a `backfill` of what the bridge missed. In the other direction, `outlets` starts an
+//! `outlet` for each feed of another site, which publishes through a `proxy` for each remote writer.
+
+pub mod backfill;
+mod inlet;
+pub mod intake;
+mod outlet;
+pub mod outlets;
+mod proxy;
+mod source;
+mod throttle;
+mod writer;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tidewire_bus::origin::BRIDGE_PREFIX;
+use tidewire_bus::{Builder, BusError, Participant, TopicFollower, Transports};
+use tidewire_idl::TypeRegistry;
+use tidewire_qos::Profile;
+
+use crate::{BridgeError, BridgeOptions, Routes};
+
+/// Topics are examined on each discovery event, and at this interval; or at the short one while samples wait for an answer.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
+const SHORT_DISCOVERY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Shared memory takes 64 writers of a topic on a host, and 2,048 endpoints of a participant. Proxies leave room for the others.
+const MAX_SHARED_PROXIES_PER_TOPIC: usize = 32;
+const MAX_SHARED_PROXIES: usize = 1024;
+
+/// Whether a participant of this name is a bridge.
+pub fn is_bridge(participant: &str) -> bool {
+    participant.starts_with(BRIDGE_PREFIX)
+}
+
+/// The bridge's side of the DDS domain.
+pub struct Bus {
+    pub participant: Participant,
+    pub types: TypeRegistry,
+    pub profile: Option<Profile>,
+    options: BridgeOptions,
+    /// A participant on DDS alone, for the proxies that shared memory has no room for.
+    overflow: Mutex<Option<Participant>>,
+    /// Each proxy on shared memory holds a clone of its topic's value.
+    shared_slots: Mutex<HashMap<String, Arc<()>>>,
+    /// Makes writers wait until the bridge reads their topic.
+    _follower: TopicFollower,
+}
+
+/// The participant of a proxy, and its share of shared memory if it has one.
+pub struct ProxyHost {
+    pub participant: Participant,
+    _slot: Option<Arc<()>>,
+}
+
+impl Bus {
+    pub fn join(
+        options: &BridgeOptions,
+        types: &TypeRegistry,
+        routes: &Routes,
+    ) -> Result<Self, BridgeError> {
+        let profile = options.qos.as_deref().map(|spec| {
+            tidewire_qos::load(spec)
+                .map_err(|source| BridgeError::Qos { spec: spec.to_owned(), source })
+        });
+        let profile = profile.transpose()?;
+        let failed = |source| BridgeError::Join { domain: options.domain, source };
+        let participant = builder(options, profile.clone()).build().map_err(failed)?;
+        let outwards = routes.outwards();
+        let follower = participant.relay_topics(&outwards.allow, &outwards.deny).map_err(failed)?;
+        Ok(Self {
+            participant,
+            types: types.clone(),
+            profile,
+            options: options.clone(),
+            overflow: Mutex::default(),
+            shared_slots: Mutex::default(),
+            _follower: follower,
+        })
+    }
+
+    /// Where the next proxy of a topic is created.
+    pub fn proxy_host(&self, topic: &str) -> Result<ProxyHost, BusError> {
+        let mut slots = self.shared_slots.lock();
+        let taken = |slot: &Arc<()>| Arc::strong_count(slot) - 1;
+        let has_room = slots.values().map(taken).sum::<usize>() < MAX_SHARED_PROXIES
+            && slots.get(topic).map_or(0, taken) < MAX_SHARED_PROXIES_PER_TOPIC;
+        if has_room || !self.participant.transports().shm {
+            let slot = slots.entry(topic.to_owned()).or_default().clone();
+            return Ok(ProxyHost { participant: self.participant.clone(), _slot: Some(slot) });
+        }
+        drop(slots);
+        let mut overflow = self.overflow.lock();
+        let participant = match &*overflow {
+            Some(participant) => participant.clone(),
+            None => {
+                tracing::info!(topic, "further writers of other sites are published on DDS alone");
+                let builder = builder(&self.options, self.profile.clone());
+                let dds_alone = Transports { dds: true, shm: false };
+                overflow.insert(builder.transports(dds_alone).build()?).clone()
+            }
+        };
+        Ok(ProxyHost { participant, _slot: None })
+    }
+
+    /// The GUID prefixes of the bridge's participants.
+    pub fn prefixes(&self) -> Vec<[u8; 12]> {
+        let overflow =
+            self.overflow.try_lock().and_then(|it| it.as_ref().map(Participant::guid_prefix));
+        overflow.into_iter().chain([self.participant.guid_prefix()]).collect()
+    }
+}
+
+fn builder(options: &BridgeOptions, profile: Option<Profile>) -> Builder {
+    let builder = Participant::builder()
+        .domain(options.domain)
+        .name(options.participant_name())
+        .profile(profile)
+        .peers(options.peers.clone());
+    options
+        .interfaces
+        .iter()
+        .fold(builder, |builder, interface| builder.interface(interface.clone()))
+}
+
+/// When the topics were last examined, and the count of [changes](Participant::changes) then.
+#[derive(Default)]
+pub struct DiscoveryTimer(Option<(Instant, u64)>);
+
+impl DiscoveryTimer {
+    pub fn is_due(&mut self, bus: &Bus, is_urgent: bool) -> bool {
+        // It is read first, so that a concurrent change is found next time.
+        let changes = bus.participant.changes();
+        let interval = if is_urgent { SHORT_DISCOVERY_INTERVAL } else { DISCOVERY_INTERVAL };
+        let is_due =
+            self.0.is_none_or(|(then, seen)| seen != changes || then.elapsed() >= interval);
+        if is_due {
+            self.0 = Some((Instant::now(), changes));
+        }
+        is_due
+    }
+}

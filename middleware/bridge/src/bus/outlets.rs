@@ -1,0 +1,60 @@
+//! The threads that publish the feeds of other sites.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tidewire_bus::TopicInfo;
+
+use super::outlet::Outlet;
+use super::{Bus, is_bridge};
+use crate::context::Context;
+use crate::signal::poll_until;
+use crate::{Error, spawn};
+
+pub struct Outlets {
+    context: Arc<Context>,
+    bus: Arc<Bus>,
+    /// How many of the store's feeds were examined.
+    known: usize,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Outlets {
+    pub fn new(context: &Arc<Context>, bus: &Arc<Bus>) -> Self {
+        Self { context: context.clone(), bus: bus.clone(), known: 0, threads: Vec::new() }
+    }
+
+    /// Starts an outlet for each new feed that is published here.
+    pub fn open(&mut self) -> Result<(), Error> {
+        for feed in self.context.store.feeds_from(self.known) {
+            if self.context.consumes(&feed) {
+                let position = self.context.position_of(&feed)?;
+                if !feed.is_upload() {
+                    let outlet = Outlet::new(&self.context, &self.bus, feed, position);
+                    self.threads.push(spawn("bridge-write", || outlet.run())?);
+                }
+            }
+            self.known += 1;
+        }
+        Ok(())
+    }
+
+    /// Tells the feeds whether a program here reads them.
+    pub fn note_readers(&self, topics: &[TopicInfo]) {
+        let is_read = |topic: &&TopicInfo| {
+            topic.readers.iter().any(|reader| !reader.own && !is_bridge(&reader.participant_name))
+        };
+        let read: HashSet<&str> = topics.iter().filter(is_read).map(|topic| &*topic.name).collect();
+        for feed in self.context.store.feeds() {
+            feed.has_reader.store(read.contains(&*feed.local_name), Ordering::Relaxed);
+        }
+    }
+
+    /// Waits for the threads, after the bridge has ended. One that a reader blocks is abandoned.
+    pub fn close(self, timeout: Duration) {
+        poll_until(timeout, || self.threads.iter().all(JoinHandle::is_finished));
+    }
+}

@@ -1,0 +1,173 @@
+//! A writer at this site that stands for one of another site, with its type, QoS and collection point.
+
+use std::time::{Duration, Instant};
+
+use tidewire_bus::origin::Origin;
+use tidewire_bus::{BusError, RawTopic, RawWriter, WriteError, representation_of};
+use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability, ResourceLimits};
+
+use super::{Bus, ProxyHost};
+use crate::Topic;
+
+/// How long readers on other hosts get to acknowledge everything.
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Longer than any writer waits for the followers of its topic.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub struct Proxy {
+    pub origin: Origin,
+    /// For XCDR1 and XCDR2, since a writer has to announce its representation.
+    writers: [Option<ProxyWriter>; 2],
+    /// When it was created, or has last written.
+    pub last_used: Instant,
+}
+
+pub struct ProxyWriter {
+    writer: RawWriter,
+    is_keyed: bool,
+    is_followed: bool,
+    _host: ProxyHost,
+}
+
+impl Proxy {
+    pub fn new(origin: Origin) -> Self {
+        Self { origin, writers: [None, None], last_used: Instant::now() }
+    }
+
+    /// Appears on the bus before its first sample, so that readers have matched by then.
+    pub fn announce(&mut self, bus: &Bus, topic: &Topic) -> Result<(), BusError> {
+        let representation = topic.qos.representations()[0];
+        self.open(bus, topic, topic.depth(), representation).map(drop)
+    }
+
+    /// The writer for a sample. It returns once the topic's followers, such as a recorder, read that writer.
+    pub fn writer_for(
+        &mut self,
+        bus: &Bus,
+        topic: &Topic,
+        sample: &Sample,
+    ) -> Result<&ProxyWriter, BusError> {
+        self.last_used = Instant::now();
+        let representation =
+            representation_of(&sample.payload).unwrap_or(DataRepresentation::Xcdr1);
+        let writer = self.open(bus, topic, topic.depth_at(&sample.info), representation)?;
+        if !std::mem::replace(&mut writer.is_followed, true) {
+            writer.writer.wait_for_followers(FOLLOWER_TIMEOUT);
+        }
+        Ok(writer)
+    }
+
+    fn open(
+        &mut self,
+        bus: &Bus,
+        topic: &Topic,
+        depth: Option<usize>,
+        representation: DataRepresentation,
+    ) -> Result<&mut ProxyWriter, BusError> {
+        match &mut self.writers[usize::from(representation == DataRepresentation::Xcdr2)] {
+            Some(writer) => Ok(writer),
+            none => {
+                Ok(none.insert(ProxyWriter::new(bus, topic, &self.origin, depth, representation)?))
+            }
+        }
+    }
+
+    /// Waits until readers on other hosts have all that it has written.
+    pub fn settle(&self) {
+        for proxy in self.writers.iter().flatten() {
+            proxy.writer.wait_for_acknowledgments(ACK_TIMEOUT);
+        }
+    }
+}
+
+impl ProxyWriter {
+    /// It has the type and QoS that the topic has at its origin, as far as this bus supports them.
+    fn new(
+        bus: &Bus,
+        topic: &Topic,
+        origin: &Origin,
+        depth: Option<usize>,
+        representation: DataRepresentation,
+    ) -> Result<Self, BusError> {
+        let host = bus.proxy_host(&topic.name)?;
+        let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
+        let described = topic.descriptor.clone().map(TypeHandle::new);
+        let ty = described.or_else(|| bus.types.get(&topic.type_name));
+        let open = |mut qos: Qos| {
+            qos.data_representation = vec![representation];
+            if let Reliability::Reliable { max_blocking_time } = &mut qos.reliability {
+                // A reader may take as long as it needs: the samples wait in the log.
+                *max_blocking_time = tidewire_qos::Duration::INFINITE;
+            }
+            host.participant.proxy_writer(&raw, ty.as_ref(), &qos, origin)
+        };
+        let writer = match &bus.profile {
+            Some(profile) => {
+                let qos = profile.writer_qos(&topic.name);
+                open(Qos { lifespan: qos.lifespan.min(topic.qos.lifespan), ..qos })?
+            }
+            None => {
+                let offered = as_offered(topic, depth);
+                open(offered.clone()).or_else(|error| {
+                    let writer = open(essentials_of(&offered))?;
+                    tracing::warn!(
+                        "topic {:?} of another site has only its reliability, durability and lifespan here: {error}",
+                        topic.name
+                    );
+                    Ok::<_, BusError>(writer)
+                })?
+            }
+        };
+        Ok(Self { writer, is_keyed: topic.keyed, is_followed: false, _host: host })
+    }
+
+    /// Waits for RELIABLE readers as long as it takes.
+    pub fn write(
+        &self,
+        Sample { info, payload }: &Sample,
+        source_time: i64,
+    ) -> Result<(), WriteError> {
+        let key = self.is_keyed.then_some(info.key);
+        loop {
+            let written = match info.state {
+                InstanceState::Alive => self.writer.write(payload, source_time, key),
+                InstanceState::Disposed => self.writer.dispose(payload, key, source_time),
+                InstanceState::Unregistered => self.writer.unregister(payload, key, source_time),
+            };
+            match written {
+                Err(WriteError::Timeout { .. }) => _ = self.writer.take_back(),
+                other => return other,
+            }
+        }
+    }
+}
+
+fn as_offered(topic: &Topic, depth: Option<usize>) -> Qos {
+    let mut qos = topic.qos.clone();
+    // Disposals are forwarded as they were. Stopping the bridge must not dispose any instance.
+    qos.writer_data_lifecycle.autodispose_unregistered_instances = false;
+    if let Some(depth) = depth {
+        qos.history = History::KeepLast(depth as _);
+        qos.resource_limits = ResourceLimits::UNLIMITED;
+    } else if qos.reliability.is_reliable() {
+        // The backlog of an outage comes in a burst, which a small depth would cut.
+        qos.history = History::KeepAll;
+        qos.resource_limits = Qos::reliable().resource_limits;
+    }
+    qos
+}
+
+/// The policies that every backend supports.
+fn essentials_of(offered: &Qos) -> Qos {
+    Qos {
+        reliability: offered.reliability,
+        durability: offered.durability.min(Durability::TransientLocal),
+        history: offered.history,
+        resource_limits: offered.resource_limits,
+        lifespan: offered.lifespan,
+        writer_data_lifecycle: offered.writer_data_lifecycle,
+        ..Qos::reliable()
+    }
+}

@@ -1,0 +1,178 @@
+//! What all threads of a bridge share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+
+use crate::log::feed::Feed;
+use crate::log::peer::{REVISION, Subscription};
+use crate::log::position::Position;
+use crate::log::store::LogStore;
+use crate::points::Points;
+use crate::{BridgeOptions, Error, Options, Routes};
+
+pub struct Context {
+    pub routes: Arc<Routes>,
+    pub store: LogStore,
+    pub points: Points,
+    pub consumers: LocalConsumers,
+    pub syncs: Syncs,
+    /// By site.
+    pub links: Mutex<BTreeMap<String, Arc<Mutex<LinkState>>>>,
+    /// How far each feed of another site is published, or stored by the inbox.
+    pub positions: Mutex<BTreeMap<String, Arc<Position>>>,
+    /// Current errors that keep samples from the log or the recording, by activity.
+    pub troubles: Mutex<BTreeMap<&'static str, String>>,
+    /// Samples of plain zenoh programs that were not valid.
+    pub refused: AtomicU64,
+    has_ended: AtomicBool,
+}
+
+/// What reads the logs at this site beside the bus.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LocalConsumers {
+    pub has_recording: bool,
+    pub has_inbox: bool,
+}
+
+/// The state of the link to a site.
+#[derive(Clone, Debug, Default)]
+pub struct LinkState {
+    pub is_joined: bool,
+    pub is_at_limit: bool,
+    pub trouble: Option<String>,
+    /// Which start of the site's bridge this is.
+    pub run: String,
+    /// Seconds.
+    pub round_trip: f64,
+    /// Bytes on the wire.
+    pub sent: u64,
+    pub sent_samples: u64,
+    /// The site's backlog for this one, in samples.
+    pub to_come: u64,
+}
+
+/// Counts the rounds in which all logs are synced.
+#[derive(Default)]
+pub struct Syncs {
+    begun: AtomicU64,
+    done: AtomicU64,
+}
+
+impl Syncs {
+    /// The first round that covers everything appended so far.
+    pub fn next(&self) -> u64 {
+        self.begun.load(Ordering::SeqCst) + 1
+    }
+}
+
+impl Context {
+    pub fn open(
+        bridge: &BridgeOptions,
+        options: &Options,
+        consumers: LocalConsumers,
+    ) -> Result<Self, Error> {
+        let routes = Arc::new(Routes::new(bridge, options)?);
+        let store = LogStore::open(bridge, options, routes.clone())?;
+        Ok(Self {
+            points: Points::open(&bridge.site, store.dir())?,
+            routes,
+            store,
+            consumers,
+            syncs: Syncs::default(),
+            links: Mutex::default(),
+            positions: Mutex::default(),
+            troubles: Mutex::default(),
+            refused: AtomicU64::new(0),
+            has_ended: AtomicBool::new(false),
+        })
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.has_ended.load(Ordering::Acquire)
+    }
+
+    /// Tells all threads to finish.
+    pub fn end(&self) {
+        self.has_ended.store(true, Ordering::Release);
+        self.store.events.raise();
+        self.store.feeds().iter().for_each(|feed| feed.events.raise());
+    }
+
+    /// Syncs all logs. Only one thread may call it at a time.
+    pub fn sync(&self) -> Result<(), Error> {
+        self.store.check_folder()?;
+        let round = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;
+        self.store.feeds().iter().try_for_each(|feed| feed.log.sync())?;
+        self.syncs.done.store(round, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Whether what was appended before a round of [`Syncs`] is as safe as this log can make it.
+    pub fn is_synced(&self, round: u64) -> bool {
+        self.store.is_in_memory() || self.syncs.done.load(Ordering::SeqCst) >= round
+    }
+
+    pub fn is_joined(&self, site: &str) -> bool {
+        self.links.lock().get(site).is_some_and(|link| link.lock().is_joined)
+    }
+
+    /// Whether this site takes a topic that another one sends.
+    pub fn receives(&self, topic: &str) -> bool {
+        if topic == crate::log::topic::UPLOADS {
+            return self.consumers.has_inbox;
+        }
+        self.routes.inwards().passes(topic)
+    }
+
+    /// Whether a feed goes to an outlet or to the inbox.
+    pub fn consumes(&self, feed: &Feed) -> bool {
+        feed.is_received && (!feed.is_upload() || self.consumers.has_inbox)
+    }
+
+    /// How far such a feed is consumed.
+    pub fn position_of(&self, feed: &Feed) -> Result<Arc<Position>, Error> {
+        let mut positions = self.positions.lock();
+        if let Some(known) = positions.get(&feed.key) {
+            return Ok(known.clone());
+        }
+        let position = Arc::new(Position::open(feed)?);
+        positions.insert(feed.key.clone(), position.clone());
+        Ok(position)
+    }
+
+    pub fn subscription(&self) -> Subscription {
+        let peers = self.store.peers.lock();
+        let neighbours = peers.iter().filter(|(_, peer)| peer.has_connected());
+        let is_in_memory = self.store.is_in_memory();
+        Subscription {
+            // Given a new id, a bridge of an earlier release would send again what was published here before the restart.
+            store_id: if is_in_memory { 0 } else { self.store.id },
+            memory_id: is_in_memory.then_some(self.store.id),
+            allow: self.routes.inwards().allow.clone(),
+            deny: self.routes.inwards().deny.clone(),
+            neighbours: neighbours.map(|(site, _)| site.clone()).collect(),
+            revision: REVISION,
+            takes_uploads: self.consumers.has_inbox,
+        }
+    }
+
+    /// Records the outcome of an activity, and logs a warning when it begins to fail.
+    pub fn note<T, E: std::fmt::Display>(
+        &self,
+        activity: &'static str,
+        outcome: Result<T, E>,
+    ) -> Option<T> {
+        let mut troubles = self.troubles.lock();
+        match &outcome {
+            Ok(_) => drop(troubles.remove(activity)),
+            Err(error) if troubles.insert(activity, format!("{activity}: {error}")).is_none() => {
+                tracing::warn!("{activity}: {error}")
+            }
+            Err(_) => {}
+        }
+        outcome.ok()
+    }
+}

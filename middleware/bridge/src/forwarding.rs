@@ -1,0 +1,141 @@
+//! Where a bridge keeps its log, and how it forwards each topic.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::Error;
+use crate::filter::Filter;
+use crate::options::is_site;
+
+/// Settings of the log and of forwarding. Where several patterns match a topic, the first one counts.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Options {
+    /// The folder of the log, unless that is in memory.
+    pub dir: PathBuf,
+    is_in_memory: bool,
+    /// Sites that samples are kept for even though they have never connected.
+    pub sites: Vec<String>,
+    /// The size limit of a log on disk, in bytes. Beyond it the oldest samples are dropped.
+    pub max_size: Option<u64>,
+    /// The limit in bytes per second to each site, including packet headers.
+    pub bandwidth: Option<u64>,
+    /// Whether samples from one site are relayed to the others.
+    pub relay: bool,
+    /// Patterns of this site's topics, with the samples a second that cross of each writer and instance.
+    pub rate: Vec<(String, f64)>,
+    /// Patterns with a priority: the higher one goes first. Other topics have 0.
+    pub priority: Vec<(String, i32)>,
+    /// Patterns of topics that cross compressed.
+    pub compress: Vec<String>,
+    /// Patterns of this site's topics whose live samples wait for the older ones.
+    pub in_order: Vec<String>,
+    /// Patterns of topics whose backlog is not sent after an outage.
+    pub live_only: Vec<String>,
+    /// Patterns of topics that only leave this site, beside those that are allowed in both directions.
+    pub send: Vec<String>,
+    /// Patterns of topics that only enter this site.
+    pub receive: Vec<String>,
+    /// Patterns with the age beyond which a sample is not published.
+    pub max_age: Vec<(String, Duration)>,
+    /// Patterns of topics that cross only while the receiving site has a reader.
+    pub on_demand: Vec<String>,
+    /// Patterns of topics that have a namespace here for each other site.
+    pub namespaced: Vec<String>,
+}
+
+impl Options {
+    /// A log in this folder, no limits, and all topics alike.
+    pub fn new(dir: impl Into<PathBuf>) -> Self {
+        Self {
+            dir: dir.into(),
+            is_in_memory: false,
+            sites: Vec::new(),
+            max_size: None,
+            bandwidth: None,
+            relay: true,
+            rate: Vec::new(),
+            priority: Vec::new(),
+            compress: Vec::new(),
+            in_order: Vec::new(),
+            live_only: Vec::new(),
+            send: Vec::new(),
+            receive: Vec::new(),
+            max_age: Vec::new(),
+            on_demand: Vec::new(),
+            namespaced: Vec::new(),
+        }
+    }
+
+    /// A log in memory, no relaying, and all topics alike.
+    pub fn in_memory() -> Self {
+        Self { is_in_memory: true, relay: false, ..Self::new(PathBuf::new()) }
+    }
+
+    pub(crate) fn log_dir(&self) -> Option<&Path> {
+        (!self.is_in_memory).then_some(&self.dir)
+    }
+
+    /// Validates the options.
+    ///
+    /// # Errors
+    /// [`Error::Option`] says what to write instead.
+    pub fn check(&self) -> Result<(), Error> {
+        let wrong = |what: String| Err(Error::Option(what));
+        if let Some(site) = self.sites.iter().find(|site| !is_site(site)) {
+            return Err(crate::BridgeError::Site(site.clone()).into());
+        }
+        if let Some((topic, rate)) = self.rate.iter().find(|(_, it)| !(1e-6..=1e9).contains(it)) {
+            return wrong(format!(
+                "{rate} is not a valid rate for `{topic}`: give samples per second, such as 10 or 0.5"
+            ));
+        }
+        if let Some((topic, _)) = self.max_age.iter().find(|(_, age)| age.is_zero()) {
+            return wrong(format!(
+                "no sample of `{topic}` could cross: give it a maximum age above 0"
+            ));
+        }
+        if self.bandwidth.is_some_and(|bytes| bytes < 1000) {
+            return wrong("a bridge needs a bandwidth of at least 8kbit".to_owned());
+        }
+        if self.max_size.is_some_and(|bytes| bytes < 1_000_000) {
+            return wrong("a bridge's log needs a size of at least 1MB".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The options that apply to a topic by any of its names.
+    pub(crate) fn rule(&self, names: &[&str]) -> Rule {
+        let any = |patterns: &[String]| patterns.iter().any(|pattern| selects(pattern, names));
+        Rule {
+            rate: first_value(&self.rate, names),
+            priority: first_value(&self.priority, names).unwrap_or(0),
+            compress: any(&self.compress),
+            in_order: any(&self.in_order),
+            live_only: any(&self.live_only),
+            max_age: first_value(&self.max_age, names),
+            on_demand: any(&self.on_demand),
+        }
+    }
+}
+
+fn selects(pattern: &String, names: &[&str]) -> bool {
+    let filter = Filter::new(std::slice::from_ref(pattern), &[]);
+    filter.is_ok_and(|filter| names.iter().any(|name| filter.passes(name)))
+}
+
+fn first_value<T: Copy>(values: &[(String, T)], names: &[&str]) -> Option<T> {
+    values.iter().find(|(pattern, _)| selects(pattern, names)).map(|(_, value)| *value)
+}
+
+/// The options of one topic.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rule {
+    pub rate: Option<f64>,
+    pub priority: i32,
+    pub compress: bool,
+    pub in_order: bool,
+    pub live_only: bool,
+    pub max_age: Option<Duration>,
+    pub on_demand: bool,
+}

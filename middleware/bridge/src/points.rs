@@ -1,0 +1,92 @@
+//! The collection points of other sites' samples.
+//!
+//! A writer's point always gets the name of its site. A point that a key names stays as it is written, as long as that is
+//! unambiguous: once two sites write the same instance, their names go before all points of their keys.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+
+use parking_lot::{Mutex, RwLock};
+use tidewire_bus::origin::{any_point_at, point_at};
+use tidewire_idl::{KeyHash, SampleInfo};
+
+use crate::Error;
+use crate::log::disk::{load, save};
+use crate::log::feed::Feed;
+
+const FILE: &str = "ambiguous.json";
+
+/// Instances of one topic whose site is remembered. Beyond it they are all forgotten, and learned again.
+const MAX_INSTANCES: usize = 1 << 16;
+
+/// The point of these types is what an event is about, so a detector here may name a point of another site.
+const EVENT_TYPES: &str = "tidewire::event::";
+
+pub struct Points {
+    own_site: String,
+    /// Where `ambiguous_sites` is kept, unless the log is in memory.
+    file: Option<PathBuf>,
+    /// The site that first wrote each instance, by local topic name.
+    first_sites: Mutex<HashMap<String, HashMap<KeyHash, String>>>,
+    ambiguous_sites: RwLock<BTreeSet<String>>,
+}
+
+impl Points {
+    pub fn open(own_site: &str, dir: Option<&std::path::Path>) -> Result<Self, Error> {
+        let file = dir.map(|dir| dir.join(FILE));
+        let saved = file.as_deref().map(load).transpose()?.flatten();
+        Ok(Self {
+            own_site: own_site.to_owned(),
+            file,
+            first_sites: Mutex::default(),
+            ambiguous_sites: RwLock::new(saved.unwrap_or_default()),
+        })
+    }
+
+    /// Whether the points that a feed's keys name need its site before them.
+    pub fn is_ambiguous(&self, feed: &Feed) -> bool {
+        feed.has_key_point && self.ambiguous_sites.read().contains(feed.meta.origin())
+    }
+
+    /// What a writer of another site's feed is called here.
+    pub fn of_writer(&self, feed: &Feed, point: &str) -> String {
+        let site = feed.meta.origin();
+        if self.is_ambiguous(feed) { any_point_at(site) } else { point_at(site, point) }
+    }
+
+    /// Notes the instances that a feed writes. Call it before the samples are appended.
+    pub fn note<'a>(&self, feed: &Feed, samples: impl Iterator<Item = &'a SampleInfo>) {
+        let is_own_event = feed.is_own && feed.meta.topic.type_name.starts_with(EVENT_TYPES);
+        if !feed.has_key_point || is_own_event {
+            return;
+        }
+        let site = feed.meta.origin();
+        let mut topics = self.first_sites.lock();
+        let first_sites = topics.entry(feed.local_name.clone()).or_default();
+        if first_sites.len() > MAX_INSTANCES {
+            first_sites.clear();
+        }
+        for info in samples.filter(|info| info.key != KeyHash::default()) {
+            let first_site = first_sites.entry(info.key).or_insert_with(|| site.to_owned());
+            if first_site != site {
+                self.mark_ambiguous(first_site, &feed.local_name);
+                self.mark_ambiguous(site, &feed.local_name);
+            }
+        }
+    }
+
+    fn mark_ambiguous(&self, site: &str, topic: &str) {
+        if site == self.own_site || self.ambiguous_sites.read().contains(site) {
+            return;
+        }
+        tracing::warn!(
+            "site {site:?} and another one write the same collection point on topic {topic:?}: \
+             its points are called {site}/POINT here from now on"
+        );
+        let mut sites = self.ambiguous_sites.write();
+        sites.insert(site.to_owned());
+        if let Some(Err(error)) = self.file.as_ref().map(|file| save(file, &*sites)) {
+            tracing::warn!(%error, "the next start has to find that out again");
+        }
+    }
+}

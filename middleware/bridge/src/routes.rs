@@ -1,0 +1,175 @@
+//! Which topics go where, and under which names.
+
+use std::collections::BTreeSet;
+
+use parking_lot::RwLock;
+use tidewire_bus::origin::{in_namespace, out_of_namespace};
+use tidewire_qos::names::{ROS_GRAPH, dds_topic, ros_topic};
+
+use crate::filter::Filter;
+use crate::forwarding::Rule;
+use crate::{BridgeError, BridgeOptions, Options};
+
+/// The directions and namespaces of a bridge.
+///
+/// ```
+/// use tidewire_bridge::{BridgeOptions, Options, Routes};
+///
+/// let bridge = BridgeOptions { allow: Vec::new(), ..BridgeOptions::default() };
+/// let mut options = Options::in_memory();
+/// options.receive.push("*".into());
+/// options.namespaced.push("/battery".into());
+/// let routes = Routes::new(&bridge, &options)?;
+/// assert_eq!(routes.local_name("robot1", "rt/battery"), "rt/robot1/battery");
+/// assert!(!routes.is_sent_in_full("rt/cmd_vel"));
+/// # Ok::<(), tidewire_bridge::BridgeError>(())
+/// ```
+pub struct Routes {
+    options: Options,
+    outwards: Patterns,
+    inwards: Patterns,
+    namespaced: Filter,
+    /// The sites whose names are namespaces. None is ever removed, so their number shows a change.
+    sites: RwLock<BTreeSet<String>>,
+}
+
+/// The topics of one direction.
+pub(crate) struct Patterns {
+    pub allow: Vec<String>,
+    pub deny: Vec<String>,
+    filter: Filter,
+}
+
+impl Patterns {
+    fn new(bridge: &BridgeOptions, one_way: &[String]) -> Result<Self, BridgeError> {
+        let allow = with_bus_names(&[&bridge.allow, one_way].concat());
+        let mut deny = with_bus_names(&bridge.deny);
+        // Other programs learn these patterns, and a bridge of an earlier release would send this topic.
+        deny.push(ROS_GRAPH.to_owned());
+        Ok(Self { filter: Filter::new(&allow, &deny)?, allow, deny })
+    }
+
+    pub fn passes(&self, topic: &str) -> bool {
+        self.filter.passes(topic)
+    }
+}
+
+/// Adds the form that bridges of earlier releases understand to each pattern that is written as in ROS 2.
+fn with_bus_names(patterns: &[String]) -> Vec<String> {
+    let bus_names = patterns.iter().filter_map(|pattern| dds_topic(pattern));
+    patterns.iter().cloned().chain(bus_names).collect()
+}
+
+impl Routes {
+    /// Compiles the patterns.
+    ///
+    /// # Errors
+    /// A pattern that is no glob.
+    pub fn new(bridge: &BridgeOptions, options: &Options) -> Result<Self, BridgeError> {
+        Ok(Self {
+            options: options.clone(),
+            outwards: Patterns::new(bridge, &options.send)?,
+            inwards: Patterns::new(bridge, &options.receive)?,
+            namespaced: Filter::new(&options.namespaced, &[])?,
+            sites: RwLock::default(),
+        })
+    }
+
+    /// What a topic of another site is called here.
+    pub fn local_name(&self, site: &str, topic: &str) -> String {
+        if self.namespaced.passes(topic) { in_namespace(site, topic) } else { topic.to_owned() }
+    }
+
+    /// Whether every sample of a local topic is sent, also after an outage.
+    pub fn is_sent_in_full(&self, topic: &str) -> bool {
+        let rule = self.own_rule(topic);
+        self.outwards.passes(topic) && rule.rate.is_none() && !rule.on_demand && !rule.live_only
+    }
+
+    /// The topics that leave this site, by their names here.
+    pub(crate) fn outwards(&self) -> &Patterns {
+        &self.outwards
+    }
+
+    /// The topics that enter this site, by their names at the sending site.
+    pub(crate) fn inwards(&self) -> &Patterns {
+        &self.inwards
+    }
+
+    pub(crate) fn add_site(&self, site: &str) {
+        self.sites.write().insert(site.to_owned());
+    }
+
+    /// A number that changes whenever [`Self::name_for`] may give other results.
+    pub(crate) fn generation(&self) -> usize {
+        self.sites.read().len()
+    }
+
+    /// The name under which a site gets a local topic. It is `None` for a topic in the namespace of another site.
+    pub(crate) fn name_for(&self, site: &str, topic: &str) -> Option<String> {
+        let addressed_to =
+            |site: &str| out_of_namespace(site, topic).filter(|name| self.namespaced.passes(name));
+        if let Some(name) = addressed_to(site) {
+            return Some(name);
+        }
+        let is_for_another = self.sites.read().iter().any(|other| addressed_to(other).is_some());
+        (!is_for_another).then(|| topic.to_owned())
+    }
+
+    /// The options of a local topic. One in a site's namespace also has those of its name at that site.
+    pub(crate) fn own_rule(&self, topic: &str) -> Rule {
+        match without_namespace(topic).filter(|name| self.namespaced.passes(name)) {
+            Some(name) => self.options.rule(&[topic, &name]),
+            None => self.options.rule(&[topic]),
+        }
+    }
+
+    /// The options of another site's topic, by its name there or here.
+    pub(crate) fn remote_rule(&self, site: &str, topic: &str) -> Rule {
+        self.options.rule(&[topic, &self.local_name(site, topic)])
+    }
+}
+
+fn without_namespace(topic: &str) -> Option<String> {
+    match ros_topic(topic) {
+        Some(name) => Some(format!("rt/{}", name[1..].split_once('/')?.1)),
+        None => Some(topic.split_once('/')?.1.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn office() -> Routes {
+        let bridge = BridgeOptions { allow: vec!["anomaly".into()], ..BridgeOptions::default() };
+        let mut options = Options::in_memory();
+        options.send = vec!["/*/cmd_vel".into(), "/fleet/map".into()];
+        options.receive = vec!["*".into()];
+        options.namespaced = vec!["*".into()];
+        options.max_age = vec![("/cmd_vel".into(), Duration::from_secs(1))];
+        let routes = Routes::new(&bridge, &options).unwrap();
+        routes.add_site("agv-1");
+        routes.add_site("agv-2");
+        routes
+    }
+
+    #[test]
+    fn a_topic_crosses_only_in_its_direction_and_discovery_data_in_none() {
+        let routes = office();
+        assert!(routes.outwards().passes("anomaly") && routes.inwards().passes("anomaly"));
+        assert!(!routes.outwards().passes("rt/cmd_vel") && routes.inwards().passes("rt/cmd_vel"));
+        assert!(!routes.inwards().passes(ROS_GRAPH));
+    }
+
+    #[test]
+    fn a_topic_in_a_namespace_goes_to_that_site_alone_and_keeps_its_rule() {
+        let routes = office();
+        assert_eq!(routes.name_for("agv-1", "rt/agv_1/cmd_vel").as_deref(), Some("rt/cmd_vel"));
+        assert_eq!(routes.name_for("agv-2", "rt/agv_1/cmd_vel"), None);
+        assert_eq!(routes.name_for("agv-2", "rt/fleet/map").as_deref(), Some("rt/fleet/map"));
+        assert_eq!(routes.own_rule("rt/agv_1/cmd_vel").max_age, Some(Duration::from_secs(1)));
+    }
+}

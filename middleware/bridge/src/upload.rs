@@ -1,0 +1,146 @@
+//! Uploads in the background: chunks go from an [`Outbox`] at one site, through a feed of the lowest priority, to an [`Inbox`] at
+//! another. The logs on disk make that resumable, and the chunks reach no bus.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidewire_bus::now_ns;
+use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
+use tidewire_qos::Qos;
+
+use crate::context::Context;
+use crate::log::Cursor;
+use crate::log::feed::Feed;
+use crate::log::topic::{FeedMeta, FeedSource, UPLOADS};
+use crate::loss::Loss;
+use crate::{Error, Failure, Topic};
+
+/// Chunks that may wait in the log for a site. The rest stay in the outbox, so that they are not on the disk twice.
+const MAX_UNSENT_CHUNKS: u64 = 8;
+
+const IDLE_POLL: Duration = Duration::from_millis(250);
+
+/// What a site uploads.
+pub trait Outbox: Send {
+    /// The next chunk, if there is one. It is the same until it is confirmed.
+    ///
+    /// # Errors
+    /// It cannot be read now.
+    fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, Failure>;
+
+    /// The log has that chunk on disk.
+    ///
+    /// # Errors
+    /// The progress cannot be saved. The chunk may then be sent twice.
+    fn confirm(&mut self) -> Result<(), Failure>;
+}
+
+/// Where the uploads of other sites go.
+pub trait Inbox: Send {
+    /// Stores a chunk durably. Those of a site come in order, and may repeat.
+    ///
+    /// # Errors
+    /// It cannot be stored now, and is passed again.
+    fn store(&mut self, site: &str, chunk: &[u8]) -> Result<(), Failure>;
+}
+
+/// Runs until the bridge ends.
+pub fn send(context: &Context, outbox: &mut dyn Outbox) {
+    while !context.has_ended() {
+        if context.note("snapshots are not uploaded", send_chunk(context, outbox)) != Some(true) {
+            std::thread::sleep(IDLE_POLL);
+        }
+    }
+}
+
+/// Returns whether it has appended a chunk.
+fn send_chunk(context: &Context, outbox: &mut dyn Outbox) -> Result<bool, Failure> {
+    let feed = own_feed(context)?;
+    let mut peers = context.store.peers.lock();
+    let has_neighbour = peers.values().any(|peer| peer.has_connected());
+    let takers = peers.values_mut().filter(|peer| peer.takes_uploads());
+    let unsent = takers.map(|peer| peer.of(&feed.key).lacks(feed.log.indexes())).min();
+    drop(peers);
+    match unsent {
+        None if has_neighbour => {
+            return Err("no other site takes them: give its bridge --upload-to".into());
+        }
+        Some(..MAX_UNSENT_CHUNKS) => {}
+        _ => return Ok(false),
+    }
+    let Some(chunk) = outbox.next_chunk()? else { return Ok(false) };
+    tracing::debug!(bytes = chunk.len(), "a chunk of a snapshot is queued");
+    feed.write(&mut vec![as_sample(chunk)])?;
+    // IMPORTANT: the log first. A confirmed chunk is never read again.
+    feed.log.sync()?;
+    context.store.events.raise();
+    outbox.confirm()?;
+    Ok(true)
+}
+
+fn own_feed(context: &Context) -> Result<Arc<Feed>, Error> {
+    let store = &context.store;
+    if let Some(known) = store.feeds_of(&store.site, UPLOADS).into_iter().next() {
+        return Ok(known);
+    }
+    let topic = Topic {
+        name: UPLOADS.to_owned(),
+        type_name: "tidewire::Chunk".to_owned(),
+        keyed: false,
+        descriptor: None,
+        qos: Qos::reliable(),
+    };
+    let meta = FeedMeta { in_order: true, ..FeedMeta::new(&store.site, topic, FeedSource::Disk) };
+    store.feed(meta.begun_at(now_ns()))
+}
+
+fn as_sample(chunk: Vec<u8>) -> Sample {
+    let now = now_ns();
+    let info = SampleInfo {
+        source_time: now,
+        reception_time: now,
+        writer: Guid::default(),
+        sequence: 0,
+        key: KeyHash::default(),
+        state: InstanceState::Alive,
+        point: "".into(),
+    };
+    Sample { info, payload: chunk.into() }
+}
+
+/// Runs until the bridge ends.
+pub fn receive(context: &Context, inbox: &mut dyn Inbox) {
+    let mut cursors = HashMap::new();
+    while !context.has_ended() {
+        let round = receive_chunks(context, inbox, &mut cursors);
+        if context.note("uploaded snapshots cannot be stored, and wait in the log", round)
+            != Some(true)
+        {
+            std::thread::sleep(IDLE_POLL);
+        }
+    }
+}
+
+/// Stores one chunk of each site. Returns whether there was any.
+fn receive_chunks(
+    context: &Context,
+    inbox: &mut dyn Inbox,
+    cursors: &mut HashMap<String, Cursor>,
+) -> Result<bool, Failure> {
+    let mut has_stored = false;
+    for feed in context.store.feeds().iter().filter(|feed| feed.is_upload() && !feed.is_own) {
+        let position = context.position_of(feed)?;
+        let cursor = cursors.entry(feed.key.clone()).or_insert_with(|| Cursor::new(0));
+        cursor.seek(position.index());
+        for stored in cursor.read(&feed.log, u64::MAX, 1)? {
+            inbox.store(feed.meta.origin(), &stored.entry.sample.payload)?;
+            has_stored = true;
+        }
+        feed.count_dropped(cursor.take_damaged(), Loss::Damaged);
+        if cursor.index() > position.index() {
+            position.reach(cursor.index())?;
+        }
+    }
+    Ok(has_stored)
+}
