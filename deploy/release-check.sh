@@ -121,7 +121,7 @@ released_binary() {
 released() {
   for release in "${RELEASES[@]}"; do
     released_binary "$release"
-    CI=true TIDEWIRE_RELEASED=$old deploy/test.sh releases::
+    CI=true TIDEWIRE_RELEASED=$old deploy/test.sh releases:: a_durable_bridge_of_the_last_release
     CI=true TIDEWIRE_CLUSTER_FROM=$old TIDEWIRE_CLUSTER_SECONDS=90 deploy/test.sh -E 'package(tidewire-tests) & test(/^cluster::/)'
   done
 }

@@ -220,3 +220,23 @@ fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay(
     until("the rollup is built again", || server.sql(rollup) == "1,48");
     assert_eq!(server.sql(query), "1,192");
 }
+
+#[test]
+fn the_backlog_in_a_bridge_log_of_release_0_1_is_delivered() {
+    let scratch = tempfile::tempdir().unwrap();
+    unpack("bridge/log.tar.zst", scratch.path());
+    let endpoint = format!("tcp/{}", tidewire_tests::free_address());
+    let bridge = |options: &[&str]| {
+        let mut command = tidewire(&["bridge", "--domain", &free_domain().to_string()]);
+        Child::spawn(command.args(options).current_dir(&scratch))
+    };
+    let _office = bridge(&["--site", "office", "--listen", &endpoint, "--record", "both"]);
+    let _mine = bridge(&["--site", "mine", "--connect", &endpoint, "--durable", "log"]);
+    let recording = scratch.path().join("both");
+    let sql = "SELECT point, sum(data) AS sum FROM (SELECT point, data FROM level UNION ALL SELECT point, data FROM state) GROUP BY point";
+    until("the office has recorded all", || {
+        let answer = cli(&["query", "--json", "-d", text(&recording), sql]).out;
+        serde_json::from_str(&answer).ok()
+            == Some(serde_json::json!([{"point": "mine/driver", "sum": 44}]))
+    });
+}

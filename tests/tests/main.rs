@@ -6,6 +6,7 @@ mod architecture;
 mod authorization;
 mod backup;
 mod bridge;
+mod bridged_sites;
 mod browser;
 mod cli_contract;
 mod client;

@@ -1,0 +1,426 @@
+//! What holds for a bridge whether its log is in memory or on disk: writers, identity, direction, time and demand.
+//!
+//! `TIDEWIRE_RELEASED=PROGRAM` names the binary of an earlier release for the test that joins one; `make release-check` does.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, RawWriter, now_ns};
+use tidewire_idl::Sample;
+use tidewire_qos::{History, Qos};
+use tidewire_tests::{
+    Child, FAKETIME_LIBRARY, SlowLink, TIMEOUT, binary, cli, free_port, participant, query,
+    retry_write, scratch, text, until, wait_for,
+};
+use tidewire_types::sensor::Temperature;
+
+const MEMORY: &str = "";
+const DISK: &str = "--durable log";
+
+macro_rules! with_both_logs {
+    ($($test:ident),* $(,)?) => {
+        mod in_memory {
+            $(#[test] fn $test() { super::$test(super::MEMORY) })*
+        }
+        mod on_disk {
+            $(#[test] fn $test() { super::$test(super::DISK) })*
+        }
+    };
+}
+
+with_both_logs!(
+    each_writer_keeps_its_qos_its_history_and_its_point,
+    a_hub_passes_only_what_is_named_and_addresses_each_robot,
+    an_expired_sample_is_recorded_and_never_published,
+    a_topic_on_demand_crosses_only_while_it_has_a_reader,
+    equal_key_points_of_two_sites_are_told_apart,
+);
+
+/// A bus with a bridge.
+struct Site {
+    name: &'static str,
+    bus: Participant,
+    bridge: Option<Child>,
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    fn new(name: &'static str) -> Self {
+        Self { name, bus: participant(free_domain(), "driver"), bridge: None, dir: scratch() }
+    }
+
+    fn started(name: &'static str, options: &str) -> Self {
+        let mut site = Self::new(name);
+        site.start(Command::new(binary()), options);
+        site
+    }
+
+    fn start(&mut self, mut program: Command, options: &str) {
+        let domain = self.bus.domain().to_string();
+        program.args(["bridge", "--json", "--site", self.name, "--domain", &domain]);
+        program.args(options.split_whitespace()).current_dir(&self.dir);
+        self.bridge = Some(Child::spawn(&mut program));
+    }
+
+    /// Stops the bridge, and returns its last status.
+    fn stop(&mut self) -> Value {
+        self.bridge.take().unwrap().finish(libc::SIGINT)["details"].take()
+    }
+
+    fn reader(&self, topic: &str, qos: &Qos) -> RawReader {
+        self.bus.raw_reader(&blob(topic), qos).unwrap()
+    }
+
+    /// A writer that the bridge reads.
+    fn writer(&self, topic: &str, qos: &Qos) -> RawWriter {
+        let writer = self.bus.raw_writer(&blob(topic), qos).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        writer
+    }
+
+    /// The writers of a topic that stand for those of other sites.
+    fn proxies(&self, topic: &str) -> Vec<EndpointInfo> {
+        let topics = self.bus.topics().into_iter().filter(|it| it.name == topic);
+        topics
+            .flat_map(|it| it.writers)
+            .filter(|it| self.bus.origin_of(&it.guid).is_some())
+            .collect()
+    }
+
+    fn await_proxies(&self, topic: &str, count: usize) {
+        until(&format!("{} has {count} proxies of {topic}", self.name), || {
+            self.proxies(topic).len() == count
+        });
+    }
+}
+
+fn blob(topic: &str) -> RawTopic {
+    RawTopic::new(topic, "Blob", false)
+}
+
+fn write(writer: &RawWriter, number: u8) {
+    retry_write(TIMEOUT, || writer.write(&[0, 1, 0, 0, number, 0, 0, 0], now_ns(), None));
+}
+
+fn take(reader: &RawReader) -> Sample {
+    reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses")
+}
+
+/// The points and numbers of the next samples, sorted. Asserts that no more follow.
+fn received(reader: &RawReader, count: usize) -> Vec<(String, u8)> {
+    let next = |_| take(reader);
+    let mut all: Vec<_> =
+        (0..count).map(next).map(|it| (it.info.point.to_string(), it.payload[4])).collect();
+    assert_eq!(reader.recv_timeout(Duration::from_millis(700)).unwrap(), None, "one too many");
+    all.sort();
+    all
+}
+
+fn from(point: &str, number: u8) -> (String, u8) {
+    (point.to_owned(), number)
+}
+
+fn flow<'a>(status: &'a Value, topic: &str) -> &'a Value {
+    status["topics"].as_array().unwrap().iter().find(|flow| flow["topic"] == topic).unwrap()
+}
+
+fn listen(port: u16) -> String {
+    format!("--listen tcp/127.0.0.1:{port}")
+}
+
+fn connect(port: u16) -> String {
+    format!("--connect tcp/127.0.0.1:{port}")
+}
+
+fn latched(depth: u32) -> Qos {
+    Qos { history: History::KeepLast(depth), ..Qos::event() }
+}
+
+fn exchange_both_ways(robot: &Site, office: &Site) {
+    for (here, there) in [(robot, office), (office, robot)] {
+        let reader = there.reader(here.name, &Qos::event());
+        let writer = here.writer(here.name, &Qos::event());
+        write(&writer, 0);
+        assert_eq!(take(&reader).payload[4], 0);
+        (1..=50).for_each(|number| write(&writer, number));
+        assert!(received(&reader, 50).into_iter().map(|(_, number)| number).eq(1..=50));
+    }
+}
+
+#[test]
+fn a_log_in_memory_and_one_on_disk_are_joined_with_the_options_of_both() {
+    let port = free_port();
+    let office = Site::started("office", &format!("{DISK} {}", listen(port)));
+    let options = "--compress * --priority robot=3 --bandwidth 8Mbit --record both";
+    let mut robot = Site::started("robot", &format!("{options} {}", connect(port)));
+    exchange_both_ways(&robot, &office);
+    robot.stop();
+    let sql = "SELECT point, count(*) AS n FROM office GROUP BY point";
+    assert_eq!(
+        query(&robot.dir.path().join("both"), sql),
+        json!([{"point": "office/driver", "n": 51}])
+    );
+    cli(&["bridge", "--site", "s", "--max-size", "1GB"]).fails_with(2, &["durable", "8 MiB"]);
+}
+
+#[test]
+fn a_durable_bridge_of_the_last_release_exchanges_samples_with_both_logs() {
+    let released = std::env::var_os("TIDEWIRE_RELEASED").map_or_else(binary, Into::into);
+    for log in [MEMORY, DISK] {
+        let port = free_port();
+        let office = Site::started("office", &format!("{log} {}", listen(port)));
+        let mut robot = Site::new("robot");
+        robot.start(Command::new(&released), &format!("{DISK} {}", connect(port)));
+        exchange_both_ways(&robot, &office);
+    }
+}
+
+fn each_writer_keeps_its_qos_its_history_and_its_point(log: &str) {
+    let port = free_port();
+    let mut robot = Site::new("robot");
+    let nodes = ["camera", "lidar"].map(|name| participant(robot.bus.domain(), name));
+    // Its depth can be told only by the history that it serves to the bridge.
+    let camera = nodes[0].raw_writer(&blob("frames"), &latched(3)).unwrap();
+    (1..=4).for_each(|number| write(&camera, number));
+    let office = Site::started("office", &format!("{log} {}", listen(port)));
+    robot.start(Command::new(binary()), &format!("{log} {}", connect(port)));
+    let lidar = nodes[1].raw_writer(&blob("frames"), &latched(1)).unwrap();
+    write(&lidar, 5);
+    let live =
+        office.reader("frames", &Qos { history: History::KeepLast(64), ..Qos::sensor_data() });
+    let lossy = robot.writer("frames", &Qos::sensor_data());
+    office.await_proxies("frames", 3);
+    let reliable =
+        office.proxies("frames").into_iter().filter(|it| it.qos.reliability.is_reliable());
+    assert_eq!(reliable.count(), 2);
+    until("the writer that offers least crosses", || {
+        write(&lossy, 9);
+        std::iter::from_fn(|| live.take().unwrap()).any(|it| &*it.info.point == "robot/driver")
+    });
+    let history = [2, 3, 4].map(|number| from("robot/camera", number));
+    let late = office.reader("frames", &Qos::event());
+    assert_eq!(received(&late, 4), [&history[..], &[from("robot/lidar", 5)]].concat());
+
+    drop(lidar);
+    office.await_proxies("frames", 2);
+    assert_eq!(received(&office.reader("frames", &Qos::event()), 3), history);
+}
+
+fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
+    let port = free_port();
+    let routes = "--receive * --send /*/cmd_vel --namespaced /cmd_vel";
+    let office = Site::started("office", &format!("{log} {routes} {}", listen(port)));
+    let robots =
+        ["agv-1", "agv-2"].map(|name| Site::started(name, &format!("{log} {}", connect(port))));
+    let qos = Qos::reliable();
+    let own = robots
+        .each_ref()
+        .map(|robot| [robot.writer("rt/battery", &qos), robot.writer("rt/cmd_vel", &qos)]);
+    office.await_proxies("rt/battery", 2);
+    office.await_proxies("rt/agv_1/cmd_vel", 1);
+    let wheels = robots.each_ref().map(|robot| robot.reader("rt/cmd_vel", &qos));
+    let batteries = office.reader("rt/battery", &qos);
+    let steered = office.reader("rt/agv_1/cmd_vel", &qos);
+    write(&own[0][0], 1);
+    write(&own[1][0], 2);
+    write(&own[0][1], 3);
+    assert_eq!(received(&batteries, 2), [from("agv-1/driver", 1), from("agv-2/driver", 2)]);
+    assert_eq!(received(&steered, 1), [from("agv-1/driver", 3)]);
+
+    let unnamed = office.bus.raw_writer(&blob("rt/cmd_vel"), &qos).unwrap();
+    let command = office.writer("rt/agv_2/cmd_vel", &qos);
+    robots[1].await_proxies("rt/cmd_vel", 1);
+    write(&unnamed, 4);
+    write(&command, 5);
+    assert_eq!(received(&wheels[1], 1), [from("office/driver", 5)]);
+    assert_eq!(received(&wheels[0], 1), [from("driver", 3)], "only its own");
+    assert!(robots.iter().all(|robot| robot.proxies("rt/battery").is_empty()));
+}
+
+/// Stalls the link for longer than the samples last, and checks that only the sample after that is published.
+fn only_fresh_samples_arrive(link: &SlowLink, pairs: &[(RawWriter, RawReader)]) {
+    link.stall(true);
+    pairs.iter().for_each(|(writer, _)| (1..=5).for_each(|number| write(writer, number)));
+    std::thread::sleep(Duration::from_secs(4));
+    link.stall(false);
+    for (writer, reader) in pairs {
+        write(writer, 6);
+        assert_eq!(take(reader).payload[4], 6, "{}", writer.topic());
+    }
+}
+
+fn an_expired_sample_is_recorded_and_never_published(log: &str) {
+    let port = free_port();
+    let desk = Site::started("desk", &format!("{log} --max-age sent=3s {}", listen(port)));
+    let link = SlowLink::to(port, 1 << 20);
+    let options = format!("{log} --max-age received=3s --record all {}", connect(link.port()));
+    let mut robot = Site::started("robot", &options);
+    let short_lived = Qos { lifespan: tidewire_qos::Duration::from_secs(3), ..Qos::reliable() };
+    let topics =
+        [("lifespan", short_lived), ("sent", Qos::reliable()), ("received", Qos::reliable())];
+    let pairs = topics.each_ref().map(|(topic, qos)| {
+        let pair = (desk.writer(topic, qos), robot.reader(topic, &Qos::reliable()));
+        robot.await_proxies(topic, 1);
+        pair
+    });
+    only_fresh_samples_arrive(&link, &pairs);
+    let status = robot.stop();
+    for (topic, _) in topics {
+        let dropped = &flow(&status, topic)["dropped"][0];
+        assert!(
+            dropped["samples"] == 5 && dropped["why"].as_str().unwrap().contains("age"),
+            "{dropped}"
+        );
+        let sql = format!("SELECT count(*) AS n FROM {topic}");
+        assert_eq!(query(&robot.dir.path().join("all"), &sql), json!([{"n": 6}]));
+    }
+}
+
+#[test]
+fn the_age_of_a_command_does_not_depend_on_the_robots_clock() {
+    if !std::path::Path::new(FAKETIME_LIBRARY).exists() {
+        return tidewire_skip::skip_without_package("faketime");
+    }
+    std::thread::scope(|scope| {
+        for offset in ["-1h", "+1h"] {
+            scope.spawn(move || {
+                let port = free_port();
+                let desk = Site::started("desk", &listen(port));
+                let link = SlowLink::to(port, 1 << 20);
+                let mut skewed = Command::new(binary());
+                skewed.env("LD_PRELOAD", FAKETIME_LIBRARY).env("FAKETIME", offset);
+                skewed.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+                let mut robot = Site::new("robot");
+                robot.start(skewed, &format!("--max-age cmd=3s {}", connect(link.port())));
+                let writer = desk.writer("cmd", &Qos::reliable());
+                robot.await_proxies("cmd", 1);
+                link.stall(true);
+                (1..=5).for_each(|number| write(&writer, number));
+                std::thread::sleep(Duration::from_secs(4));
+                link.stall(false);
+                write(&writer, 6);
+                // This process does not have the robot's clock, so it cannot be the reader. The next topic shows when all has come.
+                let reader = robot.reader("end", &Qos::event());
+                let end = desk.writer("end", &Qos::event());
+                write(&end, 0);
+                take(&reader);
+                let status = robot.stop();
+                let commands = flow(&status, "cmd");
+                assert_eq!(
+                    (&commands["written"], &commands["dropped"][0]["samples"]),
+                    (&json!(1), &json!(5)),
+                    "{offset}"
+                );
+            });
+        }
+    });
+}
+
+fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
+    let port = free_port();
+    let office = Site::started("office", &format!("{log} {}", listen(port)));
+    let link = SlowLink::to(port, 100 << 20);
+    let mut robot =
+        Site::started("robot", &format!("{log} --on-demand camera map {}", connect(link.port())));
+    let camera = robot.writer("camera", &Qos::reliable());
+    let map = robot.writer("map", &latched(1));
+    let frame = [&[0, 1, 0, 0][..], &[7; 100_000]].concat();
+    let shoot = || retry_write(TIMEOUT, || camera.write(&frame, now_ns(), None));
+    // Whether a burst of a megabyte leaves the link nearly idle.
+    let is_kept_back = || {
+        let before = link.carried();
+        (0..10).for_each(|_| shoot());
+        std::thread::sleep(Duration::from_millis(700));
+        link.carried() - before < 50_000
+    };
+    write(&map, 1);
+    office.await_proxies("camera", 1);
+    office.await_proxies("map", 1);
+    write(&map, 2);
+    assert!(is_kept_back());
+
+    let viewer = office.reader("camera", &Qos::reliable());
+    wait_for("a frame crosses", || {
+        shoot();
+        viewer.recv_timeout(Duration::from_millis(100)).unwrap()
+    });
+    assert_eq!(received(&office.reader("map", &Qos::event()), 1), [from("robot/driver", 2)]);
+    drop(viewer);
+    until("the frames stay at the robot again", is_kept_back);
+    assert!(flow(&robot.stop(), "camera")["undemanded"].as_u64() >= Some(20));
+}
+
+fn equal_key_points_of_two_sites_are_told_apart(log: &str) {
+    let port = free_port();
+    let mut office =
+        Site::started("office", &format!("{log} --receive * --record plants {}", listen(port)));
+    let plants =
+        ["north", "south"].map(|name| Site::started(name, &format!("{log} {}", connect(port))));
+    let writers = plants
+        .each_ref()
+        .map(|plant| plant.bus.writer::<Temperature>("heat", &Qos::reliable()).unwrap());
+    let reader = office.bus.reader::<Temperature>("heat", &Qos::reliable()).unwrap();
+    office.await_proxies("heat", 2);
+    let recording = office.dir.path().join("plants");
+    let send = |plant: usize, celsius| {
+        writers[plant].write(&Temperature { point: "pump".into(), celsius }).unwrap();
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample crosses");
+        assert_eq!(sample.data.point, "pump", "the payload stays as it is");
+    };
+    send(0, 0.0);
+    let sql = "SELECT point, celsius FROM heat ORDER BY celsius";
+    until("it is recorded", || {
+        cli(&["query", "--json", "-d", text(&recording), sql]).out.contains("pump")
+    });
+    send(1, 1.0);
+    send(0, 2.0);
+    office.stop();
+    let points = [("pump", 0.0), ("south/pump", 1.0), ("north/pump", 2.0)];
+    assert_eq!(
+        query(&recording, sql),
+        json!(points.map(|(point, celsius)| json!({"point": point, "celsius": celsius})))
+    );
+}
+
+#[test]
+fn more_writers_cross_than_shared_memory_takes_for_one_topic() {
+    let port = free_port();
+    let office = Site::started("office", &listen(port));
+    let robots = ["one", "two"].map(|name| Site::started(name, &connect(port)));
+    let reader = office.reader("rt/rosout", &Qos::reliable());
+    let writers: Vec<_> =
+        (0..80).map(|at| robots[at % 2].writer("rt/rosout", &Qos::reliable())).collect();
+    office.await_proxies("rt/rosout", 80);
+    reader.wait_for_writers(80, TIMEOUT).unwrap();
+    (0..).zip(&writers).for_each(|(number, writer)| write(writer, number));
+    let expected =
+        (0..80).map(|number| from(["one/driver", "two/driver"][usize::from(number % 2)], number));
+    assert_eq!(BTreeSet::from_iter(received(&reader, 80)), expected.collect());
+}
+
+#[test]
+fn a_restarted_bridge_in_memory_repeats_nothing() {
+    let port = free_port();
+    let mut office = Site::started("office", &format!("{DISK} {}", listen(port)));
+    let mut robot = Site::started("robot", &connect(port));
+    let wheels = robot.reader("cmd", &Qos::reliable());
+    let command = office.writer("cmd", &Qos::reliable());
+    let states = office.reader("state", &Qos::event());
+    let state = robot.writer("state", &latched(1));
+    write(&command, 1);
+    write(&state, 1);
+    assert_eq!(received(&wheels, 1), [from("office/driver", 1)]);
+    assert_eq!(received(&states, 1), [from("robot/driver", 1)]);
+    robot.stop();
+    write(&command, 2);
+    robot.start(Command::new(binary()), &connect(port));
+    assert_eq!(received(&wheels, 1), [from("office/driver", 2)]);
+    write(&state, 2);
+    until("the state crosses again", || {
+        states.take().unwrap().is_some_and(|it| it.payload[4] == 2)
+    });
+    assert_eq!(flow(&office.stop(), "state")["samples"], 2);
+}
