@@ -188,6 +188,16 @@ fn tables(engine: &Engine) -> Vec<Vec<Json>> {
 }
 
 #[test]
+fn a_pattern_reads_the_topics_of_all_groups() {
+    let cluster = plant();
+    // Only the owner of this point knows the topic.
+    cluster.record("pumps2", "p1", times(0, 10 * SECOND));
+    let by_topic =
+        r#"SELECT topic, point, count(*), avg(accel.x) FROM "pump*" GROUP BY 1, 2 ORDER BY 1, 2"#;
+    compare(&cluster, &[by_topic, r#"SELECT count(*) FROM "pump*" WHERE topic = 'pumps2'"#], &[]);
+}
+
+#[test]
 fn results_equal_those_of_one_store() {
     let cluster = plant();
     compare(&cluster, &SQL, &INFLUXQL);
