@@ -1,11 +1,12 @@
 //! Queries the recordings of a run for row counts, faults and anomalies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidewire_capture::snapshots;
 use tidewire_query::Engine;
 use tidewire_store::Manifest;
 use tidewire_store::replication::shards::{GroupId, Share};
@@ -30,6 +31,9 @@ pub struct Audit {
     /// Whether the recording is older than the run.
     #[serde(default)]
     pub is_continued: bool,
+    /// The topics of the snapshots that other sites have uploaded.
+    #[serde(default)]
+    pub uploaded: BTreeSet<String>,
 }
 
 impl Audit {
@@ -42,6 +46,11 @@ impl Audit {
             query.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
         let is_continued = Manifest::read(dir)?.created_ns < begun_ns;
         let mut audits = Self { disk: size(dir), group, is_continued, ..Self::default() };
+        for snapshot in snapshots::finished(dir)? {
+            if snapshot.site().is_some() {
+                audits.uploaded.extend(snapshot.topics.into_keys());
+            }
+        }
         for name in topics.iter().chain(tables) {
             audits
                 .rows

@@ -352,6 +352,7 @@ fn counts(
     let restarted = recorders(supervisor, site).any(|n| n.restarts > 0);
     let recorded = total(audits.iter().filter_map(|it| Some((it.group, *it.recorded.get(topic)?))));
     counts.continued = audits.iter().any(|it| it.is_continued);
+    counts.has_uploads = audits.iter().any(|it| it.uploaded.contains(topic));
     if restarted
         && !counts.continued
         && let Some(recorded) = recorded

@@ -48,6 +48,9 @@ pub struct TopicCounts {
     /// The recording is older than the run, so `queried` includes earlier samples.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub continued: bool,
+    /// `queried` includes samples that other sites have uploaded, which were never on the bus.
+    #[serde(skip)]
+    pub has_uploads: bool,
 }
 
 impl TopicCounts {
@@ -69,7 +72,8 @@ impl TopicCounts {
             true => self.recorded.min(1),
             false => self.recorded,
         };
-        self.queried >= least && (self.queried <= self.recorded || self.continued)
+        let may_have_more = self.continued || self.has_uploads;
+        self.queried >= least && (self.queried <= self.recorded || may_have_more)
     }
 }
 
@@ -196,6 +200,13 @@ mod tests {
         assert!(counts("rt/diagnostics", 3).counts_match());
         assert!(!counts("rt/diagnostics", 1).counts_match());
         assert!(!counts("anomaly", 3).counts_match());
+    }
+
+    #[test]
+    fn a_query_may_find_uploaded_samples_that_the_recorder_never_received() {
+        let counts = TopicCounts { queried: 5, ..TopicCounts::default() };
+        assert!(!counts.counts_match());
+        assert!(TopicCounts { has_uploads: true, ..counts }.counts_match());
     }
 
     fn fault(id: u64, start_s: i64, end_s: i64) -> Fault {

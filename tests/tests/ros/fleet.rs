@@ -11,7 +11,7 @@ use tidewire_tests::{
     wait_for,
 };
 
-use super::{request, stop};
+use super::request;
 
 /// The office's index in the mesh. The robots follow it.
 const OFFICE: usize = 0;
@@ -171,6 +171,13 @@ fn await_recording(office: &Host<'_>, robots: &[Robot<'_>], seconds: u64) {
         let what = format!("the office has {goal} messages of {}", robot.name);
         until(&what, || robot.recorded(office) >= goal);
     }
+}
+
+/// Presses Ctrl-C. The launcher then compares the counts of its samples.
+fn stop(mut launcher: Child) {
+    launcher.signal(libc::SIGINT);
+    let summary = launcher.rest(2 * TIMEOUT).join("\n");
+    assert!(launcher.wait(TIMEOUT).success(), "{summary}");
 }
 
 fn cut_links(mesh: &Mesh, is_cut: bool) {
