@@ -29,7 +29,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -71,6 +71,10 @@ const RESERVED_PREFIX: &str = "_tidewire/";
 /// once. The rest allows for packet loss and load. Shared memory knows local participants
 /// immediately.
 const DISCOVERY_TIME: Duration = Duration::from_millis(500);
+
+/// How long a participant of which no reader is known may take to announce some. Fast DDS offers its
+/// endpoints so soon after itself that we often miss the offer, and it repeats that a second later.
+const SLOW_DISCOVERY_TIME: Duration = Duration::from_millis(1500);
 
 /// How long a follower may take to subscribe. A recorder on Cyclone DDS first waits up to 2 s for
 /// the description of an unknown type, and DDS retransmits lost packets within a second.
@@ -153,6 +157,8 @@ fn read(topic: &str) -> Option<(u8, String)> {
 
 pub(crate) struct Followers {
     discovery_start: Mutex<Instant>,
+    /// When participants on other hosts, or of other vendors, were found. Only recent ones are kept.
+    newcomers: Mutex<BTreeMap<Prefix, Instant>>,
     known_markers: Cached<Marker>,
     topics: Cached<TopicInfo>,
     /// Followers that timed out. They get a shorter timeout until they subscribe to a topic.
@@ -191,6 +197,7 @@ impl Default for Followers {
         let discovery_start = Mutex::new(Instant::now());
         Self {
             discovery_start,
+            newcomers: Mutex::default(),
             known_markers: Cached::default(),
             topics: Cached::default(),
             slow: Mutex::default(),
@@ -205,12 +212,29 @@ impl Followers {
             && !core.is_local(&found.prefix)
         {
             *self.discovery_start.lock() = Instant::now();
+            let mut newcomers = self.newcomers.lock();
+            newcomers.retain(|_, since| since.elapsed() < SLOW_DISCOVERY_TIME);
+            newcomers.insert(found.prefix, Instant::now());
         }
     }
 
-    /// Whether discovery has had time to find all followers.
+    /// Whether discovery has had time to find all followers and readers.
     fn are_known(&self, core: &Core) -> bool {
-        core.dds.is_none() || self.discovery_start.lock().elapsed() >= DISCOVERY_TIME
+        let Some(dds) = &core.dds else { return true };
+        if self.discovery_start.lock().elapsed() < DISCOVERY_TIME {
+            return false;
+        }
+        let mut unheard = self.newcomers.lock().clone();
+        unheard.retain(|_, since| since.elapsed() < SLOW_DISCOVERY_TIME);
+        if unheard.is_empty() {
+            return true;
+        }
+        dds.with_discovered(|known| {
+            for reader in known.readers.values() {
+                unheard.remove(&reader.guid.prefix());
+            }
+        });
+        unheard.is_empty()
     }
 
     /// The followers that a writer of `topic` in this participant waits for.

@@ -178,9 +178,10 @@ macro_rules! writer_state {
             /// recorder. Wait for this before the first sample, because a VOLATILE reader gets
             /// nothing from before its match.
             ///
-            /// A new participant needs half a second for DDS discovery. After that this is true at
-            /// once if the topic has no follower, and within about 50 ms otherwise. After 5 s it is
-            /// true regardless, and a warning names the missing followers.
+            /// A new participant needs half a second for DDS discovery, and up to 1.5 s if a peer
+            /// announces no reader. After that this is true at once if the topic has no follower,
+            /// and within about 50 ms otherwise. After 5 s it is true regardless, and a warning
+            /// names the missing followers.
             pub fn is_followed(&self) -> bool {
                 crate::followers::all_read(&self.core)
             }
