@@ -158,10 +158,10 @@ impl Past for Recorded {
                 continue;
             }
             let offers = summary.meta.offers();
-            let origins: Vec<Origin> = offers.all().iter().filter_map(Origin::of).collect();
+            let has_origin: Vec<bool> =
+                offers.all().iter().map(|qos| Origin::of(qos).is_some()).collect();
             let is_local = |sample: &Sample| {
-                let site = sample.info.point.split('/').next();
-                !origins.iter().any(|origin| Some(&*origin.site) == site)
+                has_origin.get(offers.index_of(&sample.info.writer)) != Some(&true)
             };
             let qos = serde_json::from_value(qos).unwrap_or_else(|_| Qos::reliable());
             let topic = Topic { name, type_name, keyed, descriptor, qos };

@@ -121,6 +121,18 @@ fn remote(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
     }
 }
 
+/// RustDDS does not announce USER_DATA, so the origin of a writer on this host is taken from shared memory.
+fn remote_writer(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
+    let mut writer = remote(core, endpoint);
+    if writer.local
+        && writer.qos.user_data.is_empty()
+        && let Some(known) = core.origin(&writer.guid)
+    {
+        known.origin.announce(&mut writer.qos);
+    }
+    writer
+}
+
 /// An endpoint discovered through shared memory.
 fn local(core: &Core, endpoint: &LocalEndpoint) -> EndpointInfo {
     EndpointInfo {
@@ -179,7 +191,7 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
         let others = |endpoint: &&RemoteEndpoint| endpoint.guid.prefix() != core.prefix;
         listed.extend(known.participants.keys());
         for writer in known.writers.values().filter(others) {
-            put(&writer.topic, remote(core, writer), true);
+            put(&writer.topic, remote_writer(core, writer), true);
         }
         for reader in known.readers.values().filter(others) {
             put(&reader.topic, remote(core, reader), false);

@@ -83,7 +83,7 @@ impl TopicMeta {
     /// Records a writer's offer. Returns whether the topic has to be registered again.
     pub fn add_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
         let is_listed = self.list_writer(writer, qos);
-        // The writer's USER_DATA is not kept if its offer is like another one, or one too many.
+        // The writer's USER_DATA is not kept if its offer is one too many.
         let is_marked = names_site(qos) && self.mark_bridged();
         is_listed || is_marked
     }
@@ -110,7 +110,11 @@ impl TopicMeta {
     fn list_writer(&mut self, writer: Guid, qos: &Qos) -> bool {
         let (mut all, text) =
             (self.listed_offers(), format!("{:032x}", u128::from_be_bytes(writer.0)));
-        let at = match all.iter().position(|offer| Offers::are_alike(&offer.qos, qos)) {
+        // A bridge that backfills has to tell this site's own writers from proxies and local replays.
+        let is_same = |offer: &Offer| {
+            Offers::are_alike(&offer.qos, qos) && names_site(&offer.qos) == names_site(qos)
+        };
+        let at = match all.iter().position(is_same) {
             Some(at) if at == 0 || all[at].writers.contains(&text) => return false,
             Some(at) => at,
             None if all.len() == MAX_OFFERS => return false,
