@@ -114,7 +114,9 @@ fn snapshots_arrive_with_their_samples_types_and_origin() {
     let mut frames = stored(&sites.robot(), "image");
     frames.iter_mut().for_each(|frame| frame.info.point = "robot1/camera".into());
     assert!(stored(&sites.office(), "fleet/image") == frames);
-    assert_eq!(stored(&sites.office(), "fleet/heat"), stored(&sites.robot(), "heat"));
+    let mut heat = stored(&sites.robot(), "heat");
+    heat.iter_mut().for_each(|sample| sample.info.point = "robot1/motor".into());
+    assert_eq!(stored(&sites.office(), "fleet/heat"), heat);
     let topics = store.topics_from(0);
     assert_eq!(topics.len(), 2, "the secret stays");
     assert!(topics[0].name == "fleet/heat" && topics[0].descriptor.is_some());
@@ -203,19 +205,23 @@ fn repeats_crashes_and_samples_that_crossed_live_leave_each_sample_once() {
 }
 
 #[test]
-fn a_key_point_gets_its_site_if_the_live_samples_have_it() {
-    let sites = Sites::with_snapshots(1);
-    let store = sites.open_office();
-    let meta = TopicMeta::raw("fleet/heat", "tidewire::sensor::Temperature");
-    let mut live = stored(&sites.robot(), "heat").remove(0);
-    live.info.writer = Guid([9; 16]);
-    live.info.point = "robot1/motor".into();
-    store.append(store.register_topic(&meta).unwrap(), &live).unwrap();
-    sites.deliver("robot1", &sites.chunks());
-    import(&store).unwrap();
-    let heat = stored(&sites.office(), "fleet/heat");
-    let points: Vec<&str> = heat.iter().map(|sample| &*sample.info.point).collect();
-    assert_eq!(points, ["robot1/motor"; 5]);
+fn a_key_point_gets_its_site_unless_the_live_samples_lack_it() {
+    for (live_point, expected) in
+        [("robot1/motor", "robot1/motor"), ("motor", "motor"), ("fan", "robot1/motor")]
+    {
+        let sites = Sites::with_snapshots(1);
+        let store = sites.open_office();
+        let meta = TopicMeta::raw("fleet/heat", "tidewire::sensor::Temperature");
+        let mut live = stored(&sites.robot(), "heat").remove(0);
+        live.info.writer = Guid([9; 16]);
+        live.info.point = live_point.into();
+        store.append(store.register_topic(&meta).unwrap(), &live).unwrap();
+        sites.deliver("robot1", &sites.chunks());
+        import(&store).unwrap();
+        let heat = stored(&sites.office(), "fleet/heat");
+        let count = heat.iter().filter(|sample| &*sample.info.point == expected).count();
+        assert_eq!(count, 5, "{live_point}");
+    }
 }
 
 #[test]

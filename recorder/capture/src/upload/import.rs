@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use serde::Deserialize;
 use tidewire_bus::origin::{Origin, point_at};
 use tidewire_idl::{InstanceState, KeyReader, Sample, TypeDescriptor};
 use tidewire_log::files::if_exists;
@@ -112,23 +111,8 @@ fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]
         let mut qos = offered.cloned().unwrap_or_else(Qos::reliable);
         origin.announce(&mut qos);
         meta.add_writer(info.writer, &qos);
-        mark_origin(&mut meta, &origin);
     }
     meta
-}
-
-/// Marks a topic that has only had writers of this site. `add_writer` keeps their QoS if the new one differs in nothing else.
-fn mark_origin(meta: &mut TopicMeta, origin: &Origin) {
-    let Ok(mut qos) = Qos::deserialize(&meta.qos) else { return };
-    if Origin::of(&qos).is_some() {
-        return;
-    }
-    origin.announce(&mut qos);
-    let offers = meta.qos.get("offers").cloned();
-    meta.qos = serde_json::json!(qos);
-    if let Some(offers) = offers {
-        meta.qos["offers"] = offers;
-    }
 }
 
 fn known_type(store: &Store, remote: &TopicMeta) -> Option<TypeDescriptor> {
@@ -153,10 +137,12 @@ fn rename_points(reader: &StoreReader, meta: &TopicMeta, site: &str, samples: &m
             sample.info.point = point_at(site, &sample.info.point).into();
             continue;
         };
-        // A key's point stays as it is, unless the bridge puts the site before it because several sites use it.
+        // Some bridges leave a key's point as it is while only one site uses it.
         let at_site = point_at(site, &point);
-        let is_ambiguous = recorded_points.binary_search(&at_site).is_ok();
-        sample.info.point = if is_ambiguous { at_site.into() } else { point };
+        let is_recorded =
+            |name: &str| recorded_points.binary_search_by(|it| (**it).cmp(name)).is_ok();
+        let stays_bare = is_recorded(&point) && !is_recorded(&at_site);
+        sample.info.point = if stays_bare { point } else { at_site.into() };
     }
 }
 
