@@ -42,6 +42,8 @@ mod status;
 mod stream;
 mod support;
 pub mod testing;
+#[doc(hidden)]
+pub mod type_offers;
 mod waitset;
 pub mod why;
 mod writer;

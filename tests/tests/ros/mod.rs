@@ -27,6 +27,7 @@ macro_rules! on_both_releases {
 }
 
 mod bags;
+mod bridge;
 mod diagnostics;
 mod fleet;
 mod foxglove;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::origin::Origin;
 use tidewire_bus::{BusError, RawTopic, RawWriter, WriteError, representation_of};
 use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_qos::names::is_ros;
 use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability, ResourceLimits};
 
 use super::{Bus, ProxyHost};
@@ -100,6 +101,9 @@ impl ProxyWriter {
             if let Reliability::Reliable { max_blocking_time } = &mut qos.reliability {
                 // A reader may take as long as it needs: the samples wait in the log.
                 *max_blocking_time = tidewire_qos::Duration::INFINITE;
+            }
+            if let Some(ty) = ty.as_ref().filter(|_| is_ros(&topic.name, &topic.type_name)) {
+                bus.type_offers.add(&bus.participant, ty, &qos);
             }
             host.participant.proxy_writer(&raw, ty.as_ref(), &qos, origin)
         };

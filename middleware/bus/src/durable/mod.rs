@@ -38,6 +38,7 @@ const HISTORY: &str = "_tidewire/history/";
 pub(crate) fn is_service_topic(topic: &str) -> bool {
     [SERVICES, crate::receipts::TOPIC].contains(&topic)
         || topic.starts_with(HISTORY)
+        || topic.starts_with(crate::type_offers::TOPIC_PREFIX)
         || followers::is_marker(topic)
 }
 

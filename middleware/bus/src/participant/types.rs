@@ -8,7 +8,7 @@ use tidewire_qos::names::is_ros;
 
 use super::{EndpointInfo, Participant, TopicInfo};
 use crate::error::BusError;
-use crate::origin::Origin;
+use crate::type_offers;
 
 impl Participant {
     /// The type of a topic's samples: the one of that name in `known`, else the first that a
@@ -37,9 +37,10 @@ impl Participant {
         timeout: Duration,
     ) -> Option<TypeHandle> {
         self.local_type(topic, writer).or_else(|| {
-            // ROS 2 nodes do not respond, but their proxies do.
-            if is_ros(topic, &writer.type_name) && Origin::of(&writer.qos).is_none() {
-                return None;
+            if is_ros(topic, &writer.type_name) {
+                // ROS 2 nodes do not respond, but a bridge offers the types of those that it stands for.
+                let offered = type_offers::fetch(self, &writer.type_name, &writer.qos, timeout);
+                return offered.map(Arc::new);
             }
             self.core.dds.as_ref()?.type_of(&writer.guid, timeout).ok().map(Arc::new)
         })
