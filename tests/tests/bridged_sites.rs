@@ -4,16 +4,18 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tidewire_bus::origin::Origin;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, RawWriter, now_ns};
 use tidewire_idl::Sample;
-use tidewire_qos::{History, Qos};
+use tidewire_qos::{History, Qos, Reliability};
 use tidewire_tests::{
     Child, FAKETIME_LIBRARY, SlowLink, TIMEOUT, binary, cli, free_port, participant, query,
-    retry_write, scratch, text, until, wait_for,
+    retry_write, scratch, text, tidewire, until, wait_for,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -34,6 +36,7 @@ macro_rules! with_both_logs {
 with_both_logs!(
     each_writer_keeps_its_qos_its_history_and_its_point,
     a_hub_passes_only_what_is_named_and_addresses_each_robot,
+    of_two_bridges_with_one_name_the_newer_has_the_link,
     an_expired_sample_is_recorded_and_never_published,
     a_topic_on_demand_crosses_only_while_it_has_a_reader,
     equal_key_points_of_two_sites_are_told_apart,
@@ -240,6 +243,34 @@ fn a_hub_passes_only_what_is_named_and_addresses_each_robot(log: &str) {
     assert!(robots.iter().all(|robot| robot.proxies("rt/battery").is_empty()));
 }
 
+fn of_two_bridges_with_one_name_the_newer_has_the_link(log: &str) {
+    let port = free_port();
+    let qos = Qos::reliable();
+    let office = Site::started("office", &format!("{log} --allow command ready {}", listen(port)));
+    let ready = office.reader("ready", &Qos::event());
+    let commands = office.writer("command", &qos);
+    let join = |number| {
+        let robot = Site::started("robot", &format!("{log} {}", connect(port)));
+        let greeter = robot.writer("ready", &Qos::event());
+        write(&greeter, number);
+        while take(&ready).payload[4] != number {}
+        robot.await_proxies("command", 1);
+        let wheels = robot.reader("command", &qos);
+        (robot, wheels, greeter)
+    };
+    let (_older, older_wheels, _older_greeter) = join(1);
+    let (mut newer, newer_wheels, _newer_greeter) = join(2);
+    write(&commands, 3);
+    assert_eq!(received(&newer_wheels, 1), [from("office/driver", 3)]);
+    assert_eq!(received(&older_wheels, 0), []);
+
+    newer.stop();
+    wait_for("the older one has the link again", || {
+        write(&commands, 4);
+        older_wheels.recv_timeout(Duration::from_millis(200)).unwrap()
+    });
+}
+
 /// Stalls the link for longer than the samples last, and checks that only the sample after that is published.
 fn only_fresh_samples_arrive(link: &SlowLink, pairs: &[(RawWriter, RawReader)]) {
     link.stall(true);
@@ -354,9 +385,15 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
 }
 
 fn equal_key_points_of_two_sites_are_told_apart(log: &str) {
+    check_key_points(log, "--receive *", "north/pump");
+    check_key_points(log, "--allow *", "pump");
+}
+
+/// Two sites write the point `pump`. The first sample comes while only one of them has.
+fn check_key_points(log: &str, topics: &str, first_point: &str) {
     let port = free_port();
     let mut office =
-        Site::started("office", &format!("{log} --receive * --record plants {}", listen(port)));
+        Site::started("office", &format!("{log} {topics} --record plants {}", listen(port)));
     let plants =
         ["north", "south"].map(|name| Site::started(name, &format!("{log} {}", connect(port))));
     let writers = plants
@@ -378,7 +415,7 @@ fn equal_key_points_of_two_sites_are_told_apart(log: &str) {
     send(1, 1.0);
     send(0, 2.0);
     office.stop();
-    let points = [("pump", 0.0), ("south/pump", 1.0), ("north/pump", 2.0)];
+    let points = [(first_point, 0.0), ("south/pump", 1.0), ("north/pump", 2.0)];
     assert_eq!(
         query(&recording, sql),
         json!(points.map(|(point, celsius)| json!({"point": point, "celsius": celsius})))
@@ -423,4 +460,82 @@ fn a_restarted_bridge_in_memory_repeats_nothing() {
         states.take().unwrap().is_some_and(|it| it.payload[4] == 2)
     });
     assert_eq!(flow(&office.stop(), "state")["samples"], 2);
+}
+
+#[test]
+fn two_sites_that_write_one_topic_recover_from_a_stalled_reader() {
+    const MANY: usize = 30_000;
+    let port = free_port();
+    let sites = [Site::started("one", &listen(port)), Site::started("two", &connect(port))];
+    let max_blocking_time = tidewire_qos::Duration::INFINITE;
+    let qos = Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() };
+    let writers = sites.each_ref().map(|site| site.writer("both", &qos));
+    sites.iter().for_each(|site| site.await_proxies("both", 1));
+    let stalled = sites[0].reader("both", &qos);
+    let payload = [&[0, 1, 0, 0][..], &[7; 1000]].concat();
+    // They are detached, so that a deadlock fails the test instead of hanging it.
+    let writing = writers.map(|writer| {
+        let writer = Arc::new(writer);
+        let (own, payload) = (writer.clone(), payload.clone());
+        std::thread::spawn(move || {
+            (0..MANY).for_each(|_| own.write(&payload, now_ns(), None).unwrap())
+        });
+        writer
+    });
+    until("both writers have to wait", || {
+        let written = writing.each_ref().map(|writer| writer.written());
+        std::thread::sleep(Duration::from_secs(1));
+        written == writing.each_ref().map(|writer| writer.written())
+    });
+    let from_afar = (0..2 * MANY).filter(|_| &*take(&stalled).info.point == "two/driver");
+    assert_eq!(from_afar.count(), MANY);
+}
+
+#[test]
+fn a_maximum_age_holds_for_the_backlog_from_before_it_was_set() {
+    let port = free_port();
+    let mut desk = Site::started("desk", &format!("{DISK} {}", listen(port)));
+    let mut robot = Site::started("robot", &format!("{DISK} {}", connect(port)));
+    let wheels = robot.reader("cmd", &Qos::reliable());
+    let command = desk.writer("cmd", &Qos::reliable());
+    write(&command, 1);
+    assert_eq!(take(&wheels).payload[4], 1);
+    robot.stop();
+    write(&command, 2);
+    desk.stop();
+    std::thread::sleep(Duration::from_secs(3));
+    desk.start(Command::new(binary()), &format!("{DISK} --max-age cmd=3s {}", listen(port)));
+    robot.start(Command::new(binary()), &format!("{DISK} {}", connect(port)));
+    let fresh = wait_for("a new command arrives", || {
+        write(&command, 3);
+        wheels.recv_timeout(Duration::from_millis(200)).unwrap()
+    });
+    assert_eq!(fresh.payload[4], 3);
+    assert_eq!(flow(&desk.stop(), "cmd")["dropped"][0]["samples"], 1);
+}
+
+#[test]
+fn a_backfill_takes_the_sites_own_samples_and_not_a_local_replay() {
+    let port = free_port();
+    let office = Site::started("office", &listen(port));
+    let options = format!("{DISK} --fill-from own {}", connect(port));
+    let mut robot = Site::started("robot", &options);
+    let reader = office.reader("cmd", &Qos::reliable());
+    let real = robot.writer("cmd", &Qos::reliable());
+    office.await_proxies("cmd", 1);
+    robot.stop();
+    let own = robot.dir.path().join("own");
+    let domain = robot.bus.domain().to_string();
+    let mut recorder =
+        Child::spawn(&mut tidewire(&["record", "-d", text(&own), "--domain", &domain]));
+    let replay =
+        robot.bus.proxy_writer(&blob("cmd"), None, &Qos::reliable(), &Origin::local()).unwrap();
+    for (writer, number) in [(&replay, 1), (&real, 2)] {
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        write(writer, number);
+    }
+    recorder.stop(libc::SIGINT);
+    assert_eq!(query(&own, "SELECT count(*) AS n FROM cmd"), json!([{"n": 2}]));
+    robot.start(Command::new(binary()), &options);
+    assert_eq!(received(&reader, 1), [from("robot/driver", 2)]);
 }

@@ -45,6 +45,8 @@ pub struct LinkState {
     pub trouble: Option<String>,
     /// Which start of the site's bridge this is.
     pub run: String,
+    /// Earlier ones that seem alive, oldest first. They were killed just now, or have been given the same site name.
+    pub displaced_runs: Vec<String>,
     /// Seconds.
     pub round_trip: f64,
     /// Bytes on the wire.
@@ -75,9 +77,14 @@ impl Context {
         consumers: LocalConsumers,
     ) -> Result<Self, Error> {
         let routes = Arc::new(Routes::new(bridge, options)?);
+        for topic in routes.unused_ages() {
+            tracing::warn!(
+                "{topic:?} has a maximum age, but no topic of that name may cross: check its spelling"
+            );
+        }
         let store = LogStore::open(bridge, options, routes.clone())?;
         Ok(Self {
-            points: Points::open(&bridge.site, store.dir())?,
+            points: Points::open(&bridge.site, options)?,
             routes,
             store,
             consumers,
@@ -156,6 +163,7 @@ impl Context {
             neighbours: neighbours.map(|(site, _)| site.clone()).collect(),
             revision: REVISION,
             takes_uploads: self.consumers.has_inbox,
+            on_demand: self.store.options.on_demand.clone(),
         }
     }
 

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidewire_qos::names::ros_topic;
+
 use crate::Error;
 use crate::filter::Filter;
 use crate::options::is_site;
@@ -107,13 +109,16 @@ impl Options {
     /// The options that apply to a topic by any of its names.
     pub(crate) fn rule(&self, names: &[&str]) -> Rule {
         let any = |patterns: &[String]| patterns.iter().any(|pattern| selects(pattern, names));
+        // An age for `cmd_vel` also holds for /cmd_vel, since a forgotten slash must not let old commands through.
+        let relative_names = names.iter().filter_map(|name| ros_topic(name)?.strip_prefix('/'));
+        let aged_names: Vec<&str> = names.iter().copied().chain(relative_names).collect();
         Rule {
             rate: first_value(&self.rate, names),
             priority: first_value(&self.priority, names).unwrap_or(0),
             compress: any(&self.compress),
             in_order: any(&self.in_order),
             live_only: any(&self.live_only),
-            max_age: first_value(&self.max_age, names),
+            max_age: first_value(&self.max_age, &aged_names),
             on_demand: any(&self.on_demand),
         }
     }

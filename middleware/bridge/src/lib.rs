@@ -15,7 +15,7 @@
 //! through one proxy writer for each remote writer, and no intake reads a proxy, so there are no loops.
 //!
 //! Start reading at [`run_with`]. `log` has the feeds and their two storages, `link` the protocol between two sites, `bus` the
-//! readers and writers within one, and [`Routes`] decides what goes where. `docs/guides/bridge.md` has the guarantees.
+//! readers and writers within one, and `routes` decides what goes where. `docs/guides/bridge.md` has the guarantees.
 //!
 //! ```
 //! use tidewire_bridge::BridgeOptions;
@@ -61,12 +61,13 @@ pub use forwarding::Options;
 pub use log::topic::Topic;
 pub use options::{BridgeOptions, Mode};
 pub use record::Recording;
-pub use routes::Routes;
 pub use run::{Hooks, run_with};
 pub use stats::{BridgeStats, run};
 pub use status::{Behind, Flow, Status, forget};
 pub use tls::{Tls, TlsError};
-pub use upload::{Inbox, Outbox};
+pub use upload::{Inbox, Outbox, TopicTest};
+
+use routes::Routes;
 
 fn spawn(
     name: &str,

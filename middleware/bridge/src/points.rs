@@ -1,7 +1,8 @@
 //! The collection points of other sites' samples.
 //!
-//! A writer's point always gets the name of its site. A point that a key names stays as it is written, as long as that is
-//! unambiguous: once two sites write the same instance, their names go before all points of their keys.
+//! A point gets the name of its site. There is one exception, for the queries that were written for release 0.1: a bridge that has
+//! only the topic options of that release leaves a point that a key names as it is written, as long as that is unambiguous. Once two
+//! sites write the same instance, their names go before all points of their keys.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -10,9 +11,9 @@ use parking_lot::{Mutex, RwLock};
 use tidewire_bus::origin::{any_point_at, point_at};
 use tidewire_idl::{KeyHash, SampleInfo};
 
-use crate::Error;
 use crate::log::disk::{load, save};
 use crate::log::feed::Feed;
+use crate::{Error, Options};
 
 const FILE: &str = "ambiguous.json";
 
@@ -24,6 +25,8 @@ const EVENT_TYPES: &str = "tidewire::event::";
 
 pub struct Points {
     own_site: String,
+    /// Whether the points of keys get their site only once they are ambiguous.
+    keeps_key_points: bool,
     /// Where `ambiguous_sites` is kept, unless the log is in memory.
     file: Option<PathBuf>,
     /// The site that first wrote each instance, by local topic name.
@@ -32,11 +35,12 @@ pub struct Points {
 }
 
 impl Points {
-    pub fn open(own_site: &str, dir: Option<&std::path::Path>) -> Result<Self, Error> {
-        let file = dir.map(|dir| dir.join(FILE));
+    pub fn open(own_site: &str, options: &Options) -> Result<Self, Error> {
+        let file = options.log_dir().map(|dir| dir.join(FILE));
         let saved = file.as_deref().map(load).transpose()?.flatten();
         Ok(Self {
             own_site: own_site.to_owned(),
+            keeps_key_points: options.receive.is_empty() && options.namespaced.is_empty(),
             file,
             first_sites: Mutex::default(),
             ambiguous_sites: RwLock::new(saved.unwrap_or_default()),
@@ -45,7 +49,9 @@ impl Points {
 
     /// Whether the points that a feed's keys name need its site before them.
     pub fn is_ambiguous(&self, feed: &Feed) -> bool {
-        feed.has_key_point && self.ambiguous_sites.read().contains(feed.meta.origin())
+        let site = feed.meta.origin();
+        let is_always_named = !self.keeps_key_points && site != self.own_site;
+        feed.has_key_point && (is_always_named || self.ambiguous_sites.read().contains(site))
     }
 
     /// What a writer of another site's feed is called here.
@@ -57,7 +63,7 @@ impl Points {
     /// Notes the instances that a feed writes. Call it before the samples are appended.
     pub fn note<'a>(&self, feed: &Feed, samples: impl Iterator<Item = &'a SampleInfo>) {
         let is_own_event = feed.is_own && feed.meta.topic.type_name.starts_with(EVENT_TYPES);
-        if !feed.has_key_point || is_own_event {
+        if !self.keeps_key_points || !feed.has_key_point || is_own_event {
             return;
         }
         let site = feed.meta.origin();
@@ -81,7 +87,7 @@ impl Points {
         }
         tracing::warn!(
             "site {site:?} and another one write the same collection point on topic {topic:?}: \
-             its points are called {site}/POINT here from now on"
+             its points are called {site}/POINT here from now on; with --receive they are from the start"
         );
         let mut sites = self.ambiguous_sites.write();
         sites.insert(site.to_owned());

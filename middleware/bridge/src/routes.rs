@@ -11,30 +11,19 @@ use crate::forwarding::Rule;
 use crate::{BridgeError, BridgeOptions, Options};
 
 /// The directions and namespaces of a bridge.
-///
-/// ```
-/// use tidewire_bridge::{BridgeOptions, Options, Routes};
-///
-/// let bridge = BridgeOptions { allow: Vec::new(), ..BridgeOptions::default() };
-/// let mut options = Options::in_memory();
-/// options.receive.push("*".into());
-/// options.namespaced.push("/battery".into());
-/// let routes = Routes::new(&bridge, &options)?;
-/// assert_eq!(routes.local_name("robot1", "rt/battery"), "rt/robot1/battery");
-/// assert!(!routes.is_sent_in_full("rt/cmd_vel"));
-/// # Ok::<(), tidewire_bridge::BridgeError>(())
-/// ```
 pub struct Routes {
     options: Options,
     outwards: Patterns,
     inwards: Patterns,
     namespaced: Filter,
+    /// The patterns of `namespaced` that do not match every topic.
+    named_namespaced: Filter,
     /// The sites whose names are namespaces. None is ever removed, so their number shows a change.
     sites: RwLock<BTreeSet<String>>,
 }
 
 /// The topics of one direction.
-pub(crate) struct Patterns {
+pub struct Patterns {
     pub allow: Vec<String>,
     pub deny: Vec<String>,
     filter: Filter,
@@ -61,18 +50,35 @@ fn with_bus_names(patterns: &[String]) -> Vec<String> {
 }
 
 impl Routes {
-    /// Compiles the patterns.
-    ///
-    /// # Errors
-    /// A pattern that is no glob.
     pub fn new(bridge: &BridgeOptions, options: &Options) -> Result<Self, BridgeError> {
+        let is_named = |pattern: &&String| !["*", "/*", "rt/*"].contains(&pattern.as_str());
+        let named: Vec<String> = options.namespaced.iter().filter(is_named).cloned().collect();
         Ok(Self {
+            named_namespaced: Filter::new(&named, &[])?,
             options: options.clone(),
             outwards: Patterns::new(bridge, &options.send)?,
             inwards: Patterns::new(bridge, &options.receive)?,
             namespaced: Filter::new(&options.namespaced, &[])?,
             sites: RwLock::default(),
         })
+    }
+
+    /// The topics that have a maximum age and cannot cross, which suggests a misspelt name. Patterns are not examined.
+    pub fn unused_ages(&self) -> Vec<&str> {
+        let crosses = |topic: &str| {
+            self.outwards.passes(topic)
+                || self.inwards.passes(topic)
+                || self.namespaced.passes(topic)
+        };
+        let is_used = |name: &str| {
+            let in_ros = format!("rt/{}", name.trim_start_matches('/'));
+            let forms = [name.to_owned(), in_ros];
+            let unqualified = forms.iter().filter_map(|form| without_namespace(form));
+            let mut namespaced = unqualified.filter(|it| self.namespaced.passes(it));
+            forms.iter().any(|form| crosses(form)) || namespaced.next().is_some()
+        };
+        let names = self.options.max_age.iter().map(|(name, _)| name.as_str());
+        names.filter(|name| !name.contains(['*', '?']) && !is_used(name)).collect()
     }
 
     /// What a topic of another site is called here.
@@ -87,37 +93,53 @@ impl Routes {
     }
 
     /// The topics that leave this site, by their names here.
-    pub(crate) fn outwards(&self) -> &Patterns {
+    pub fn outwards(&self) -> &Patterns {
         &self.outwards
     }
 
     /// The topics that enter this site, by their names at the sending site.
-    pub(crate) fn inwards(&self) -> &Patterns {
+    pub fn inwards(&self) -> &Patterns {
         &self.inwards
     }
 
-    pub(crate) fn add_site(&self, site: &str) {
-        self.sites.write().insert(site.to_owned());
+    pub fn add_site(&self, site: &str) {
+        let mut sites = self.sites.write();
+        if !sites.insert(site.to_owned()) || self.options.namespaced.is_empty() {
+            return;
+        }
+        let namespace = |site: &str| in_namespace(site, "rt/");
+        if let Some(twin) = sites.iter().find(|it| *it != site && namespace(it) == namespace(site))
+        {
+            tracing::warn!(
+                "the sites {site:?} and {twin:?} have the same namespace in ROS 2, so neither can be addressed: rename one"
+            );
+        }
     }
 
     /// A number that changes whenever [`Self::name_for`] may give other results.
-    pub(crate) fn generation(&self) -> usize {
+    pub fn generation(&self) -> usize {
         self.sites.read().len()
     }
 
     /// The name under which a site gets a local topic. It is `None` for a topic in the namespace of another site.
-    pub(crate) fn name_for(&self, site: &str, topic: &str) -> Option<String> {
+    pub fn name_for(&self, site: &str, topic: &str) -> Option<String> {
         let addressed_to =
             |site: &str| out_of_namespace(site, topic).filter(|name| self.namespaced.passes(name));
+        let is_for_another =
+            self.sites.read().iter().any(|other| other != site && addressed_to(other).is_some());
+        if is_for_another {
+            return None;
+        }
         if let Some(name) = addressed_to(site) {
             return Some(name);
         }
-        let is_for_another = self.sites.read().iter().any(|other| addressed_to(other).is_some());
-        (!is_for_another).then(|| topic.to_owned())
+        let is_for_unknown_site =
+            without_namespace(topic).is_some_and(|it| self.named_namespaced.passes(&it));
+        (!is_for_unknown_site).then(|| topic.to_owned())
     }
 
     /// The options of a local topic. One in a site's namespace also has those of its name at that site.
-    pub(crate) fn own_rule(&self, topic: &str) -> Rule {
+    pub fn own_rule(&self, topic: &str) -> Rule {
         match without_namespace(topic).filter(|name| self.namespaced.passes(name)) {
             Some(name) => self.options.rule(&[topic, &name]),
             None => self.options.rule(&[topic]),
@@ -125,7 +147,7 @@ impl Routes {
     }
 
     /// The options of another site's topic, by its name there or here.
-    pub(crate) fn remote_rule(&self, site: &str, topic: &str) -> Rule {
+    pub fn remote_rule(&self, site: &str, topic: &str) -> Rule {
         self.options.rule(&[topic, &self.local_name(site, topic)])
     }
 }
@@ -148,7 +170,7 @@ mod tests {
         let mut options = Options::in_memory();
         options.send = vec!["/*/cmd_vel".into(), "/fleet/map".into()];
         options.receive = vec!["*".into()];
-        options.namespaced = vec!["*".into()];
+        options.namespaced = vec!["/cmd_vel".into(), "*".into()];
         options.max_age = vec![("/cmd_vel".into(), Duration::from_secs(1))];
         let routes = Routes::new(&bridge, &options).unwrap();
         routes.add_site("agv-1");
@@ -165,11 +187,26 @@ mod tests {
     }
 
     #[test]
+    fn an_age_holds_without_its_slash_and_a_misspelt_one_is_found() {
+        let bridge = BridgeOptions { allow: Vec::new(), ..BridgeOptions::default() };
+        let age = Duration::from_secs(1);
+        let mut options = Options::in_memory();
+        options.receive = vec!["/cmd_vel".into()];
+        options.max_age = vec![("cmd_vel".into(), age), ("/cmdvel".into(), age)];
+        let routes = Routes::new(&bridge, &options).unwrap();
+        assert_eq!(routes.remote_rule("office", "rt/cmd_vel").max_age, Some(age));
+        assert_eq!(routes.unused_ages(), ["/cmdvel"]);
+    }
+
+    #[test]
     fn a_topic_in_a_namespace_goes_to_that_site_alone_and_keeps_its_rule() {
         let routes = office();
         assert_eq!(routes.name_for("agv-1", "rt/agv_1/cmd_vel").as_deref(), Some("rt/cmd_vel"));
         assert_eq!(routes.name_for("agv-2", "rt/agv_1/cmd_vel"), None);
         assert_eq!(routes.name_for("agv-2", "rt/fleet/map").as_deref(), Some("rt/fleet/map"));
+        assert_eq!(routes.name_for("agv-2", "rt/agv_9/cmd_vel"), None, "it has not connected yet");
+        routes.add_site("agv_1");
+        assert_eq!(routes.name_for("agv-1", "rt/agv_1/cmd_vel"), None, "it is ambiguous");
         assert_eq!(routes.own_rule("rt/agv_1/cmd_vel").max_age, Some(Duration::from_secs(1)));
     }
 }

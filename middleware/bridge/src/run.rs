@@ -14,7 +14,8 @@ use crate::link::connect::Connecting;
 use crate::link::transport::Transport;
 use crate::status::Watch;
 use crate::{
-    BridgeOptions, Error, Inbox, Options, Outbox, Past, Recording, Status, record, trim, upload,
+    BridgeOptions, Error, Inbox, Mode, Options, Outbox, Past, Recording, Status, record, trim,
+    upload,
 };
 
 /// How often the logs are synced, and how often they are trimmed and the status is written.
@@ -82,7 +83,7 @@ pub fn run_observed(
 
     let is_closing = AtomicBool::new(false);
     let outcome = std::thread::scope(|scope| {
-        let context = &*context;
+        let context = &context;
         let syncer = scope.spawn(|| every(SYNC_INTERVAL, &is_closing, || context.sync()));
         scope.spawn(|| {
             let mut watch = Watch::default();
@@ -134,6 +135,7 @@ struct MainLoop {
     intake: Intake,
     outlets: Outlets,
     connecting: Connecting,
+    mode: Mode,
     /// `None` until a client has reached its router.
     transport: Option<Transport>,
 }
@@ -158,8 +160,15 @@ impl MainLoop {
         let mut outlets = Outlets::new(context, &bus);
         outlets.open()?;
         let connecting = Connecting::start(bridge, config)?;
-        let mut main =
-            Self { context: context.clone(), bus, intake, outlets, connecting, transport: None };
+        let mut main = Self {
+            context: context.clone(),
+            bus,
+            intake,
+            outlets,
+            connecting,
+            mode: bridge.mode,
+            transport: None,
+        };
         main.connect().inspect_err(|_| context.end())?;
         Ok(main)
     }
@@ -168,7 +177,7 @@ impl MainLoop {
         if self.transport.is_none()
             && let Some(session) = self.connecting.poll(Duration::ZERO)?
         {
-            self.transport = Some(Transport::open(&self.context, session)?);
+            self.transport = Some(Transport::open(&self.context, session, self.mode)?);
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use crate::log::Log;
 use crate::log::disk::folder::Folder;
 use crate::log::feed::Feed;
 use crate::log::memory::MemoryLog;
+use crate::log::peer::PeerState;
 use crate::loss::Loss;
 
 /// Bytes that stay free on the disk, or a tenth of a small one.
@@ -18,6 +19,9 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 /// The backlog of a feed in memory, at a site that sends it and at one that only publishes it.
 const MAX_SENT_BACKLOG_BYTES: usize = 8 << 20;
 const MAX_RECEIVED_BACKLOG_BYTES: usize = 3 << 20;
+
+/// How many times its limit a backlog may reach to get out of a deadlock.
+const MAX_OVERFILL: usize = 4;
 
 /// How long a log in memory keeps the backlog of a site that does not respond.
 const MAX_ABSENCE_NS: i64 = 60_000_000_000;
@@ -63,6 +67,12 @@ pub fn make_space(context: &Context, feed: &Feed) -> bool {
     }
     // A BEST_EFFORT feed is above its limit only while a single sample exceeds it.
     log.backlog_bytes() <= max_backlog_bytes(feed) || log.backlog().count() == 1
+}
+
+/// Whether a feed that has no space may still be overfilled, to get out of a deadlock.
+pub fn has_reserve(feed: &Feed) -> bool {
+    let Log::Memory(log) = &feed.log else { return true };
+    log.backlog_bytes() < MAX_OVERFILL * max_backlog_bytes(feed)
 }
 
 /// Counts what a log in memory still owes its consumers when the bridge stops.
@@ -163,7 +173,9 @@ fn lacks(context: &Context, feed: &Feed, indexes: Range<u64>) -> Vec<Lack> {
     }
     if feed.is_sent {
         let awaits_first_site = !store.is_in_memory() && store.peers.lock().is_empty();
-        if awaits_first_site && !feed.is_live_only() {
+        let awaits_taker =
+            feed.is_upload() && !store.peers.lock().values().any(PeerState::takes_uploads);
+        if awaits_taker || awaits_first_site && !feed.is_live_only() {
             all.push(all_from(0));
         }
         all.extend(lacks_of_sites(context, feed, indexes));

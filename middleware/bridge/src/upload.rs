@@ -8,6 +8,7 @@ use std::time::Duration;
 use tidewire_bus::now_ns;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_qos::Qos;
+use tidewire_qos::names::ROS_GRAPH;
 
 use crate::context::Context;
 use crate::log::Cursor;
@@ -21,13 +22,16 @@ const MAX_UNSENT_CHUNKS: u64 = 8;
 
 const IDLE_POLL: Duration = Duration::from_millis(250);
 
+/// Tells whether a local topic is worth uploading.
+pub type TopicTest = Arc<dyn Fn(&str) -> bool + Send + Sync>;
+
 /// What a site uploads.
 pub trait Outbox: Send {
-    /// The next chunk, if there is one. It is the same until it is confirmed.
+    /// The next chunk of the wanted topics, if there is one. It is the same until it is confirmed.
     ///
     /// # Errors
     /// It cannot be read now.
-    fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, Failure>;
+    fn next_chunk(&mut self, is_wanted: &TopicTest) -> Result<Option<Vec<u8>>, Failure>;
 
     /// The log has that chunk on disk.
     ///
@@ -38,29 +42,53 @@ pub trait Outbox: Send {
 
 /// Where the uploads of other sites go.
 pub trait Inbox: Send {
-    /// Stores a chunk durably. Those of a site come in order, and may repeat.
+    /// Stores a chunk durably. Those of a site come in order, and may repeat. `local_name` is what that site's topics are called here.
     ///
     /// # Errors
     /// It cannot be stored now, and is passed again.
-    fn store(&mut self, site: &str, chunk: &[u8]) -> Result<(), Failure>;
+    fn store(
+        &mut self,
+        site: &str,
+        chunk: &[u8],
+        local_name: &dyn Fn(&str) -> String,
+    ) -> Result<(), Failure>;
 }
 
 /// Runs until the bridge ends.
-pub fn send(context: &Context, outbox: &mut dyn Outbox) {
+pub fn send(context: &Arc<Context>, outbox: &mut dyn Outbox) {
+    let is_wanted: TopicTest = Arc::new({
+        let context = context.clone();
+        move |topic| topic != ROS_GRAPH && !arrives_live(&context, topic)
+    });
     while !context.has_ended() {
-        if context.note("snapshots are not uploaded", send_chunk(context, outbox)) != Some(true) {
+        if context.note("snapshots are not uploaded", send_chunk(context, outbox, &is_wanted))
+            != Some(true)
+        {
             std::thread::sleep(IDLE_POLL);
         }
     }
 }
 
+/// Whether the sites that take uploads get every sample of a topic anyway.
+fn arrives_live(context: &Context, topic: &str) -> bool {
+    let peers = context.store.peers.lock();
+    let mut takers = peers.values().filter(|peer| peer.takes_uploads()).peekable();
+    context.routes.is_sent_in_full(topic)
+        && takers.peek().is_some()
+        && takers.all(|peer| peer.takes_in_full(topic))
+}
+
 /// Returns whether it has appended a chunk.
-fn send_chunk(context: &Context, outbox: &mut dyn Outbox) -> Result<bool, Failure> {
+fn send_chunk(
+    context: &Context,
+    outbox: &mut dyn Outbox,
+    is_wanted: &TopicTest,
+) -> Result<bool, Failure> {
     let feed = own_feed(context)?;
     let mut peers = context.store.peers.lock();
     let has_neighbour = peers.values().any(|peer| peer.has_connected());
     let takers = peers.values_mut().filter(|peer| peer.takes_uploads());
-    let unsent = takers.map(|peer| peer.of(&feed.key).lacks(feed.log.indexes())).min();
+    let unsent = takers.map(|peer| peer.of(&feed.key).lacks(feed.log.indexes())).max();
     drop(peers);
     match unsent {
         None if has_neighbour => {
@@ -69,7 +97,7 @@ fn send_chunk(context: &Context, outbox: &mut dyn Outbox) -> Result<bool, Failur
         Some(..MAX_UNSENT_CHUNKS) => {}
         _ => return Ok(false),
     }
-    let Some(chunk) = outbox.next_chunk()? else { return Ok(false) };
+    let Some(chunk) = outbox.next_chunk(is_wanted)? else { return Ok(false) };
     tracing::debug!(bytes = chunk.len(), "a chunk of a snapshot is queued");
     feed.write(&mut vec![as_sample(chunk)])?;
     // IMPORTANT: the log first. A confirmed chunk is never read again.
@@ -134,7 +162,9 @@ fn receive_chunks(
         let cursor = cursors.entry(feed.key.clone()).or_insert_with(|| Cursor::new(0));
         cursor.seek(position.index());
         for stored in cursor.read(&feed.log, u64::MAX, 1)? {
-            inbox.store(feed.meta.origin(), &stored.entry.sample.payload)?;
+            let site = feed.meta.origin();
+            let local_name = |topic: &str| context.routes.local_name(site, topic);
+            inbox.store(site, &stored.entry.sample.payload, &local_name)?;
             has_stored = true;
         }
         feed.count_dropped(cursor.take_damaged(), Loss::Damaged);

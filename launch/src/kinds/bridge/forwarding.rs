@@ -23,10 +23,10 @@ params::declare! {
     pub struct Forwarding {
         /// Topics that only leave this site
         #[arg(long, num_args = 1.., value_name = "TOPIC")]
-        pub send: Vec<String> => optional(List(&Text)),
+        pub send: Option<Vec<String>> => optional(List(&Text)),
         /// Topics that only enter this site
         #[arg(long, num_args = 1.., value_name = "TOPIC")]
-        pub receive: Vec<String> => optional(List(&Text)),
+        pub receive: Option<Vec<String>> => optional(List(&Text)),
         /// Topics with a namespace for each other site: /robot1/cmd_vel here is /cmd_vel at robot1 alone
         #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
         pub namespaced: Vec<String> => optional(List(&Text)),
@@ -126,9 +126,9 @@ impl Forwarding {
         Ok((params::check(&own.into())?, rest.into()))
     }
 
-    /// Whether some topic is given a direction.
+    /// Whether a direction is given. An empty list counts: it asks for nothing, not for the default of everything.
     pub fn has_directions(&self) -> bool {
-        !self.send.is_empty() || !self.receive.is_empty()
+        self.send.is_some() || self.receive.is_some()
     }
 
     pub fn tls(&self) -> Option<Tls> {
@@ -210,8 +210,8 @@ impl Forwarding {
         options.compress.clone_from(&self.compress);
         options.in_order.clone_from(&self.in_order);
         options.live_only.clone_from(&self.live_only);
-        options.send.clone_from(&self.send);
-        options.receive.clone_from(&self.receive);
+        options.send = self.send.clone().unwrap_or_default();
+        options.receive = self.receive.clone().unwrap_or_default();
         options.on_demand.clone_from(&self.on_demand);
         options.namespaced.clone_from(&self.namespaced);
         Ok(options)
@@ -262,6 +262,7 @@ mod tests {
             (json!({"durable": "log"}), true),
             (json!({}), false),
             (json!({"relay": true}), true),
+            (json!({"durable": "log", "receive": []}), false),
             (json!({"durable": "log", "send": ["/cmd_vel"]}), false),
             (json!({"durable": "log", "namespaced": ["*"]}), false),
         ] {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use tidewire_bridge::{BridgeOptions, Routes, Status, Tls};
+use tidewire_bridge::{BridgeOptions, Status, Tls};
 use tidewire_graph::{Class, TopicHint};
 use tidewire_idl::TypeRegistry;
 
@@ -121,16 +121,13 @@ fn forward(
     counts: &Counts,
 ) -> anyhow::Result<()> {
     let options = params.options(bridge)?;
-    let routes = Arc::new(Routes::new(bridge, &options)?);
     let keep = retention::keep(params.keep.try_into().map_err(anyhow::Error::msg)?, None, None);
     let mut recorder = params.record.as_ref().map(|dir| Recorder::open(dir, keep)).transpose()?;
     let mut past = params.fill_from.map(Recorded);
-    let mut outbox =
-        params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir, routes.clone()));
+    let mut outbox = params.upload_from.map(|dir| SnapshotOutbox::new(dir, &options.dir));
     let is_own_recording = is_same_folder(params.upload_to.as_ref(), params.record.as_ref());
     let own_store = if is_own_recording { recorder.as_ref().map(Recorder::store) } else { None };
-    let mut inbox =
-        params.upload_to.map(|recording| SnapshotInbox { recording, own_store, routes });
+    let mut inbox = params.upload_to.map(|recording| SnapshotInbox { recording, own_store });
 
     let last = Arc::new(Mutex::new(Report::default()));
     counts.provide({

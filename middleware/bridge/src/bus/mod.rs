@@ -11,6 +11,7 @@ mod outlet;
 pub mod outlets;
 mod proxy;
 mod source;
+mod stall;
 mod throttle;
 mod writer;
 
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tidewire_bus::origin::BRIDGE_PREFIX;
+use tidewire_bus::type_offers::TypeOffers;
 use tidewire_bus::{Builder, BusError, Participant, TopicFollower, Transports};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
@@ -44,6 +46,7 @@ pub struct Bus {
     pub participant: Participant,
     pub types: TypeRegistry,
     pub profile: Option<Profile>,
+    pub type_offers: TypeOffers,
     options: BridgeOptions,
     /// A participant on DDS alone, for the proxies that shared memory has no room for.
     overflow: Mutex<Option<Participant>>,
@@ -78,6 +81,7 @@ impl Bus {
             participant,
             types: types.clone(),
             profile,
+            type_offers: TypeOffers::default(),
             options: options.clone(),
             overflow: Mutex::default(),
             shared_slots: Mutex::default(),

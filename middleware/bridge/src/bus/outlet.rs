@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidewire_bus::origin::Origin;
 use tidewire_bus::{BusError, now_ns};
@@ -21,11 +21,14 @@ use crate::{Failure, Topic};
 
 const BATCH_BYTES: usize = 256 << 10;
 
-/// How long a proxy outlives its last sample when its writer is gone, so that slow readers still learn whose that was.
+/// How long a proxy outlives its writer and its last sample, so that slow readers still learn whose that was.
 const PROXY_LINGER: Duration = Duration::from_secs(5);
 
 /// Proxies of a feed that stand for no listed writer. Beyond it the one that has been idle longest goes.
 const MAX_UNLISTED_PROXIES: usize = 64;
+
+/// How long samples with a lifespan wait for the first measurement of their site's clock.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 const IDLE_POLL: Duration = Duration::from_millis(250);
 
@@ -151,11 +154,17 @@ impl Outlet {
             && self.context.store.former(&self.feed).iter().any(is_busy)
     }
 
+    /// A greeting shows only that a clock is ahead. One that is behind would let fresh samples expire, so this waits for a round trip.
     fn read_clock_offset(&mut self) {
-        if !self.topic.qos.lifespan.is_infinite() {
+        while !self.topic.qos.lifespan.is_infinite() {
             let peers = self.context.store.peers.lock();
-            self.clock_offset =
-                peers.get(self.feed.meta.origin()).map_or(0, |peer| peer.clock_offset);
+            let Some(peer) = peers.get(self.feed.meta.origin()) else { return };
+            self.clock_offset = peer.clock_offset;
+            if peer.unmeasured_since.is_none_or(|since| since.elapsed() > CLOCK_TIMEOUT) {
+                return;
+            }
+            drop(peers);
+            std::thread::sleep(Duration::from_millis(2));
         }
     }
 
@@ -178,6 +187,7 @@ impl Outlet {
             ProxyId::Point(_) => false,
         };
         self.proxies.extract_if(is_renamed).for_each(|(_, proxy)| proxy.settle());
+        self.start_lingering();
         self.restore_history(&listed)?;
         // Late joiners of a TRANSIENT_LOCAL topic lose nothing, so its proxies can wait for their first samples.
         if !self.feed.has_history() || self.feed.is_on_demand() {
@@ -191,6 +201,16 @@ impl Outlet {
         }
         self.followed = Some((listed, is_ambiguous));
         Ok(())
+    }
+
+    /// The proxies of writers that were listed until now linger from this moment, however long they have been idle.
+    fn start_lingering(&mut self) {
+        let listed_before = self.followed.iter().flat_map(|(listed, _)| &listed.writers);
+        for writer in listed_before {
+            if let Some(proxy) = self.proxies.get_mut(&ProxyId::Writer(Guid(writer.guid))) {
+                proxy.last_used = Instant::now();
+            }
+        }
     }
 
     /// Publishes what late joiners get of those writers that have no proxy, after a restart or when a writer is back.

@@ -12,6 +12,7 @@ use tidewire_qos::names::{is_ros, ros_topic};
 use tidewire_ros::{Described, Descriptions, Graph};
 
 use super::inlet::{Inlet, Witness, feed_of_writer};
+use super::stall::StallWatch;
 use super::writer::{Assignment, LocalWriter};
 use super::{Bus, is_bridge};
 use crate::context::Context;
@@ -70,6 +71,7 @@ pub struct Source {
     undescribed: HashSet<String>,
     /// Whether the last turn found a feed without space.
     pub is_blocked: bool,
+    stall: StallWatch,
     is_warned: bool,
 }
 
@@ -88,6 +90,7 @@ impl Source {
             has_unassigned: false,
             undescribed: HashSet::new(),
             is_blocked: false,
+            stall: StallWatch::default(),
             is_warned: false,
         }
     }
@@ -219,7 +222,7 @@ impl Source {
         // Samples of a failed append come first, and until then the readers are not drained.
         self.write(context)?;
         self.is_blocked = !self.inlets.iter().all(|inlet| trim::make_space(context, &inlet.feed));
-        if self.is_blocked {
+        if self.is_blocked && !self.may_overfill(context) {
             return Ok(false);
         }
         let mut is_more = false;
@@ -233,6 +236,11 @@ impl Source {
         self.count_lost();
         self.write(context)?;
         Ok(is_more)
+    }
+
+    fn may_overfill(&mut self, context: &Context) -> bool {
+        self.inlets.iter().all(|inlet| trim::has_reserve(&inlet.feed))
+            && self.stall.needs_relief(context, &self.topic)
     }
 
     /// Takes one turn's worth of samples from a reader. Returns whether there may be more.

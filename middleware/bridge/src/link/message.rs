@@ -49,6 +49,9 @@ pub struct Greeting {
     pub store_id: u64,
     /// Its time in ns since 1970.
     pub clock: i64,
+    /// The [ids](run_id) of the bridge that greets and of the one that it means. Two bridges may claim one site, and both get this.
+    pub from_run: u64,
+    pub to_run: u64,
 }
 
 /// Whether a receiver takes the samples of a track.
@@ -84,9 +87,10 @@ impl Message {
         match self {
             Self::Request(_, Request::Hello { version, greeting }) => {
                 put_varint(&mut out, *version);
-                if let Some(Greeting { store_id, clock }) = greeting {
-                    put_varint(&mut out, *store_id);
-                    put_varint(&mut out, *clock as u64);
+                if let Some(Greeting { store_id, clock, from_run, to_run }) = *greeting {
+                    for number in [store_id, clock as u64, from_run, to_run] {
+                        put_varint(&mut out, number);
+                    }
                 }
             }
             Self::Request(_, Request::Data { number, behind, fragments }) => {
@@ -122,9 +126,10 @@ impl Message {
         Some(match kind {
             1 => {
                 let version = next()?;
-                let greeting = next().zip(next());
-                let greeting =
-                    greeting.map(|(store_id, clock)| Greeting { store_id, clock: clock as i64 });
+                let greeting = next().and_then(|store_id| {
+                    let clock = next()? as i64;
+                    Some(Greeting { store_id, clock, from_run: next()?, to_run: next()? })
+                });
                 Self::Request(session, Request::Hello { version, greeting })
             }
             2 => {
@@ -167,13 +172,18 @@ fn take_interests(mut bytes: Bytes) -> Option<Vec<(u64, Interest)>> {
     Some(interests)
 }
 
+/// A short form of a run's name, which is a random number in hexadecimal.
+pub fn run_id(run: &str) -> u64 {
+    u128::from_str_radix(run, 16).unwrap_or_default() as u64
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn additions_follow_the_bytes_of_release_0_1() {
-        let greeting = Some(Greeting { store_id: 9, clock: -5 });
+        let greeting = Some(Greeting { store_id: 9, clock: -5, from_run: 1, to_run: 2 });
         let hello = |greeting| Message::Request(7, Request::Hello { version: 1, greeting });
         let ack =
             |clock| Message::Response(7, Response::Ack { number: 1, micros: 2, synced: 3, clock });

@@ -11,7 +11,7 @@ use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
 
 use super::batch::{Batch, MAX_BATCH_BYTES};
-use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION};
+use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION, run_id};
 use super::transport::Link;
 use crate::context::Context;
 use crate::log::Log;
@@ -28,6 +28,9 @@ const MAX_HOPS: usize = 32;
 
 /// A bridge of release 0.1 cannot be paused. Its session is refused when a feed in memory has a backlog of this size.
 const MAX_UNPAUSED_BACKLOG_BYTES: usize = 32 << 20;
+
+/// Chunks of uploads that may wait for the inbox.
+const MAX_UNSTORED_CHUNKS: u64 = 16;
 
 /// How often the interests are sent again. A lost end of a pause would otherwise stop a feed for good.
 const INTERESTS_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,6 +54,10 @@ enum Refusal {
     TooMuchInFlight,
     #[error("a reader of topic {0:?} takes no samples, and its bridge has no log on disk")]
     ReaderStalled(String),
+    #[error(
+        "a newer bridge has the site name {0:?}, and has taken its place: give each its own --site"
+    )]
+    Displaced(String),
     #[error(transparent)]
     Log(#[from] Error),
 }
@@ -60,6 +67,10 @@ pub struct LinkReceiver {
     link: Arc<Link>,
     clock: Instant,
     session: Option<Session>,
+    /// A session between the site and another bridge that has this one's name. Any response would disturb it.
+    foreign_session: Option<u32>,
+    /// The last displaced bridge that was reported.
+    reported_run: Option<u64>,
 }
 
 #[derive(Default)]
@@ -80,22 +91,36 @@ struct Session {
     lanes: HashMap<u64, Lane>,
     partial_bytes: usize,
     /// By track, the feeds that are on demand or have been full.
-    watched: BTreeMap<u64, Arc<Feed>>,
+    watched: BTreeMap<u64, TrackFeed>,
     /// The interests as last reported, and when that was.
     interests: Vec<(u64, Interest)>,
     reported: Option<Instant>,
 }
 
+#[derive(Clone)]
+struct TrackFeed {
+    feed: Arc<Feed>,
+    /// As the site describes it now. A bridge of release 0.1 has stored the feed without that.
+    is_on_demand: bool,
+}
+
 #[derive(Default)]
 struct Lane {
     /// `None` until it is described, and where it is not wanted here.
-    feed: Option<Arc<Feed>>,
+    feed: Option<TrackFeed>,
     part: Vec<u8>,
 }
 
 impl LinkReceiver {
     pub fn new(context: Arc<Context>, link: Arc<Link>) -> Self {
-        Self { context, link, clock: Instant::now(), session: None }
+        Self {
+            context,
+            link,
+            clock: Instant::now(),
+            session: None,
+            foreign_session: None,
+            reported_run: None,
+        }
     }
 
     /// Runs until the bridge ends.
@@ -118,8 +143,15 @@ impl LinkReceiver {
     fn take(&mut self, id: u32, request: Request, received: Instant) -> Result<(), Refusal> {
         let forgotten = self.context.store.forgotten.load(Ordering::Relaxed);
         match request {
+            Request::Hello { greeting: Some(it), .. } if it.to_run != self.link.own_run => {
+                self.foreign_session = Some(id);
+            }
+            Request::Data { .. } if self.foreign_session == Some(id) => {}
             Request::Hello { version: VERSION, greeting } => {
-                greeting.inspect(|greeting| self.learn_from(greeting));
+                if let Some(greeting) = &greeting {
+                    self.refuse_displaced(greeting.from_run)?;
+                    self.learn_from(greeting);
+                }
                 let is_current_release = greeting.is_some();
                 self.session =
                     Some(Session { id, forgotten, is_current_release, ..Session::default() });
@@ -143,6 +175,18 @@ impl LinkReceiver {
             }
         }
         Ok(())
+    }
+
+    /// Of two bridges with one site name, only the newer has the link. So a robot that has rebooted need not wait for its former self.
+    fn refuse_displaced(&mut self, run: u64) -> Result<(), Refusal> {
+        if !self.link.state.lock().displaced_runs.iter().any(|it| run_id(it) == run) {
+            return Ok(());
+        }
+        let refusal = Refusal::Displaced(self.link.site.clone());
+        if self.reported_run.replace(run) != Some(run) {
+            tracing::warn!("a bridge is refused, since {refusal}");
+        }
+        Err(refusal)
     }
 
     /// The site's clock must be known before its first sample is checked for its age.
@@ -210,26 +254,30 @@ impl Session {
         let batch = Batch::decode(whole).ok_or(Refusal::Malformed)?;
         let lane = self.lanes.entry(lane_number).or_default();
         if let Some(meta) = batch.meta {
-            lane.feed = open_feed(context, site, meta)?;
+            let on_demand = meta.on_demand;
+            let feed = open_feed(context, site, meta)?;
+            lane.feed =
+                feed.map(|feed| TrackFeed { is_on_demand: on_demand || feed.is_on_demand(), feed });
         }
-        let Some(feed) = lane.feed.clone() else { return Ok(()) };
+        let Some(track) = lane.feed.clone() else { return Ok(()) };
+        let feed = &track.feed;
         if let Some(writers) = batch.writers {
-            update_writers(&feed, site, writers);
+            update_writers(feed, site, writers);
         }
         if let Log::Memory(log) = &feed.log
             && !self.is_current_release
-            && !trim::make_space(context, &feed)
+            && !trim::make_space(context, feed)
             && log.backlog_bytes() > MAX_UNPAUSED_BACKLOG_BYTES
         {
             return Err(Refusal::ReaderStalled(feed.meta.topic.name.clone()));
         }
-        context.points.note(&feed, batch.entries.iter().map(|entry| &entry.sample.info));
+        context.points.note(feed, batch.entries.iter().map(|entry| &entry.sample.info));
         let taken = feed.take(batch.entries);
         context
             .note("samples of other sites cannot be stored, and stay queued there", taken.as_ref());
         taken?;
-        if feed.is_on_demand() || !trim::make_space(context, &feed) {
-            self.watched.insert(lane_number / 2, feed.clone());
+        if track.is_on_demand || !has_space(context, feed) {
+            self.watched.insert(lane_number / 2, track.clone());
         }
         if feed.is_sent {
             context.store.events.raise();
@@ -281,12 +329,21 @@ fn update_writers(feed: &Feed, site: &str, writers: WriterList) {
     }
 }
 
-fn interest(context: &Context, feed: &Feed) -> Interest {
+/// Uploads wait at their own site while the inbox lags, since nothing evicts them here.
+fn has_space(context: &Context, feed: &Feed) -> bool {
+    if !feed.is_upload() {
+        return trim::make_space(context, feed);
+    }
+    let stored = context.positions.lock().get(&feed.key).map_or(0, |position| position.index());
+    feed.log.next().saturating_sub(stored) < MAX_UNSTORED_CHUNKS
+}
+
+fn interest(context: &Context, TrackFeed { feed, is_on_demand }: &TrackFeed) -> Interest {
     let has_demand =
         feed.has_reader.load(Ordering::Relaxed) || feed.demand.load(Ordering::Relaxed) > 0;
-    if feed.is_on_demand() && !has_demand {
+    if *is_on_demand && !has_demand {
         Interest::NoReader
-    } else if trim::make_space(context, feed) {
+    } else if has_space(context, feed) {
         Interest::Wanted
     } else {
         Interest::Paused

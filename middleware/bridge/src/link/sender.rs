@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
 
-use super::message::{Greeting, Interest, Message, Request, Response, VERSION};
+use super::message::{Greeting, Interest, Message, Request, Response, VERSION, run_id};
 use super::pacer::{Allowance, Pacer};
 use super::track::{Class, Track, TrackStart};
 use super::transport::{Link, PACKET_HEADER_BYTES, on_wire};
@@ -159,7 +159,7 @@ impl LinkSender {
             return self.begin(0.0, None);
         };
         peer.heard = Some(received);
-        if let Some(clock) = clock {
+        if let (Some(clock), Some(_)) = (clock, sent) {
             peer.observe_clock(clock, sent, received);
         }
         let mut is_synced = false;
@@ -181,7 +181,12 @@ impl LinkSender {
         let Some(open) = &mut self.open else {
             if self.is_reachable && now >= self.next_hello {
                 self.next_hello = now + RETRY_S;
-                let greeting = Some(Greeting { store_id: self.context.store.id, clock: now_ns() });
+                let greeting = Some(Greeting {
+                    store_id: self.context.store.id,
+                    clock: now_ns(),
+                    from_run: self.link.own_run,
+                    to_run: run_id(&self.link.state.lock().run),
+                });
                 let hello = Request::Hello { version: VERSION, greeting };
                 self.link.send(&Message::Request(self.session, hello));
             }
@@ -227,10 +232,17 @@ impl Session {
         let Some(peer) = peers.get_mut(site) else { return };
         let Some(name) = peer.name_of(site, &feed, &context.routes) else { return };
         let mut meta = feed.meta.clone();
+        meta.is_addressed |= name != meta.topic.name;
         meta.topic.name = name;
+        meta.topic.limit_age(feed.rule.max_age);
+        if feed.rule.max_age.is_some() && !self.is_current_release {
+            tracing::warn!(
+                "site {site:?} runs release 0.1, and publishes samples of {:?} that grow too old on the link: upgrade it",
+                meta.topic.name
+            );
+        }
         if !feed.is_own {
             meta.route.push(context.store.site.clone());
-            meta.topic.limit_age(feed.rule.max_age);
         }
         let is_former =
             |at: &usize| feed.is_in_order() && feed.meta.follows(&self.tracks[*at].feed.meta);

@@ -6,11 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use tidewire_bus::now_ns;
+use tidewire_idl::InstanceState;
+use tidewire_text::duration::saturating_nanos;
 
 use super::batch::Batch;
 use super::message::{Fragment, Interest};
 use crate::Error;
 use crate::log::Cursor;
+use crate::log::entry::Stored;
 use crate::log::feed::Feed;
 use crate::log::ranges::Ranges;
 use crate::log::topic::FeedMeta;
@@ -55,6 +59,8 @@ pub struct Track {
     number: u64,
     is_current_release: bool,
     interest: Interest,
+    /// Whether samples may have been skipped for lack of a reader, so that the next one needs the history.
+    owes_history: bool,
     live: Cursor,
     old: Cursor,
     /// The backlog: unsent indexes before the live ones, oldest first.
@@ -77,6 +83,7 @@ impl Track {
         let live = if start.is_new { Cursor::new(0) } else { Cursor::at_end(&feed.log) };
         let mut track = Self {
             behind: start.has.gaps(feed.log.indexes().start..live.index()).collect(),
+            owes_history: feed.is_on_demand(),
             feed,
             meta: start.meta,
             number: start.number,
@@ -95,20 +102,24 @@ impl Track {
         track
     }
 
-    /// What holds as long as the site reports nothing else.
+    /// What holds as long as the site reports nothing. A feed on demand is then neither sent nor skipped.
     pub fn default_interest(&self) -> Interest {
         if self.meta.on_demand && self.is_current_release {
-            Interest::NoReader
+            Interest::Paused
         } else {
             Interest::Wanted
         }
     }
 
     pub fn set_interest(&mut self, interest: Interest) -> Result<(), Error> {
-        if self.interest == Interest::NoReader && interest != Interest::NoReader {
+        self.owes_history |= interest == Interest::NoReader;
+        if interest == Interest::Wanted && std::mem::take(&mut self.owes_history) {
             // The reader is a late joiner. The site drops those samples that it has already.
             let history = self.feed.history(self.live.index())?;
-            self.behind.extend(history.iter().map(|stored| stored.index..stored.index + 1));
+            let history = history.iter().map(|stored| stored.index..stored.index + 1);
+            let mut owed = Ranges::default();
+            self.behind.drain(..).chain(history).for_each(|range| owed.add(range));
+            self.behind = Vec::from(owed).into_iter().map(|(start, end)| start..end).collect();
         }
         self.count_demand(interest);
         Ok(())
@@ -219,6 +230,20 @@ impl Track {
         Ok((fragment, is_last.then(|| lane.indexes.clone())))
     }
 
+    /// A feed from before its maximum age was set, or one that is relayed, may be known to the site with a longer lifespan.
+    /// A bridge of release 0.1 checks no age at all.
+    fn drop_overage(&self, entries: &mut Vec<Stored>) {
+        let Some(max_age) = self.feed.rule.max_age else { return };
+        let knows_age = self.meta.topic.qos.lifespan == self.feed.meta.topic.qos.lifespan;
+        if knows_age && self.is_current_release {
+            return;
+        }
+        let oldest = now_ns().saturating_sub(saturating_nanos(max_age));
+        let before = entries.len();
+        entries.retain(|it| it.at >= oldest || it.entry.sample.info.state != InstanceState::Alive);
+        self.feed.count_dropped((before - entries.len()) as u64, Loss::Expired);
+    }
+
     fn begin_batch(&mut self, class: Class, bytes: usize) -> Result<(), Error> {
         let range = match self.behind.front() {
             _ if !self.has_samples(class) => self.live.index()..self.live.index(),
@@ -227,13 +252,14 @@ impl Track {
         };
         let cursor = if class == Class::Backlog { &mut self.old } else { &mut self.live };
         cursor.seek(range.start);
-        let stored = cursor.read(&self.feed.log, range.end, bytes)?;
+        let mut stored = cursor.read(&self.feed.log, range.end, bytes)?;
         self.feed.count_dropped(cursor.take_damaged(), Loss::Damaged);
         let indexes = range.start..cursor.index();
         if let (Class::Backlog, Some(oldest)) = (class, self.behind.front_mut()) {
             oldest.start = indexes.end;
             self.behind.pop_front_if(|oldest| oldest.is_empty());
         }
+        self.drop_overage(&mut stored);
         // IMPORTANT: the writers are read after the entries, so that no sample arrives before its writer is listed.
         let writers = self.has_unlisted_writers().then(|| (*self.feed.writers()).clone());
         self.listed = writers.as_ref().map(|list| list.version).or(self.listed);

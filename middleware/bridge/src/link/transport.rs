@@ -5,7 +5,7 @@
 //! | `tidewire/SITE/@log/RUN` | the token of a bridge; RUN is new with each start |
 //! | `tidewire/SITE/@link/FROM` | messages for a site |
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -19,7 +19,7 @@ use zenoh::pubsub::Publisher;
 use zenoh::qos::CongestionControl;
 use zenoh::sample::{Locality, SampleKind};
 
-use super::message::{Message, Request};
+use super::message::{Message, Request, run_id};
 use super::outdated::OutdatedBridges;
 use super::programs;
 use super::receiver::LinkReceiver;
@@ -27,7 +27,7 @@ use super::sender::{LinkEvent, LinkSender};
 use crate::context::{Context, LinkState};
 use crate::options::is_site;
 use crate::signal::poll_until;
-use crate::{Error, spawn};
+use crate::{Error, Mode, spawn};
 
 /// Bounded, since any program on zenoh can announce more.
 const MAX_SITES: usize = 1024;
@@ -51,6 +51,8 @@ pub fn on_wire(message: usize) -> usize {
 pub struct Link {
     pub site: String,
     pub state: Arc<Mutex<LinkState>>,
+    /// The id of this bridge's run.
+    pub own_run: u64,
     /// Bytes of responses that are not yet charged to the bandwidth limit.
     pub response_bytes: AtomicU64,
     publisher: Publisher<'static>,
@@ -95,7 +97,11 @@ pub struct Transport {
 }
 
 impl Transport {
-    pub fn open(context: &Arc<Context>, session: zenoh::Session) -> Result<Self, Error> {
+    pub fn open(
+        context: &Arc<Context>,
+        session: zenoh::Session,
+        mode: Mode,
+    ) -> Result<Self, Error> {
         let (site, run) = (context.store.site.clone(), session.zid().to_string());
         let (mailboxes, (events, event_queue)) =
             (Mailboxes::default(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
@@ -142,11 +148,20 @@ impl Transport {
         let mut dispatcher =
             Dispatcher { context, session: session.clone(), mailboxes, runs, threads };
         let work = move || {
+            let mut may_need_client_mode = mode == Mode::Peer;
             loop {
                 match event_queue.recv_timeout(NOTICE_INTERVAL) {
                     Ok(Event::End) | Err(RecvTimeoutError::Disconnected) => break,
                     Ok(event) => dispatcher.handle(event),
-                    Err(RecvTimeoutError::Timeout) => outdated.notify(),
+                    Err(RecvTimeoutError::Timeout) => {
+                        outdated.notify();
+                        if may_need_client_mode && dispatcher.has_only_routers() {
+                            may_need_client_mode = false;
+                            tracing::warn!(
+                                "a zenoh router passes nothing between peers: give the bridges --mode client"
+                            );
+                        }
+                    }
                 }
             }
             // Lets the receivers send their last acknowledgements.
@@ -188,8 +203,8 @@ struct Dispatcher {
     context: Arc<Context>,
     session: zenoh::Session,
     mailboxes: Mailboxes,
-    /// The runs of each site's bridge that seem alive: a killed one is detected only later.
-    runs: HashMap<String, BTreeSet<String>>,
+    /// The runs of each site's bridge that seem alive, oldest first: a killed one is detected only later.
+    runs: HashMap<String, Vec<String>>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -203,21 +218,36 @@ impl Dispatcher {
         };
         match event {
             Event::Token { site, run, is_reachable } => {
-                if is_reachable && let Some(link) = self.context.links.lock().get(&site) {
-                    link.lock().run.clone_from(&run);
-                }
-                let runs = self.runs.entry(site).or_default();
-                let has_changed = match is_reachable {
-                    true => runs.insert(run),
-                    false => runs.remove(&run) && runs.is_empty(),
-                };
-                if has_changed {
+                if let Some(is_reachable) = self.update_runs(&site, run, is_reachable) {
                     mailbox.notify(&self.context, LinkEvent::Reachable(is_reachable));
                 }
             }
             Event::Message(_, message, received) => mailbox.take(&self.context, message, received),
             Event::End => {}
         }
+    }
+
+    /// Gives the link to the newest run. If that is another one now, returns whether there is any.
+    fn update_runs(&mut self, site: &str, run: String, is_alive: bool) -> Option<bool> {
+        let runs = self.runs.entry(site.to_owned()).or_default();
+        let newest_before = runs.last().cloned();
+        if !is_alive {
+            runs.retain(|known| *known != run);
+        } else if !runs.contains(&run) {
+            runs.push(run);
+        }
+        let link = self.context.links.lock().get(site).cloned();
+        if let Some((link, (newest, displaced))) = link.zip(runs.split_last()) {
+            let mut link = link.lock();
+            link.run.clone_from(newest);
+            link.displaced_runs = displaced.to_vec();
+        }
+        (runs.last() != newest_before.as_ref()).then_some(!runs.is_empty())
+    }
+
+    /// Whether a router is linked, and no other site has been heard of.
+    fn has_only_routers(&self) -> bool {
+        self.runs.is_empty() && self.session.info().routers_zid().wait().next().is_some()
     }
 
     fn mailbox(&mut self, site: &str) -> Result<Option<Mailbox>, Error> {
@@ -231,6 +261,7 @@ impl Dispatcher {
         let link = Arc::new(Link {
             site: site.to_owned(),
             state: self.context.links.lock().entry(site.to_owned()).or_default().clone(),
+            own_run: run_id(&self.session.zid().to_string()),
             response_bytes: AtomicU64::new(0),
             publisher: publisher.allowed_destination(Locality::Remote).wait()?,
         });

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -33,6 +34,9 @@ const RESTART_GAP: u64 = 1 << 32;
 
 /// The numbers of a log in memory begin with the time in ns, so a gap this large means a restart and not dropped samples.
 const MAX_COUNTED_GAP: u64 = 100_000_000;
+
+/// How long a feed without writers keeps its history. They may only be hidden by a restart or by discovery, and would not repeat it.
+const WRITERS_ABSENCE: Duration = Duration::from_secs(600);
 
 const CHECKPOINT_FILE: &str = "memory.json";
 const WRITERS_FILE: &str = "writers.json";
@@ -74,6 +78,7 @@ pub struct Feed {
     /// The index up to which the checkpoint is saved.
     saved_until: Mutex<u64>,
     writers: Mutex<Arc<WriterList>>,
+    writers_changed: Mutex<Instant>,
     has_unsaved_writers: AtomicBool,
     /// Whether a program at this site reads its topic.
     pub has_reader: AtomicBool,
@@ -124,6 +129,7 @@ impl Feed {
             saved_until: Mutex::new(checkpoint.until),
             checkpoint: Mutex::new(checkpoint),
             writers: Mutex::new(Arc::new(writers)),
+            writers_changed: Mutex::new(Instant::now()),
             has_unsaved_writers: AtomicBool::new(false),
             has_reader: AtomicBool::new(false),
             demand: AtomicUsize::new(0),
@@ -224,6 +230,7 @@ impl Feed {
     }
 
     pub fn set_writers(&self, writers: Arc<WriterList>) {
+        *self.writers_changed.lock() = Instant::now();
         *self.writers.lock() = writers;
         self.has_unsaved_writers.store(true, Ordering::Release);
         self.events.raise();
@@ -231,6 +238,12 @@ impl Feed {
 
     pub fn has_writers(&self) -> bool {
         !self.writers.lock().writers.is_empty()
+    }
+
+    /// Whether it has had no writers for long, or does not tell of them.
+    pub fn is_abandoned(&self) -> bool {
+        !self.meta.lists_writers
+            || !self.has_writers() && self.writers_changed.lock().elapsed() > WRITERS_ABSENCE
     }
 
     pub fn save_writers(&self) -> Result<(), Error> {
@@ -278,7 +291,7 @@ impl Feed {
         let mut losses = self.losses.lock();
         if !losses.contains_key(&loss) {
             tracing::warn!(
-                "{samples} samples of topic {:?} of site {:?} are dropped: {}; further ones are only counted",
+                "samples of topic {:?} of site {:?} are dropped, {samples} so far: {}; further ones are only counted",
                 self.meta.topic.name,
                 self.meta.origin(),
                 loss.why(),

@@ -1,6 +1,7 @@
 //! The state of a neighbouring site: what it subscribes to, and what it has acknowledged.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,9 @@ pub struct Subscription {
     pub revision: u32,
     #[serde(default)]
     pub takes_uploads: bool,
+    /// Patterns of topics that it takes only while it has a reader.
+    #[serde(default)]
+    pub on_demand: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -47,6 +51,9 @@ pub struct PeerState {
     /// How far its clock is ahead of this site's, in ns.
     #[serde(default)]
     pub clock_offset: i64,
+    /// When it greeted, as long as no round trip has measured its clock since.
+    #[serde(skip)]
+    pub unmeasured_since: Option<Instant>,
     /// Caches [`Self::wants`], by feed, for one generation of the routes.
     #[serde(skip)]
     wanted: BTreeMap<String, bool>,
@@ -69,6 +76,14 @@ impl PeerState {
         self.subscription.as_ref().is_some_and(|subscription| subscription.takes_uploads)
     }
 
+    /// Whether it takes every sample of a topic that is sent to it.
+    pub fn takes_in_full(&self, topic: &str) -> bool {
+        self.subscription.as_ref().is_some_and(|wishes| {
+            let left_out = [&wishes.deny[..], &wishes.on_demand].concat();
+            Filter::new(&wishes.allow, &left_out).is_ok_and(|filter| filter.passes(topic))
+        })
+    }
+
     pub fn subscribe(&mut self, subscription: Subscription) {
         self.subscription = Some(subscription);
         self.wanted.clear();
@@ -78,6 +93,7 @@ impl PeerState {
     ///
     /// The offset changes only if it cannot be right, and then as near to 0 as possible. So clocks that agree are never corrected.
     pub fn observe_clock(&mut self, remote: i64, sent: Option<i64>, received: i64) {
+        self.unmeasured_since = sent.is_none().then(Instant::now);
         let least = remote.saturating_sub(received);
         let most = sent.map_or(i64::MAX, |sent| remote.saturating_sub(sent)).max(least);
         if !(least..=most).contains(&self.clock_offset) {

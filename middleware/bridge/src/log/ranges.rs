@@ -41,6 +41,12 @@ impl Ranges {
         self.gaps(within).map(|gap| gap.end - gap.start).sum()
     }
 
+    pub fn remove(&mut self, numbers: impl Iterator<Item = u64>) {
+        let mut missing = Self(self.gaps(0..u64::MAX).collect());
+        numbers.for_each(|number| missing.add(number..number.saturating_add(1)));
+        self.0 = missing.gaps(0..u64::MAX).collect();
+    }
+
     /// Removes all numbers from `end` on.
     pub fn cut(&mut self, end: u64) {
         self.0.retain_mut(|own| {
@@ -83,5 +89,7 @@ mod tests {
         ranges.add(0..100);
         ranges.cut(60);
         assert_eq!((ranges.0.len(), ranges.lacks(0..100)), (1, 40));
+        ranges.remove([0, 7, 8, 80].into_iter());
+        assert_eq!(ranges.0, [1..7, 9..60]);
     }
 }

@@ -14,6 +14,7 @@ use super::feed::{Feed, Storage, Treatment};
 use super::memory::HistoryBudget;
 use super::peer::{PeerState, Subscription};
 use super::random;
+use super::ranges::Ranges;
 use super::topic::{FeedMeta, FeedSource, UPLOADS};
 use crate::forwarding::Rule;
 use crate::loss::Loss;
@@ -187,7 +188,8 @@ impl LogStore {
             return Treatment { is_own, is_sent, is_received: false, local_name, rule };
         }
         // A program's samples reach all bridges that it is linked to, and have no numbers by which to tell a repeat.
-        let is_relayed = self.options.relay && meta.source != FeedSource::Program;
+        let is_relayed =
+            self.options.relay && meta.source != FeedSource::Program && !meta.is_addressed;
         Treatment {
             is_own,
             is_sent: is_relayed && routes.outwards().passes(topic),
@@ -197,9 +199,9 @@ impl LogStore {
         }
     }
 
-    /// Whether a feed has no writers any more, and a later one has taken over its topic.
+    /// Whether a feed has long had no writers, and a later one has taken over its topic.
     pub fn is_replaced(&self, feed: &Feed) -> bool {
-        !feed.has_writers() && self.feeds.read().iter().any(|later| later.meta.follows(&feed.meta))
+        feed.is_abandoned() && self.feeds.read().iter().any(|later| later.meta.follows(&feed.meta))
     }
 
     /// The earlier feeds of the same topic and site that have no writers any more.
@@ -243,8 +245,10 @@ impl LogStore {
             return;
         }
         for feed in feeds {
-            if feed.has_history() || !(self.is_in_memory() || is_peer_in_memory) {
+            if !self.is_in_memory() && !is_peer_in_memory {
                 peer.has.remove(&feed.key);
+            } else if feed.has_history() {
+                owe_history(peer.of(&feed.key), &feed);
             } else if self.is_in_memory() {
                 // The site may have published some of the backlog before, and cannot tell which.
                 if peer.wants(site, &feed, &self.routes) {
@@ -301,5 +305,14 @@ impl LogStore {
                 feed.set_writers(Arc::new(emptied));
             }
         }
+    }
+}
+
+/// Makes a site lack a feed's history again, but not the samples that the history has replaced.
+fn owe_history(has: &mut Ranges, feed: &Feed) {
+    match feed.history(u64::MAX) {
+        Ok(history) => has.remove(history.iter().map(|stored| stored.index)),
+        // The sender will meet the same error, and report it.
+        Err(_) => *has = Ranges::default(),
     }
 }

@@ -72,7 +72,7 @@ impl Topic {
     }
 }
 
-/// The immutable description of a feed, which travels with it. Bridges of release 0.1 neither write nor relay the last three fields.
+/// The immutable description of a feed, which travels with it. Bridges of release 0.1 neither write nor relay the last four fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FeedMeta {
     pub id: u64,
@@ -93,6 +93,9 @@ pub struct FeedMeta {
     /// Whether it crosses only to sites that have a reader.
     #[serde(default)]
     pub on_demand: bool,
+    /// Whether it is meant for the receiving site alone, which must not relay it.
+    #[serde(default)]
+    pub is_addressed: bool,
 }
 
 /// What numbers the entries of a feed.
@@ -120,6 +123,7 @@ impl FeedMeta {
             source,
             lists_writers: false,
             on_demand: false,
+            is_addressed: false,
         }
     }
 

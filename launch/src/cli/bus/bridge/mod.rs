@@ -76,17 +76,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 /// With `--ros`, `chatter` means /chatter. It still means the topic of that name, too, such as `anomaly`.
 fn add_ros_names(params: &mut bridge::Params, names: Names) {
     let forwarding = &mut params.forwarding;
-    for patterns in [
+    let directions = forwarding.send.iter_mut().chain(&mut forwarding.receive);
+    let others = [
         &mut params.allow,
         &mut params.deny,
-        &mut forwarding.send,
-        &mut forwarding.receive,
         &mut forwarding.namespaced,
         &mut forwarding.on_demand,
         &mut forwarding.compress,
         &mut forwarding.in_order,
         &mut forwarding.live_only,
-    ] {
+    ];
+    for patterns in directions.chain(others) {
         *patterns = patterns.iter().flat_map(|pattern| forms(pattern, names)).collect();
     }
     for values in [&mut forwarding.max_age, &mut forwarding.rate, &mut forwarding.priority] {
