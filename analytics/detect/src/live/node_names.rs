@@ -3,6 +3,7 @@
 //! All ROS 2 processes have the same participant name, so that name cannot tell them apart.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use tidewire_bus::{Participant, now_ns};
 use tidewire_idl::{Guid, SampleInfo};
@@ -10,6 +11,12 @@ use tidewire_ros::Graph;
 
 /// Limits the remembered writers without a node. Forgetting them costs one more look at the graph.
 const MAX_UNNAMED_WRITERS: usize = 20_000;
+
+/// How long a writer may take to turn out to be a node's. The one on which its participant lists nodes may be discovered after it.
+const DISCOVERY_TIME: Duration = Duration::from_secs(1);
+
+/// How long its participant may then take to list it. A wrong name would stay for good, so this allows for a lost HEARTBEAT.
+const LISTING_TIME: Duration = Graph::TIMEOUT.saturating_mul(2);
 
 pub(super) struct NodeNames {
     participant: Participant,
@@ -46,7 +53,7 @@ impl NodeNames {
                 return true;
             }
             let waited = now_ns().saturating_sub(info.reception_time);
-            if self.graph.expects(&info.writer) && waited < Graph::TIMEOUT.as_nanos() as i64 {
+            if waited < self.time_for_name(&info.writer).as_nanos() as i64 {
                 return false;
             }
         }
@@ -55,5 +62,15 @@ impl NodeNames {
         }
         self.unnamed.insert(info.writer);
         true
+    }
+
+    /// How long a sample waits for the name of its writer's node.
+    fn time_for_name(&self, writer: &Guid) -> Duration {
+        if self.graph.expects(writer) {
+            return LISTING_TIME;
+        }
+        let participants = self.participant.participants();
+        let is_tidewire = participants.iter().any(|it| it.prefix == writer.prefix() && it.local);
+        if is_tidewire { Duration::ZERO } else { DISCOVERY_TIME }
     }
 }
