@@ -76,6 +76,9 @@ const DISCOVERY_TIME: Duration = Duration::from_millis(500);
 /// endpoints so soon after itself that we often miss the offer, and it repeats that a second later.
 const SLOW_DISCOVERY_TIME: Duration = Duration::from_millis(1500);
 
+/// A participant announces its readers together, so all are known this long after the first.
+const READER_BURST_TIME: Duration = Duration::from_millis(100);
+
 /// How long a follower may take to subscribe. A recorder on Cyclone DDS first waits up to 2 s for
 /// the description of an unknown type, and DDS retransmits lost packets within a second.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -157,8 +160,8 @@ fn read(topic: &str) -> Option<(u8, String)> {
 
 pub(crate) struct Followers {
     discovery_start: Mutex<Instant>,
-    /// When participants on other hosts, or of other vendors, were found. Only recent ones are kept.
-    newcomers: Mutex<BTreeMap<Prefix, Instant>>,
+    /// For participants on other hosts, or of other vendors, the time by which their readers are known. Past ones are dropped.
+    readers_due: Mutex<BTreeMap<Prefix, Instant>>,
     known_markers: Cached<Marker>,
     topics: Cached<TopicInfo>,
     /// Followers that timed out. They get a shorter timeout until they subscribe to a topic.
@@ -197,7 +200,7 @@ impl Default for Followers {
         let discovery_start = Mutex::new(Instant::now());
         Self {
             discovery_start,
-            newcomers: Mutex::default(),
+            readers_due: Mutex::default(),
             known_markers: Cached::default(),
             topics: Cached::default(),
             slow: Mutex::default(),
@@ -207,34 +210,33 @@ impl Default for Followers {
 
 impl Followers {
     pub fn note(&self, core: &Core, event: &DdsEvent) {
-        if let DdsEvent::ParticipantFound(found) = event
-            && found.prefix != core.prefix
-            && !core.is_local(&found.prefix)
-        {
-            *self.discovery_start.lock() = Instant::now();
-            let mut newcomers = self.newcomers.lock();
-            newcomers.retain(|_, since| since.elapsed() < SLOW_DISCOVERY_TIME);
-            newcomers.insert(found.prefix, Instant::now());
+        let now = Instant::now();
+        match event {
+            DdsEvent::ParticipantFound(found)
+                if found.prefix != core.prefix && !core.is_local(&found.prefix) =>
+            {
+                *self.discovery_start.lock() = now;
+                let mut readers_due = self.readers_due.lock();
+                readers_due.retain(|_, due| *due > now);
+                readers_due.insert(found.prefix, now + SLOW_DISCOVERY_TIME);
+            }
+            DdsEvent::ReaderFound(reader) => {
+                if let Some(due) = self.readers_due.lock().get_mut(&reader.guid.prefix()) {
+                    *due = (now + READER_BURST_TIME).min(*due);
+                }
+            }
+            _ => {}
         }
     }
 
     /// Whether discovery has had time to find all followers and readers.
     fn are_known(&self, core: &Core) -> bool {
-        let Some(dds) = &core.dds else { return true };
-        if self.discovery_start.lock().elapsed() < DISCOVERY_TIME {
-            return false;
-        }
-        let mut unheard = self.newcomers.lock().clone();
-        unheard.retain(|_, since| since.elapsed() < SLOW_DISCOVERY_TIME);
-        if unheard.is_empty() {
+        if core.dds.is_none() {
             return true;
         }
-        dds.with_discovered(|known| {
-            for reader in known.readers.values() {
-                unheard.remove(&reader.guid.prefix());
-            }
-        });
-        unheard.is_empty()
+        let now = Instant::now();
+        let has_settled = self.discovery_start.lock().elapsed() >= DISCOVERY_TIME;
+        has_settled && self.readers_due.lock().values().all(|due| *due <= now)
     }
 
     /// The followers that a writer of `topic` in this participant waits for.
