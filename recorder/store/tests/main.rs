@@ -1,5 +1,6 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod batches;
 mod common;
 mod concurrent;
 mod crash;

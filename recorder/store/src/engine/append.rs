@@ -12,6 +12,19 @@ use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_len};
 
+/// A longer batch releases the lock in between, so that it delays no commit and meets backpressure.
+const MAX_RUN_BYTES: usize = 512 << 10;
+
+/// What [`Store::append_batch`](crate::Store::append_batch) has taken.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppendedSamples {
+    /// How many samples were taken, from the start of the batch.
+    pub count: usize,
+    /// They are durable once [`Store::acknowledged`](crate::Store::acknowledged) has reached this seq. It is 0 for an empty batch.
+    pub last_seq: u64,
+}
+
 impl Shared {
     pub fn register(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
         let mut state = self.state.lock();
@@ -33,34 +46,52 @@ impl Shared {
         sample: &Sample,
         origin: Origin,
     ) -> Result<u64, StoreError> {
-        let size = sample.payload.len();
+        self.append_run(topic, std::slice::from_ref(sample), origin).map(|run| run.last_seq)
+    }
+
+    /// Appends the first sample, and those after it that fit into the same hold of the lock. `samples` is not empty.
+    pub fn append_run(
+        &self,
+        topic: TopicId,
+        samples: &[Sample],
+        origin: Origin,
+    ) -> Result<AppendedSamples, StoreError> {
+        let size = samples[0].payload.len();
         if size > MAX_BODY - SAMPLE_FIXED {
             return Err(StoreError::TooLarge { bytes: size, max: MAX_BODY - SAMPLE_FIXED });
         }
-        let mut state = self.wait_for_capacity(sample_len(size), origin != Origin::Client)?;
-        let state = &mut *state;
-        let info = &sample.info;
-        let series = state.topics.series_at(topic, &info.point)?;
-        let head = SampleHead::of(info, state.take_seqs(1), series);
-        let put = |out: &mut Vec<u8>| record::put_sample(out, &head, &sample.payload);
-        let wake = state.journal.push(head.seq, self.options.commit_bytes, put);
-        let topic = state.topics.count(topic, 1, size as u64);
-        if origin != Origin::Moved {
-            state.subscribers.sample(head.seq, &topic.meta, sample);
-            self.written.fetch_add(1, Ordering::Relaxed);
+        let (run, record_bytes) = first_run(samples, self.options.max_backlog_bytes);
+        let mut guard = self.wait_for_capacity(record_bytes, origin != Origin::Client)?;
+        let state = &mut *guard;
+        let mut wakes_commit = false;
+        let mut wakes_seal = false;
+        for same_point in run.chunk_by(|a, b| a.info.point == b.info.point) {
+            // Only an unknown topic fails, so nothing has been appended then.
+            let series = state.topics.series_at(topic, &same_point[0].info.point)?;
+            for sample in same_point {
+                let head = SampleHead::of(&sample.info, state.take_seqs(1), series);
+                let put = |out: &mut Vec<u8>| record::put_sample(out, &head, &sample.payload);
+                wakes_commit |= state.journal.push(head.seq, self.options.commit_bytes, put);
+                let topic = state.topics.count(topic, 1, sample.payload.len() as u64);
+                if origin != Origin::Moved {
+                    state.subscribers.sample(head.seq, &topic.meta, sample);
+                }
+                let (volumes, block_bytes) = (&state.tables.volumes, self.options.block_bytes);
+                wakes_seal |= state.samples.push(volumes, block_bytes, &head, &sample.payload);
+            }
         }
-        if state.samples.push(
-            &state.tables.volumes,
-            self.options.block_bytes,
-            &head,
-            &sample.payload,
-        ) {
+        if origin != Origin::Moved {
+            self.written.fetch_add(run.len() as u64, Ordering::Relaxed);
+        }
+        let last_seq = state.journal.last_seq();
+        drop(guard);
+        if wakes_seal {
             self.seal.notify_one();
         }
-        if wake {
+        if wakes_commit {
             self.commit.notify_one();
         }
-        Ok(head.seq)
+        Ok(AppendedSamples { count: run.len(), last_seq })
     }
 
     /// Backpressure: waits until there is capacity for a record of `bytes`. Committed entries of a cluster may use the disk's
@@ -142,4 +173,18 @@ impl Shared {
         self.seal.notify_one();
         self.await_worker(state, |state| &state.samples.worker)
     }
+}
+
+/// The samples for one hold of the lock, at least one, and the size of their journal records.
+fn first_run(samples: &[Sample], max_backlog_bytes: usize) -> (&[Sample], usize) {
+    let max_bytes = MAX_RUN_BYTES.min(max_backlog_bytes);
+    let mut bytes = 0;
+    for (at, sample) in samples.iter().enumerate() {
+        let record_bytes = sample_len(sample.payload.len());
+        if at > 0 && bytes + record_bytes > max_bytes {
+            return (&samples[..at], bytes);
+        }
+        bytes += record_bytes;
+    }
+    (samples, bytes)
 }

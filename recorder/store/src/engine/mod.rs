@@ -43,6 +43,7 @@ use flush::Flusher;
 use seal::Sealer;
 use state::State;
 
+pub use append::AppendedSamples;
 pub(crate) use create::prepare;
 pub(crate) use output::NewFile;
 pub(crate) use shared::Shared;

@@ -57,6 +57,7 @@ use write_hook::Hooks;
 
 pub use crate::base::layout::{JOURNAL, disk_bytes};
 pub use crate::base::time::now_ns;
+pub use crate::engine::AppendedSamples;
 pub use crate::engine::feed::{Feed, FeedEvent};
 pub use crate::engine::stats::{StoreStats, TopicStats};
 pub use crate::recovery::Recovery;
@@ -318,6 +319,39 @@ impl Store {
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
         self.screen(topic, sample)?
             .map_or_else(|| self.shared.append(topic, sample, Origin::Client), Ok)
+    }
+
+    /// Appends samples of one topic in order, as [`Self::append`] does, but with one lock and one wake-up for many of them.
+    ///
+    /// As with [`std::io::Write::write`], an error means that no sample was taken. If a later sample fails, the result counts those
+    /// before it, and a call with the rest returns the error if it persists. A sample that a [`WriteHook`](crate::WriteHook) rejects
+    /// counts as taken.
+    ///
+    /// # Errors
+    /// As [`Self::append`], for the first sample.
+    pub fn append_batch(
+        &self,
+        topic: TopicId,
+        samples: &[Sample],
+    ) -> Result<AppendedSamples, StoreError> {
+        let is_inspected = self.has_inspector(topic);
+        let mut taken = AppendedSamples::default();
+        while let rest @ [next, ..] = &samples[taken.count..] {
+            let run = if is_inspected {
+                self.append(topic, next).map(|last_seq| AppendedSamples { count: 1, last_seq })
+            } else {
+                self.shared.append_run(topic, rest, Origin::Client)
+            };
+            match run {
+                Ok(run) => {
+                    taken.count += run.count;
+                    taken.last_seq = run.last_seq;
+                }
+                Err(error) if taken.count == 0 => return Err(error),
+                Err(_) => break,
+            }
+        }
+        Ok(taken)
     }
 
     /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].

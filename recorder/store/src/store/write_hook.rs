@@ -85,6 +85,10 @@ impl Store {
         Ok(passes)
     }
 
+    pub(crate) fn has_inspector(&self, topic: TopicId) -> bool {
+        self.hooks.inspectors.read().contains_key(&topic)
+    }
+
     /// Inspects a sample and writes the findings. Returns their seq if the sample is rejected.
     #[inline]
     pub(crate) fn screen(
