@@ -14,6 +14,7 @@ mod load;
 mod maintenance;
 mod model;
 mod open_errors;
+mod overload;
 mod read_only;
 mod recording;
 mod repair;

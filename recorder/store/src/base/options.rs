@@ -72,10 +72,12 @@ pub struct StoreOptions {
     pub commit_interval: Duration,
     /// A group commit starts early once this many journal bytes wait.
     pub commit_bytes: usize,
-    /// Backpressure: `append` waits while more journal bytes than this are not yet on disk.
+    /// Backpressure: `append` waits while more journal bytes than this are not yet on disk. A batch of samples that has
+    /// grown to a quarter of it is flushed instead of journalled.
     pub max_backlog_bytes: usize,
     /// Backpressure: `append` waits while the sample buffers exceed this, and `write` while the memtables do. Samples are flushed
-    /// at a quarter of it and rows at half of it.
+    /// at a quarter of it and rows at half of it. The backlog and the sample buffers also count against the memory budget of the
+    /// process.
     pub max_unsealed_bytes: usize,
     /// A journal segment is closed at this size.
     pub segment_bytes: u64,
@@ -83,7 +85,7 @@ pub struct StoreOptions {
     pub period: Duration,
     /// Which points share a shard of format 1. It has no effect on new data.
     pub partition: PartitionBy,
-    /// A block is sealed at this many payload bytes.
+    /// A block is sealed at this many payload bytes, or at up to 8 times as many during a burst of long samples.
     pub block_bytes: usize,
     /// Samples are flushed after 3 times this at the latest, and rows after 60 times. That bounds the journal, which readers have
     /// to scan.

@@ -93,8 +93,9 @@ impl Shared {
                     continue;
                 }
                 less += u64::from(header.count);
-                let rest = self.rest(key.series, selection, &Sealed { header, data })?;
-                if let Some(Sealed { header, data }) = rest {
+                let block = Sealed { header, data, is_deferred: false };
+                let rest = self.rest(key.series, selection, &block)?;
+                if let Some(Sealed { header, data, .. }) = rest {
                     less -= u64::from(header.count);
                     let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
                     left.blocks.insert(key, (header, data));
@@ -117,9 +118,9 @@ impl Shared {
         Selection { own, times, which }: &Selection<'_>,
         block: &Sealed,
     ) -> Result<Option<Sealed>, StoreError> {
-        let Sealed { header, data } = block;
+        let Sealed { header, data, .. } = block;
         if header.min_time > *times.end() || header.max_time < *times.start() {
-            return Ok(Some(Sealed { header: header.clone(), data: data.clone() }));
+            return Ok(Some(block.clone()));
         }
         if which.is_none() && times.contains(&header.min_time) && times.contains(&header.max_time) {
             return Ok(None);

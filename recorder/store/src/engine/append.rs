@@ -1,10 +1,13 @@
-//! The write path of samples: one lock, one checksum, two copies.
+//! The write path of samples: one lock, one checksum and two copies, or for a large sample one copy outside the lock.
 
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use parking_lot::MutexGuard;
 use tidewire_idl::Sample;
 
+use super::bypass::full_batch_bytes;
+use super::encoder::ENCODER_BATCH_BYTES;
 use super::shared::Shared;
 use super::state::State;
 use super::write::Origin;
@@ -14,6 +17,9 @@ use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_le
 
 /// A longer batch releases the lock in between, so that it delays no commit and meets backpressure.
 const MAX_RUN_BYTES: usize = 512 << 10;
+
+/// A sample of this size, which also fills a block, is shared between that block and the journal's queue.
+const MIN_SHARED_BYTES: usize = 64 << 10;
 
 /// What [`Store::append_batch`](crate::Store::append_batch) has taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,37 +67,61 @@ impl Shared {
             return Err(StoreError::TooLarge { bytes: size, max: MAX_BODY - SAMPLE_FIXED });
         }
         let (run, record_bytes) = first_run(samples, self.options.max_backlog_bytes);
+        // The caller's payload may be a loan from shared memory, so it cannot be kept.
+        let large = run.iter().filter(|sample| self.is_shared(sample));
+        let copies: Vec<Bytes> = large.map(|it| Bytes::copy_from_slice(&it.payload)).collect();
+        let mut copies = copies.into_iter();
         let mut guard = self.wait_for_capacity(record_bytes, origin != Origin::Client)?;
         let state = &mut *guard;
         let mut wakes_commit = false;
-        let mut wakes_seal = false;
         for same_point in run.chunk_by(|a, b| a.info.point == b.info.point) {
             // Only an unknown topic fails, so nothing has been appended then.
             let series = state.topics.series_at(topic, &same_point[0].info.point)?;
             for sample in same_point {
                 let head = SampleHead::of(&sample.info, state.take_seqs(1), series);
-                let put = |out: &mut Vec<u8>| record::put_sample(out, &head, &sample.payload);
-                wakes_commit |= state.journal.push(head.seq, self.options.commit_bytes, put);
+                let copy = if self.is_shared(sample) { copies.next() } else { None };
+                wakes_commit |= match copy {
+                    Some(payload) => self.push_shared(state, &head, payload),
+                    None => self.push(state, &head, &sample.payload),
+                };
                 let topic = state.topics.count(topic, 1, sample.payload.len() as u64);
                 if origin != Origin::Moved {
                     state.subscribers.sample(head.seq, &topic.meta, sample);
                 }
-                let (volumes, block_bytes) = (&state.tables.volumes, self.options.block_bytes);
-                wakes_seal |= state.samples.push(volumes, block_bytes, &head, &sample.payload);
             }
         }
+        state.update_charge();
         if origin != Origin::Moved {
             self.written.fetch_add(run.len() as u64, Ordering::Relaxed);
         }
         let last_seq = state.journal.last_seq();
+        let wakes_encoder = state.samples.queued_bytes() >= ENCODER_BATCH_BYTES;
         drop(guard);
-        if wakes_seal {
-            self.seal.notify_one();
+        if wakes_encoder {
+            self.encode.notify_one();
         }
         if wakes_commit {
             self.commit.notify_one();
         }
         Ok(AppendedSamples { count: run.len(), last_seq })
+    }
+
+    fn is_shared(&self, sample: &Sample) -> bool {
+        sample.payload.len() >= MIN_SHARED_BYTES.max(self.options.block_bytes)
+    }
+
+    /// Copies a sample into the journal's queue and into its block. Returns whether to wake the commit thread.
+    fn push(&self, state: &mut State, head: &SampleHead, payload: &[u8]) -> bool {
+        state.samples.push(&state.tables.volumes, self.options.block_bytes, head, payload);
+        let full = full_batch_bytes(&self.options, state);
+        state.journal.push(head.seq, full, |out| record::put_sample(out, head, payload))
+    }
+
+    /// As [`Self::push`], without a copy.
+    fn push_shared(&self, state: &mut State, head: &SampleHead, payload: Bytes) -> bool {
+        state.samples.push_shared(head, payload.clone());
+        let full = full_batch_bytes(&self.options, state);
+        state.journal.push_shared(head, full, payload)
     }
 
     /// Backpressure: waits until there is capacity for a record of `bytes`. Committed entries of a cluster may use the disk's
@@ -110,8 +140,11 @@ impl Shared {
             if let Some(refusal) = state.journal.refusal(is_committed) {
                 return Err(refusal.error(options.min_free_bytes));
             }
-            let behind = state.journal.is_backlogged(bytes, options.max_backlog_bytes);
-            let full = state.samples.bytes() > options.max_unsealed_bytes;
+            let is_over_budget = !state.charge.has_room();
+            let behind = state.journal.is_backlogged(bytes, options.max_backlog_bytes)
+                || (is_over_budget && state.journal.backlog() > 0);
+            let full = state.samples.bytes() > options.max_unsealed_bytes
+                || (is_over_budget && state.samples.bytes() > 0);
             if !behind && !full {
                 return Ok(state);
             }
@@ -119,8 +152,8 @@ impl Shared {
                 if let Some(refusal) = state.samples.worker.refusal() {
                     return Err(refusal.error(options.min_free_bytes));
                 }
-                if !state.samples.has_full_blocks() && !state.samples.worker.has_requests() {
-                    // All samples are in open blocks.
+                if !state.samples.has_cuts() && !state.samples.worker.has_requests() {
+                    // No flush is under way that would free memory.
                     state.samples.worker.request();
                 }
                 self.seal.notify_one();

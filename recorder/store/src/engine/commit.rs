@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::bypass::{self, batch_interval, full_batch_bytes};
 use super::shared::Shared;
 use super::state::State;
 use crate::base::{JOURNAL, Refusal, StoreOptions};
@@ -43,6 +44,8 @@ struct Work {
     catalog: Vec<u8>,
     catalog_wanted: u64,
     closing: bool,
+    /// Whether the samples are to be flushed instead of journalled.
+    bypasses: bool,
 }
 
 impl Committer {
@@ -99,10 +102,10 @@ impl Committer {
             }
             let now = Instant::now();
             let due =
-                state.journal.batch().since.map(|since| since + *shared.commit_interval.lock());
+                state.journal.batch().since.map(|since| since + batch_interval(&shared, &state));
             let ready = state.journal.is_urgent()
                 || state.closing
-                || state.journal.batch().bytes.len() >= options.commit_bytes
+                || state.journal.batch().size() >= full_batch_bytes(options, &state)
                 || due.is_some_and(|due| due <= now)
                 || (due.is_none() && state.topics.has_pending());
             if ready && (!state.closing || Self::closing_work(&state)) {
@@ -112,6 +115,7 @@ impl Committer {
             let until = due.filter(|_| !state.closing).unwrap_or(now + FREE_SPACE_INTERVAL);
             let timed_out = shared.commit.wait_until(&mut state, until).timed_out();
             if timed_out && state.journal.is_empty() {
+                self.spare.shrink_soon();
                 return self.take(&mut state);
             }
         }
@@ -124,6 +128,7 @@ impl Committer {
 
     fn take(&mut self, state: &mut State) -> Work {
         Work {
+            bypasses: bypass::begin(&self.shared, state),
             batch: state.journal.take(self.spare.take()),
             last_seq: state.journal.last_seq(),
             catalog: state.topics.take_pending(),
@@ -135,33 +140,27 @@ impl Committer {
     /// Retries until the commit succeeds. Returns `false` if the store closes first. Meanwhile appends are refused and the batch
     /// stays in memory.
     fn commit(&mut self, work: &mut Work) -> bool {
+        if work.bypasses && self.commit_by_flush(work) {
+            return true;
+        }
         let durable = self.durable;
         let has_records = !work.batch.bytes.is_empty();
         if has_records {
             work.batch.bytes[..MARK].copy_from_slice(&record::mark(durable));
         }
+        let records = work.batch.records();
         loop {
-            let result =
-                self.write(&work.catalog, &work.batch.bytes, work.batch.first_seq, durable);
-            let mut state = self.shared.state.lock();
-            match result {
+            match self.write(&work.catalog, &records, work.batch.first_seq, durable) {
                 Ok(()) => {
-                    state.journal.worker.succeed();
-                    state.journal.worker.complete(work.catalog_wanted);
-                    state.journal.committed(&work.batch);
                     if has_records {
                         self.durable = work.batch.last_seq;
                     }
-                    // Some seqs have no record: those of bulk loads.
-                    self.shared.acknowledged.store(work.last_seq, Ordering::Release);
-                    state.subscribers.publish(work.last_seq);
-                    drop(state);
-                    self.shared.progress.notify_all();
-                    self.shared.seal.notify_one();
+                    self.acknowledge(work);
                     return true;
                 }
                 Err((path, error)) => {
                     let refusal = self.refusal(path, &error);
+                    let mut state = self.shared.state.lock();
                     if state.journal.worker.fail(refusal.clone()) {
                         tracing::error!(error = %refusal.error(0), "journal");
                     }
@@ -176,6 +175,42 @@ impl Committer {
                 }
             }
         }
+    }
+
+    /// Waits for the seal thread to flush the batch's samples. Returns `false` if the batch has to go to the journal after all.
+    fn commit_by_flush(&mut self, work: &mut Work) -> bool {
+        if self.write(&work.catalog, &[], 0, 0).is_err() {
+            self.shared.state.lock().journal.set_bypassed(false);
+            return false;
+        }
+        work.catalog.clear();
+        if !bypass::await_flush(&self.shared, work.last_seq) {
+            return false;
+        }
+        self.acknowledge(work);
+        // IMPORTANT: the next segment may follow these samples only if no earlier segment exists, which would seem to have lost them.
+        // It should follow them, since that is how a reader or a copy with an older index notices what it lacks.
+        match self.journal.remove_all_durably(&mut self.damaged) {
+            Ok(()) => self.durable = work.batch.last_seq,
+            Err(error) => {
+                tracing::warn!(%error, "an obsolete journal segment could not be removed yet")
+            }
+        }
+        true
+    }
+
+    fn acknowledge(&self, work: &Work) {
+        let mut state = self.shared.state.lock();
+        state.journal.worker.succeed();
+        state.journal.worker.complete(work.catalog_wanted);
+        state.journal.committed(&work.batch);
+        state.update_charge();
+        // Some seqs have no record: those of bulk loads.
+        self.shared.acknowledged.store(work.last_seq, Ordering::Release);
+        state.subscribers.publish(work.last_seq);
+        drop(state);
+        self.shared.progress.notify_all();
+        self.shared.seal.notify_one();
     }
 
     /// The catalog goes first: a journal record must never name a series that is not on disk.

@@ -1,17 +1,21 @@
 //! The write path of an open recording: the state that its threads share, and those threads.
 //!
 //! Writers put samples (`append`) and rows (`write`) into the commit queue and into memory. `commit` writes the queue to the
-//! journal, `seal` writes samples to files and `flush` rows. `output` lists new files in the index.
+//! journal, or lets it `bypass` that. `encoder` encodes samples, `seal` writes them to files, and `flush` does both for rows.
+//! `output` lists new files in the index.
 
 mod append;
+mod bypass;
 mod commit;
 mod create;
 mod databases;
+mod encoder;
 pub mod feed;
 mod flush;
 mod output;
 mod rewrite_lock;
 mod sample_files;
+mod sample_writer;
 mod seal;
 mod shared;
 mod state;
@@ -39,13 +43,16 @@ use crate::samples::Topics;
 use crate::v1::period_ns;
 use commit::Committer;
 use create::create;
+use encoder::run_encoder;
 use flush::Flusher;
 use seal::Sealer;
 use state::State;
 
 pub use append::AppendedSamples;
 pub(crate) use create::prepare;
+pub(crate) use encoder::encoder_count;
 pub(crate) use output::NewFile;
+pub(crate) use sample_writer::SampleFileWriter;
 pub(crate) use shared::Shared;
 pub(crate) use write::Origin;
 
@@ -103,12 +110,15 @@ impl Engine {
                 journal: CommitQueue::after(recovered.floor),
                 topics: Topics::new(recovered.catalog),
                 samples: recovered.samples,
+                deferred: recovered.deferred,
+                charge: Default::default(),
                 tables: recovered.tables,
                 flush: Default::default(),
                 subscribers: Default::default(),
                 closing: false,
             }),
             commit: Condvar::new(),
+            encode: Condvar::new(),
             seal: Condvar::new(),
             flush: Condvar::new(),
             maintenance: Condvar::new(),
@@ -135,13 +145,18 @@ impl Engine {
         let committer = Committer::new(shared.clone(), recovered.journal);
         let sealer = Sealer::new(shared.clone());
         let (flusher, maintained) = (Flusher::new(shared.clone()), shared.clone());
-        let threads = vec![
+        let mut threads = vec![
             spawn("store-commit", move || committer.run()).map_err(start_failed(&shared.dir))?,
             spawn("store-seal", move || sealer.run()).map_err(start_failed(&shared.dir))?,
             spawn("store-flush", move || flusher.run()).map_err(start_failed(&shared.dir))?,
             spawn("store-merge", move || maintain(maintained))
                 .map_err(start_failed(&shared.dir))?,
         ];
+        for _ in 0..encoder_count() {
+            let encoded = shared.clone();
+            let thread = spawn("store-encode", move || run_encoder(&encoded));
+            threads.push(thread.map_err(start_failed(&shared.dir))?);
+        }
         Ok(Self {
             shared,
             threads: Mutex::new(threads),

@@ -1,10 +1,14 @@
 //! Writes data files and publishes them in the index.
 
+use std::collections::HashSet;
+use std::fs::File;
+use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use rustix::fs::{Advice, fadvise};
 use tidewire_table::part::PartWriter;
 
 use super::shared::Shared;
@@ -15,6 +19,8 @@ use crate::rows::TableState;
 use crate::samples::Sealed;
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
+/// The disk is told to start writing after each stretch of this size.
+const WRITEBACK_BYTES: u64 = 4 << 20;
 
 /// A data file under its temporary name. Dropping it before [`Self::finish`] removes it.
 pub struct NewFile<'a> {
@@ -23,6 +29,8 @@ pub struct NewFile<'a> {
     path: PathBuf,
     file: Box<dyn LogFile>,
     len: u64,
+    /// The disk has been told to write the bytes before this offset.
+    written_back: u64,
     /// The first error of [`Self::drain`].
     error: Option<StoreError>,
     is_finished: bool,
@@ -32,11 +40,18 @@ impl<'a> NewFile<'a> {
     pub fn create(shared: &'a Shared) -> Result<Self, StoreError> {
         shared.confirm_index()?;
         let number = shared.next_part.fetch_add(1, Ordering::Relaxed);
-        let dir = shared.dir.join(PARTS);
-        std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
-        let path = dir.join(format!("{number}.tmp"));
+        let path = shared.make_parts_dir()?.join(format!("{number}.tmp"));
         let file = shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
-        Ok(Self { shared, number, path, file, len: 0, error: None, is_finished: false })
+        Ok(Self {
+            shared,
+            number,
+            path,
+            file,
+            len: 0,
+            written_back: 0,
+            error: None,
+            is_finished: false,
+        })
     }
 
     /// Appends bytes and returns their offset.
@@ -44,6 +59,19 @@ impl<'a> NewFile<'a> {
         self.file.append(bytes).map_err(StoreError::io(&self.path, "write"))?;
         self.len += bytes.len() as u64;
         Ok(self.len - bytes.len() as u64)
+    }
+
+    /// Lets the disk work on what is appended while the rest is still being copied, instead of leaving all to the sync.
+    pub fn start_writeback(&mut self) {
+        let bytes = self.len - self.written_back;
+        if bytes < WRITEBACK_BYTES || !self.shared.options.fsync {
+            return;
+        }
+        // Linux starts to write the dirty pages of such a range, and keeps them. If it does not, the sync takes longer.
+        if let Ok(file) = File::open(&self.path) {
+            let _ = fadvise(file, self.written_back, NonZeroU64::new(bytes), Advice::DontNeed);
+        }
+        self.written_back = self.len;
     }
 
     /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the store is abandoned.
@@ -121,6 +149,13 @@ impl Shared {
         file.finish(kind, seq, rows, times)
     }
 
+    /// The folder of the data files, which is created if it is missing.
+    pub(super) fn make_parts_dir(&self) -> Result<PathBuf, StoreError> {
+        let dir = self.dir.join(PARTS);
+        std::fs::create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
+        Ok(dir)
+    }
+
     /// Checks that the index accepts commits again. Files that cannot be listed would only fill the disk.
     fn confirm_index(&self) -> Result<(), StoreError> {
         let unconfirmed = self.index.lock().unconfirmed.is_some();
@@ -130,6 +165,7 @@ impl Shared {
     /// Removes files that are not listed.
     pub fn discard(&self, entries: &[Entry]) {
         for entry in entries {
+            self.state.lock().deferred.remove(entry.number);
             // If this fails too, the next opening removes the file.
             let _ = self.options.files.remove(&entry.path(&self.dir));
         }
@@ -161,18 +197,16 @@ impl Shared {
         listing.next = self.next_part.load(Ordering::Relaxed);
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
         let old = index.listing.parts.clone();
-        let added = listing.parts.iter().filter(|entry| !old.contains(entry)).copied();
-        let added: Vec<Entry> = added.collect();
+        let added = missing_in(&old, &listing.parts);
         if let Err(error) = index.commit(listing) {
             index.unconfirmed.get_or_insert_default().extend(added);
             return Err(error);
         }
         self.discard(&index.unconfirmed.take().unwrap_or_default());
-        let gone = old.iter().filter(|entry| !index.listing.parts.contains(entry));
-        for entry in gone.filter(|entry| entry.kind == Kind::Samples) {
-            // Readers hold the file open. If this fails, the next opening removes it.
-            let _ = self.options.files.remove(&entry.path(&self.dir));
-        }
+        let mut gone = missing_in(&index.listing.parts, &old);
+        // Readers hold sample files open, or find their blocks again.
+        gone.retain(|entry| entry.kind == Kind::Samples);
+        self.discard(&gone);
         let mut state = self.state.lock();
         let before = state.tables.parts.clone();
         let new = before.next(&self.dir, &index.listing.parts);
@@ -195,4 +229,10 @@ impl Shared {
     pub fn update_marks(&self, change: impl FnOnce(&mut AllMarks)) -> Result<(), StoreError> {
         self.publish(|listing| change(Arc::make_mut(&mut listing.marks)), |_| {})
     }
+}
+
+/// Those of `entries` that are not in `others`. Files are immutable, so comparing their numbers is enough.
+fn missing_in(others: &[Entry], entries: &[Entry]) -> Vec<Entry> {
+    let numbers: HashSet<u64> = others.iter().map(|entry| entry.number).collect();
+    entries.iter().filter(|entry| !numbers.contains(&entry.number)).copied().collect()
 }

@@ -4,10 +4,12 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::sample_writer::SampleFileWriter;
 use super::shared::Shared;
 use crate::base::StoreError;
-use crate::index::{Entry, Kind};
-use crate::samples::{Sealed, image};
+use crate::catalog::Named;
+use crate::index::Entry;
+use crate::samples::Sealed;
 
 /// Blocks further apart than this get separate files, except in a compaction.
 const MAX_GAP_NS: i64 = 32 * 86_400_000_000_000;
@@ -20,14 +22,14 @@ impl Shared {
         replaces: &[u64],
         blocks: &[(u32, impl Borrow<Sealed>)],
     ) -> Result<Vec<Entry>, StoreError> {
-        let names: Vec<_> = {
-            let state = self.state.lock();
-            blocks.iter().map(|(series, _)| state.topics.named(*series)).collect()
-        };
+        let mut names: BTreeMap<u32, Named> = BTreeMap::new();
+        for (series, _) in blocks {
+            names.entry(*series).or_insert_with(|| self.state.lock().topics.named(*series));
+        }
         let retention = self.state.lock().tables.keep.clone();
         let mut classes: BTreeMap<Option<Duration>, Vec<usize>> = BTreeMap::new();
-        for (at, name) in names.iter().enumerate() {
-            let age = retention.age(&name.name);
+        for (at, (series, _)) in blocks.iter().enumerate() {
+            let age = retention.age(&names[series].name);
             classes.entry(age).or_default().push(at);
         }
         let mut entries = Vec::new();
@@ -49,15 +51,28 @@ impl Shared {
                 end = end.max(header.max_time);
             }
             for group in groups {
-                let series = group.iter().map(|at| names[*at].clone()).collect();
-                let own: Vec<_> =
-                    group.iter().map(|at| (blocks[*at].0, blocks[*at].1.borrow())).collect();
-                let rows = own.iter().map(|(_, sealed)| u64::from(sealed.header.count)).sum();
-                let (bytes, times) = image(seq, replaces.to_vec(), series, own);
-                let written = self.write_file(Kind::Samples, seq, rows, times, &bytes);
+                let own = group.iter().map(|at| (blocks[*at].0, blocks[*at].1.borrow())).collect();
+                let written = self.write_sample_file(seq, replaces, &names, own);
                 entries.push(written.inspect_err(|_| self.discard(&entries))?);
             }
         }
         Ok(entries)
+    }
+
+    fn write_sample_file(
+        &self,
+        seq: u64,
+        replaces: &[u64],
+        names: &BTreeMap<u32, Named>,
+        mut blocks: Vec<(u32, &Sealed)>,
+    ) -> Result<Entry, StoreError> {
+        blocks.sort_by_key(|(series, it)| (*series, it.header.min_time, it.header.first_seq));
+        let series =
+            blocks.chunk_by(|a, b| a.0 == b.0).map(|own| names[&own[0].0].clone()).collect();
+        let mut file = SampleFileWriter::create(self)?;
+        for (series, sealed) in blocks {
+            file.add(series, sealed)?;
+        }
+        file.finish(seq, replaces.to_vec(), series)
     }
 }

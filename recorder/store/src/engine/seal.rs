@@ -1,6 +1,7 @@
-//! The seal thread: encodes full blocks of samples, and flushes them to a file once there are enough.
+//! The seal thread: decides when samples are flushed, and writes their encoded blocks to files.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,152 +9,167 @@ use std::time::{Duration, Instant};
 use super::shared::Shared;
 use super::state::State;
 use crate::base::{Refusal, StoreError};
-use crate::samples::block::encode::encode;
-use crate::samples::{OpenBlock, Plan, Sealed, encode_uncompressed};
+use crate::recovery::coverage::unacknowledged_marker;
+use crate::samples::{EncodedCut, Sealed};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Samples are flushed after this many times `block_age`.
 const MAX_AGE_FACTOR: u32 = 3;
 
-/// Larger samples are not compressed while compression falls behind: a camera does not wait, so its frames would be lost.
-const LARGE_SAMPLE_BYTES: usize = 1 << 20;
+/// Spare buffers are freed once no sample has arrived for this long, or only a trickle.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+const TRICKLE_SAMPLES: u64 = 5_000;
+
+/// Flushes that replace commits can be small and frequent. They wake the maintenance thread once for this many bytes.
+const MAINTENANCE_BYTES: u64 = 16 << 20;
 
 pub struct Sealer {
     shared: Arc<Shared>,
-    /// Encoded blocks for the next file.
-    pending: Vec<(u32, Sealed)>,
-    /// Every sample up to this seq is in `pending` or in a file.
-    through: u64,
-    retry_at: Option<Instant>,
-}
-
-struct Round {
-    rows: Vec<(OpenBlock, Option<Arc<Plan>>)>,
-    /// Set if the round has every sample up to this seq, so that the file is to be written.
-    through: Option<u64>,
-    /// The last request that this round completes.
-    wanted: u64,
-    closing: bool,
+    /// Bytes in the files that the maintenance thread has not been woken for.
+    unannounced_bytes: u64,
+    /// When the rate of samples was last checked, and the seq then.
+    rate_checked: (Instant, u64),
 }
 
 impl Sealer {
     pub fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, pending: Vec::new(), through: 0, retry_at: None }
+        Self { shared, unannounced_bytes: 0, rate_checked: (Instant::now(), 0) }
     }
 
     pub fn run(mut self) {
-        loop {
-            let round = self.next_round();
-            if self.shared.is_abandoned() {
+        while let Some(cut) = self.next_cut() {
+            if !self.write_until_done(&cut) {
                 break;
             }
-            for (rows, plan) in round.rows {
-                self.encode(rows, plan.as_deref());
-            }
-            if let Some(through) = round.through {
-                self.through = through;
-                self.retry_at = None;
-            }
-            let due =
-                round.through.is_some() || self.retry_at.is_some_and(|at| at <= Instant::now());
-            let done = due && self.commit();
-            self.report(round.through.filter(|_| done).map(|_| round.wanted));
-            if round.closing && (done || self.stuck()) {
-                break;
-            }
+            drop(cut);
+            self.report_written();
         }
         self.shared.state.lock().samples.worker.exit();
+        self.shared.encode.notify_all();
         self.shared.progress.notify_all();
         self.shared.commit.notify_one();
     }
 
-    /// While closing: whether retrying is useless. The journal keeps what is left.
-    fn stuck(&self) -> bool {
-        let state = self.shared.state.lock();
-        state.samples.worker.refusal().is_some() || state.journal.worker.has_exited()
-    }
-
-    /// Sleeps until there is a full block, or a flush is due or requested.
-    fn next_round(&mut self) -> Round {
+    /// Sleeps until a flush is due or requested, and its blocks are encoded. `None` once the store has closed.
+    fn next_cut(&mut self) -> Option<EncodedCut> {
         let shared = self.shared.clone();
-        let options = &shared.options;
-        let tick =
-            (options.block_age / 4).clamp(Duration::from_millis(5), Duration::from_millis(250));
+        let block_age = shared.options.block_age;
+        let tick = (block_age / 4).clamp(Duration::from_millis(5), Duration::from_millis(250));
         let mut state = shared.state.lock();
-        let requested = |state: &State| state.closing || state.samples.worker.has_requests();
-        if !state.samples.has_full_blocks() && !requested(&state) {
+        while !shared.is_abandoned() {
+            if !state.samples.has_cuts() {
+                let is_requested = state.samples.worker.has_requests();
+                if state.closing && !is_requested && state.samples.first_seq().is_none() {
+                    return None;
+                }
+                let max_age = block_age * MAX_AGE_FACTOR;
+                let is_due = state.samples.is_cut_due(shared.max_sample_bytes(), max_age);
+                if state.closing || is_requested || is_due {
+                    state.cut_samples();
+                }
+            }
+            if state.samples.queued_bytes() > 0 {
+                shared.encode.notify_all();
+            }
+            if let Some(cut) = state.samples.take_encoded_cut() {
+                return Some(cut);
+            }
+            self.release_spare_if_idle(&mut state);
             shared.seal.wait_for(&mut state, tick);
-        } else if self.retry_at.is_some() {
-            shared.seal.wait_for(&mut state, RETRY_INTERVAL.min(tick));
         }
-        let old = state.samples.is_older_than(options.block_age * MAX_AGE_FACTOR);
-        // A file that could not be written is retried unchanged.
-        let due = state.samples.bytes() >= options.max_unsealed_bytes / 4 || old;
-        let all = requested(&state) || (due && self.retry_at.is_none());
-        // Add no blocks to a retry without advancing `through`: the index records up to which seq files are complete.
-        let rows = match all || self.retry_at.is_none() {
-            true => state.samples.take(all),
-            false => Vec::new(),
-        };
-        let plan = |rows: OpenBlock| {
-            let topic = state.topics.of_series(rows.series);
-            (rows, topic.and_then(|topic| topic.plan.clone()))
-        };
-        Round {
-            rows: rows.into_iter().map(plan).collect(),
-            through: all.then_some(state.journal.last_seq()),
-            wanted: state.samples.worker.requested(),
-            closing: state.closing,
+        None
+    }
+
+    fn release_spare_if_idle(&mut self, state: &mut State) {
+        let (checked_at, seq_then) = self.rate_checked;
+        if checked_at.elapsed() < IDLE_INTERVAL {
+            return;
+        }
+        self.rate_checked = (Instant::now(), state.journal.last_seq());
+        if state.journal.last_seq() - seq_then < TRICKLE_SAMPLES {
+            state.samples.release_spare();
         }
     }
 
-    fn encode(&mut self, rows: OpenBlock, plan: Option<&Plan>) {
-        let is_behind = || {
-            self.shared.state.lock().samples.bytes() > self.shared.options.max_unsealed_bytes / 2
-        };
-        let sealed = match rows.payload.len() > LARGE_SAMPLE_BYTES * rows.len() && is_behind() {
-            true => encode_uncompressed(&rows),
-            false => encode(&rows, plan),
-        };
-        let bytes = sealed.data.len();
-        self.pending.push((rows.series, sealed));
-        self.shared.state.lock().samples.encoded(rows, bytes);
-        self.shared.progress.notify_all();
-    }
-
-    /// Writes the pending blocks to files. Returns `false` if that has to be retried.
-    fn commit(&mut self) -> bool {
-        if self.pending.is_empty() {
-            self.retry_at = None;
+    /// Retries until the cut is in files. Returns `false` if the store closes first: the journal keeps what is left.
+    fn write_until_done(&mut self, cut: &EncodedCut) -> bool {
+        if cut.blocks.is_empty() {
             return true;
         }
-        match self.write() {
-            Ok(true) => {
-                self.retry_at = None;
-                true
+        while !self.shared.is_abandoned() {
+            // IMPORTANT: the index must not be ahead of the commit thread. The catalog on disk might lack the series of the file, or
+            // the reservation of its seqs, and the index would then hide the next records with those seqs.
+            if self.await_commit_thread(cut.through) {
+                match self.write(cut) {
+                    Ok(()) => return true,
+                    Err(error) => self.refuse(&error),
+                }
             }
-            Ok(false) => {
-                self.retry_at = Some(Instant::now());
-                false
+            let mut state = self.shared.state.lock();
+            let has_failed = state.samples.worker.refusal().is_some();
+            if state.closing && (has_failed || state.journal.worker.has_exited()) {
+                return false;
             }
-            Err(error) => {
-                self.retry_at = Some(Instant::now() + RETRY_INTERVAL);
-                self.refuse(&error);
-                false
+            if has_failed {
+                self.shared.seal.wait_for(&mut state, RETRY_INTERVAL);
+            }
+        }
+        false
+    }
+
+    /// Waits a little until the journal has all samples up to `seq`, or the commit thread has left them to this one.
+    fn await_commit_thread(&self, seq: u64) -> bool {
+        let mut state = self.shared.state.lock();
+        let until = Instant::now() + RETRY_INTERVAL;
+        loop {
+            let acknowledged = self.shared.acknowledged.load(Ordering::Acquire);
+            if acknowledged.max(state.journal.left_to_files()) >= seq {
+                return true;
+            }
+            if state.journal.worker.has_exited() {
+                return false;
+            }
+            state.journal.hurry();
+            self.shared.commit.notify_one();
+            if self.shared.progress.wait_until(&mut state, until).timed_out() {
+                return false;
             }
         }
     }
 
-    fn write(&mut self) -> Result<bool, StoreError> {
-        // IMPORTANT: the index must never be ahead of the journal. If a crash took back a seq that the index covers, the index
-        // would hide the next record with that seq.
-        if !self.await_journal(self.through) {
-            return Ok(false);
+    fn write(&mut self, cut: &EncodedCut) -> Result<(), StoreError> {
+        let is_journalled = self.shared.acknowledged.load(Ordering::Acquire) >= cut.through;
+        let marker = if is_journalled { None } else { Some(self.mark_unacknowledged()?) };
+        let written = self.write_and_list(cut);
+        if let Some(marker) = marker {
+            // The next opening removes it otherwise.
+            let _ = self.shared.options.files.remove(&marker);
         }
-        let (through, volumes) = (self.through, self.shared.state.lock().tables.volumes.clone());
+        self.unannounced_bytes += written?;
+        if is_journalled || self.unannounced_bytes >= MAINTENANCE_BYTES {
+            self.unannounced_bytes = 0;
+            self.shared.maintenance.notify_one();
+        }
+        Ok(())
+    }
+
+    /// Without the marker, recovery would take an unlisted file whose samples are in no journal for a sign of a damaged index.
+    fn mark_unacknowledged(&self) -> Result<PathBuf, StoreError> {
+        // The number is used up, so that a retry gets another name.
+        let number = self.shared.next_part.fetch_add(1, Ordering::Relaxed);
+        let path = unacknowledged_marker(&self.shared.dir, number);
+        self.shared.make_parts_dir()?;
+        self.shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
+        Ok(path)
+    }
+
+    /// Returns the size of the files.
+    fn write_and_list(&self, cut: &EncodedCut) -> Result<u64, StoreError> {
+        let through = cut.through;
+        let volumes = self.shared.state.lock().tables.volumes.clone();
         // No file spans two volumes.
         let mut groups: BTreeMap<_, Vec<(u32, &Sealed)>> = BTreeMap::new();
-        for (series, sealed) in &self.pending {
+        for (series, sealed) in &cut.blocks {
             let volume = volumes.of(sealed.header.last_seq, sealed.header.min_time);
             let seq = volume.map_or(through, |volume| volume.seq.min(through));
             groups.entry((volume.map(|it| it.id), seq)).or_default().push((*series, sealed));
@@ -163,6 +179,7 @@ impl Sealer {
             let written = self.shared.write_samples(seq, &[], &blocks);
             entries.extend(written.inspect_err(|_| self.shared.discard(&entries))?);
         }
+        let bytes = entries.iter().map(|entry| entry.bytes).sum();
         self.shared.publish(
             |listing| {
                 listing.parts.extend(entries);
@@ -170,29 +187,8 @@ impl Sealer {
             },
             |_| {},
         )?;
-        let bytes: usize = self.pending.drain(..).map(|(_, sealed)| sealed.data.len()).sum();
-        self.shared.state.lock().samples.written(bytes);
-        self.shared.maintenance.notify_one();
-        Ok(true)
-    }
-
-    /// Waits a little for the journal to be on disk up to `seq`.
-    fn await_journal(&self, seq: u64) -> bool {
-        let reached = || self.shared.acknowledged.load(Ordering::Acquire) >= seq;
-        if reached() {
-            return true;
-        }
-        let mut state = self.shared.state.lock();
-        let until = Instant::now() + RETRY_INTERVAL;
-        while !reached() {
-            state.journal.hurry();
-            self.shared.commit.notify_one();
-            let timed_out = self.shared.progress.wait_until(&mut state, until).timed_out();
-            if timed_out || state.journal.worker.has_exited() {
-                return reached();
-            }
-        }
-        true
+        tracing::debug!(through, blocks = cut.blocks.len(), bytes, "flushed samples");
+        Ok(bytes)
     }
 
     fn refuse(&self, error: &StoreError) {
@@ -205,15 +201,12 @@ impl Sealer {
         self.shared.progress.notify_all();
     }
 
-    /// Publishes the progress to the other threads.
-    fn report(&mut self, done: Option<u64>) {
+    /// Tells the other threads that the oldest cut is in files.
+    fn report_written(&self) {
         let mut state = self.shared.state.lock();
-        let first = self.pending.iter().map(|(_, sealed)| sealed.header.first_seq).min();
-        state.samples.set_sealing_from(first);
+        state.samples.written();
+        state.update_charge();
         let below = state.first_unsealed();
-        if let Some(done) = done {
-            state.samples.worker.complete(done);
-        }
         drop(state);
         if self.shared.sealed_below.swap(below, Ordering::AcqRel) != below {
             self.shared.commit.notify_one();

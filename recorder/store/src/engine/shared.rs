@@ -29,6 +29,8 @@ pub struct Shared {
     pub state: Mutex<State>,
     /// Wakes the commit thread.
     pub commit: Condvar,
+    /// Wakes the encoder threads.
+    pub encode: Condvar,
     /// Wakes the seal thread.
     pub seal: Condvar,
     /// Wakes the flush thread.
@@ -82,6 +84,11 @@ impl Shared {
         let journalled = self.acknowledged.load(Ordering::Acquire);
         // IMPORTANT: read last. A bulk load gets its seqs before the journal passes them.
         journalled.min(self.loading.load(Ordering::Acquire) - 1)
+    }
+
+    /// What the sample buffers can hold: their own limit, or the most that one queue gets of the process's budget.
+    pub fn max_sample_bytes(&self) -> usize {
+        self.options.max_unsealed_bytes.min(tidewire_memory::budget() / 2)
     }
 
     pub fn is_abandoned(&self) -> bool {

@@ -12,16 +12,21 @@
 //!
 //! Lock order: `Shared::deleting`, `Shared::rewrite`, `Shared::index`, then this one.
 
+use tidewire_memory::Charge;
+
 use super::feed::Subscribers;
 use crate::journal::queue::CommitQueue;
 use crate::rows::{FlushControl, TableState};
-use crate::samples::{SampleBuffers, Topics};
+use crate::samples::{DeferredFiles, SampleBuffers, Topics};
 
 #[derive(Debug)]
 pub struct State {
     pub journal: CommitQueue,
     pub topics: Topics,
     pub samples: SampleBuffers,
+    pub deferred: DeferredFiles,
+    /// What the journal's backlog and the sample buffers hold of the process's memory budget.
+    pub charge: Charge,
     pub tables: TableState,
     pub flush: FlushControl,
     pub subscribers: Subscribers,
@@ -34,6 +39,16 @@ impl State {
         let first = self.journal.assign_seqs(count);
         self.topics.reserve_seqs(self.journal.last_seq());
         first
+    }
+
+    /// To be called after the journal's backlog or the sample buffers have changed.
+    pub fn update_charge(&mut self) {
+        self.charge.set(self.journal.backlog() + self.samples.bytes());
+    }
+
+    /// Ends the current flush of samples.
+    pub fn cut_samples(&mut self) {
+        self.samples.cut(self.journal.last_seq());
     }
 
     /// The smallest seq that is not in a file.

@@ -16,6 +16,10 @@ pub struct StoreStats {
     pub lag: u64,
     /// Bytes of samples that are buffered until they are in a file.
     pub unsealed_bytes: u64,
+    /// Bytes of samples that were stored uncompressed while the store was behind, and that wait for compaction.
+    pub deferred_bytes: u64,
+    /// Bytes of such samples that compaction has compressed since the store was opened.
+    pub compressed_later_bytes: u64,
     /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
     pub rows: u64,
     /// Why appends are refused right now, if they are.
@@ -59,6 +63,8 @@ impl Shared {
             bytes_on_disk: 0,
             lag: state.journal.last_seq().saturating_sub(acknowledged),
             unsealed_bytes: state.samples.bytes() as u64,
+            deferred_bytes: state.deferred.bytes(),
+            compressed_later_bytes: state.deferred.compressed_bytes,
             rows: state.tables.rows(),
             refusal: refusal.map(|r| r.error(reserve).to_string()),
             topics: topics.collect(),

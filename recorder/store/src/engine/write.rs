@@ -72,6 +72,7 @@ impl Shared {
             out.extend_from_slice(&head);
             out.extend_from_slice(batch);
         });
+        state.update_charge();
         if state.tables.active.first_seq.is_none() {
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;

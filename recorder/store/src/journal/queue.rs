@@ -1,8 +1,11 @@
 //! Sequence numbers, and the records that wait for the next group commit.
 
+use std::borrow::Cow;
 use std::time::Instant;
 
-use super::record::{MARK_BODY, PREFIX};
+use bytes::Bytes;
+
+use super::record::{MARK_BODY, PREFIX, SampleHead, put_sample, sample_len};
 use crate::base::{Refusal, WorkerStatus};
 
 /// Space for the mark at the head of every group commit.
@@ -12,9 +15,44 @@ pub const MARK: usize = PREFIX + MARK_BODY;
 pub struct Batch {
     /// Space for a mark, then journal records. Empty if there is nothing to commit.
     pub bytes: Vec<u8>,
+    /// The records that `bytes` lacks, in order, and their size.
+    shared: Vec<SharedRecord>,
+    shared_bytes: usize,
     pub first_seq: u64,
     pub last_seq: u64,
     pub since: Option<Instant>,
+}
+
+/// A large sample, whose payload its block holds too. It is copied and checksummed only if the batch goes to the journal.
+#[derive(Debug)]
+struct SharedRecord {
+    /// Its place in [`Batch::bytes`].
+    offset: usize,
+    head: SampleHead,
+    payload: Bytes,
+}
+
+impl Batch {
+    /// The size of the mark and all records.
+    pub fn size(&self) -> usize {
+        self.bytes.len() + self.shared_bytes
+    }
+
+    /// The mark and all records, as the journal stores them.
+    pub fn records(&self) -> Cow<'_, [u8]> {
+        if self.shared.is_empty() {
+            return Cow::Borrowed(&self.bytes);
+        }
+        let mut records = Vec::with_capacity(self.size());
+        let mut copied = 0;
+        for SharedRecord { offset, head, payload } in &self.shared {
+            records.extend_from_slice(&self.bytes[copied..*offset]);
+            put_sample(&mut records, head, payload);
+            copied = *offset;
+        }
+        records.extend_from_slice(&self.bytes[copied..]);
+        Cow::Owned(records)
+    }
 }
 
 /// After this many consecutive small commits, the buffers shrink.
@@ -39,6 +77,11 @@ impl SpareBuffer {
         self.bytes = bytes;
     }
 
+    /// Shrinks the buffers with the next small commits. An idle store has too few of them to wait for.
+    pub fn shrink_soon(&mut self) {
+        self.small_commits = SHRINK_AFTER_COMMITS;
+    }
+
     pub fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
@@ -57,6 +100,10 @@ pub struct CommitQueue {
     total_bytes: u64,
     /// A thread waits for the next commit: do not wait for the interval.
     is_urgent: bool,
+    /// The last batch went to sample files instead of the journal.
+    is_bypassed: bool,
+    /// The seal thread may list samples up to this seq although the journal lacks them.
+    left_to_files: u64,
     /// Set while free space is below `StoreOptions::min_free_bytes`.
     low_space: Option<Refusal>,
 }
@@ -80,6 +127,18 @@ impl CommitQueue {
 
     /// Appends a record to the next group commit. Returns whether to wake the commit thread.
     pub fn push(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Vec<u8>)) -> bool {
+        self.push_with(seq, full, |batch| put(&mut batch.bytes))
+    }
+
+    /// As [`Self::push`], for a sample whose payload is not to be copied.
+    pub fn push_shared(&mut self, head: &SampleHead, full: usize, payload: Bytes) -> bool {
+        self.push_with(head.seq, full, |batch| {
+            batch.shared_bytes += sample_len(payload.len());
+            batch.shared.push(SharedRecord { offset: batch.bytes.len(), head: *head, payload });
+        })
+    }
+
+    fn push_with(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Batch)) -> bool {
         let batch = &mut self.batch;
         let idle = batch.bytes.is_empty();
         if idle {
@@ -88,9 +147,9 @@ impl CommitQueue {
             batch.since = Some(Instant::now());
         }
         batch.last_seq = seq;
-        let before = batch.bytes.len();
-        put(&mut batch.bytes);
-        let waiting = batch.bytes.len();
+        let before = batch.size();
+        put(batch);
+        let waiting = batch.size();
         self.backlog += waiting - before;
         self.total_bytes += (waiting - before) as u64;
         // The commit thread sleeps through the interval. A full batch wakes it once.
@@ -131,7 +190,31 @@ impl CommitQueue {
 
     /// Removes a batch that is on disk from the backlog.
     pub fn committed(&mut self, batch: &Batch) {
-        self.backlog -= batch.bytes.len().saturating_sub(MARK);
+        self.backlog -= batch.size().saturating_sub(MARK);
+        if self.is_bypassed {
+            // Whoever still waits asks again. Those who waited for this batch must not cut the next one short.
+            self.is_urgent = false;
+        }
+    }
+
+    pub fn backlog(&self) -> usize {
+        self.backlog
+    }
+
+    pub fn is_bypassed(&self) -> bool {
+        self.is_bypassed
+    }
+
+    pub fn set_bypassed(&mut self, is_bypassed: bool) {
+        self.is_bypassed = is_bypassed;
+    }
+
+    pub fn left_to_files(&self) -> u64 {
+        self.left_to_files
+    }
+
+    pub fn leave_to_files(&mut self, seq: u64) {
+        self.left_to_files = seq;
     }
 
     /// Returns the previous value.

@@ -19,6 +19,7 @@ pub struct JournalWriter {
     segment_bytes: u64,
     open: Option<CommitWriter>,
     segments: VecDeque<SegmentFile>,
+    has_unsynced_removals: bool,
 }
 
 impl JournalWriter {
@@ -30,7 +31,15 @@ impl JournalWriter {
         segment_bytes: u64,
         segments: Vec<SegmentFile>,
     ) -> Self {
-        Self { files, dir, fsync, segment_bytes, open: None, segments: segments.into() }
+        Self {
+            files,
+            dir,
+            fsync,
+            segment_bytes,
+            open: None,
+            segments: segments.into(),
+            has_unsynced_removals: false,
+        }
     }
 
     /// Makes a batch of records durable. `first_seq` is its first sample's, `durable` the last seq
@@ -76,11 +85,22 @@ impl JournalWriter {
         Ok(())
     }
 
-    /// Removes every segment: the store closes and all samples are sealed.
+    /// As [`Self::remove_all`], but no segment comes back after a crash.
+    pub fn remove_all_durably(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
+        self.remove_all(damaged)?;
+        if self.fsync && self.has_unsynced_removals {
+            self.files.sync_dir(&self.dir)?;
+        }
+        self.has_unsynced_removals = false;
+        Ok(())
+    }
+
+    /// Removes every segment, once all records are in files.
     pub fn remove_all(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
         self.open = None;
         while let Some(segment) = self.segments.front() {
             retire(&*self.files, &segment.path, damaged)?;
+            self.has_unsynced_removals = true;
             self.segments.pop_front();
         }
         Ok(())

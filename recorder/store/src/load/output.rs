@@ -27,10 +27,10 @@ impl<'a> Output<'a> {
     }
 
     /// Appends a block whose seqs are relative to the file's first seq.
-    pub fn add(&mut self, series: u32, Sealed { header, data }: Sealed) -> Result<(), StoreError> {
-        let offset = self.file.append(&data)?;
-        self.len = offset + data.len() as u64;
-        self.blocks.push(Block { series, offset, header });
+    pub fn add(&mut self, series: u32, sealed: Sealed) -> Result<(), StoreError> {
+        let offset = self.file.append(&sealed.data)?;
+        self.len = offset + sealed.data.len() as u64;
+        self.blocks.push(Block::of(series, offset, &sealed));
         Ok(())
     }
 

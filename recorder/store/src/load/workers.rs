@@ -10,12 +10,9 @@ use parking_lot::{Condvar, Mutex};
 
 use super::writer::Writer;
 use crate::base::StoreError;
-use crate::engine::Shared;
+use crate::engine::{Shared, encoder_count};
 use crate::samples::block::encode::encode;
 use crate::samples::{Encoded, Framed, FramedSample, OpenBlock, Plan, rows_cost};
-
-/// With more threads, the disk or the source of the samples is the bottleneck.
-const MAX_ENCODERS: usize = 8;
 
 #[derive(Debug)]
 pub enum Job {
@@ -61,8 +58,7 @@ impl Workers {
         let (order, due) = unbounded();
         let budget = Arc::new(Budget { used: Mutex::new(Some(0)), freed: Condvar::new() });
         let start = || -> io::Result<_> {
-            let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
-            for _ in 0..cores.min(MAX_ENCODERS) {
+            for _ in 0..encoder_count() {
                 let waiting: Receiver<Task> = waiting.clone();
                 let work = move || waiting.iter().for_each(Task::run);
                 std::thread::Builder::new().name("load-encode".into()).spawn(work)?;

@@ -34,6 +34,7 @@ pub(crate) mod latched;
 mod merge;
 mod order;
 mod refresh;
+mod relocate;
 pub(crate) mod scan;
 mod since;
 mod snapshot;

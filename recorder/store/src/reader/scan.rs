@@ -7,6 +7,7 @@ use tidewire_idl::{Guid, InstanceState, Sample};
 use tidewire_table::part::Cache;
 use tidewire_table::stream::DecodeError;
 
+use super::relocate::{is_missing_file, relocate};
 use super::snapshot::{Snapshot, TailSample};
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
@@ -248,7 +249,11 @@ impl Chunk {
             Source::Tail(tail, _) => tail.iter().map(|it| it.sample.info.reception_time).collect(),
             Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode)?,
             Source::File { file, block, .. } => {
-                file.read_start(*block, decode::times_len(self.header()), |_, data| decode(data))?
+                let len = decode::times_len(self.header());
+                match file.read_start(*block, len, |_, data| decode(data)) {
+                    Err(error) if is_missing_file(&error) => self.read(decode)?,
+                    read => read?,
+                }
             }
         };
         Ok(times.iter().map(|time| (*time, *time)).fold((i64::MAX, i64::MIN), super::order::hull))
@@ -278,13 +283,17 @@ impl Chunk {
     }
 
     /// Reads and decodes the block. Callers handle the journal's tail themselves.
-    fn read<R>(
-        &self,
-        decode: impl FnOnce(&[u8]) -> Result<R, DecodeError>,
-    ) -> Result<R, StoreError> {
+    fn read<R>(&self, decode: impl Fn(&[u8]) -> Result<R, DecodeError>) -> Result<R, StoreError> {
         match &self.source {
             Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode),
-            Source::File { file, block, .. } => file.read(*block, |_, data| decode(data)),
+            Source::File { snapshot, file, block } => {
+                let missing = match file.read(*block, |_, data| decode(data)) {
+                    Err(error) if is_missing_file(&error) => error,
+                    read => return read,
+                };
+                let data = relocate(&snapshot.dir, &file.directory.blocks[*block], self.plan());
+                data.and_then(|data| decode(&data).ok()).ok_or(missing)
+            }
             Source::Tail(..) => unreachable!("the journal's tail has no block"),
         }
     }

@@ -20,6 +20,17 @@ use crate::samples::SampleFile;
 /// Exists in `parts/` while a load lists its files. Their samples are in no journal, and the import can be repeated.
 pub const LOADING: &str = "loading.tmp";
 
+const UNACKNOWLEDGED: &str = "unacknowledged-";
+
+/// Exists while samples are flushed that no journal has. Unlisted sample files above this number were never acknowledged.
+pub fn unacknowledged_marker(dir: &Path, number: u64) -> PathBuf {
+    dir.join(PARTS).join(format!("{UNACKNOWLEDGED}{number}.tmp"))
+}
+
+fn marker_number(path: &Path) -> Option<u64> {
+    path.file_stem()?.to_str()?.strip_prefix(UNACKNOWLEDGED)?.parse().ok()
+}
+
 /// The last seq before the first segment, if the index does not reach it. The records in between are missing.
 pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
     follows(segments.first()?).filter(|follows| *follows > listing.through.max(listing.sealed))
@@ -33,14 +44,17 @@ pub fn only_copy(
 ) -> Result<Option<PathBuf>, StoreError> {
     let listed: HashSet<u64> = listing.parts.iter().map(|entry| entry.number).collect();
     let is_loading = dir.join(PARTS).join(LOADING).exists();
-    for path in index::files(dir)? {
+    let paths = index::files(dir)?;
+    let markers = paths.iter().filter_map(|path| marker_number(path));
+    let unacknowledged_from = markers.max().unwrap_or(u64::MAX);
+    for path in paths {
         let Some(number) = index::number(&path).filter(|it| !listed.contains(it)) else { continue };
         let (kind, in_files, seq) = match path.extension().and_then(|it| it.to_str()) {
             Some("twp") => {
                 let part = Part::open(&path, number, &Registry::default(), Arc::new(Cache::new(0)));
                 (Kind::Tables, listing.through, part.ok().map(|part| part.seq()))
             }
-            Some("tws") if !is_loading => (
+            Some("tws") if !is_loading && number < unacknowledged_from => (
                 Kind::Samples,
                 listing.sealed,
                 SampleFile::at(&path, number).ok().map(|it| it.entry.seq),

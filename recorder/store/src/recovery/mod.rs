@@ -17,7 +17,7 @@ use crate::journal::follows;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
 use crate::rows::{Borrowed, Parts, TableState};
-use crate::samples::{SampleBuffers, SampleFile};
+use crate::samples::{DeferredFiles, SampleBuffers, SampleFile};
 use crate::v1::{Marks, ShardKey, highest_watermark, last_series, period_of};
 use index::open_index;
 
@@ -39,6 +39,7 @@ pub struct Recovered {
     pub floor: u64,
     pub catalog: Catalog,
     pub samples: SampleBuffers,
+    pub deferred: DeferredFiles,
     pub tables: TableState,
     pub registry: Arc<Registry>,
     pub index: Index,
@@ -82,9 +83,11 @@ pub fn recover(
     let contents: Vec<&[u8]> = files.iter().map(|(_, bytes)| &bytes[..]).collect();
     let index = open_index(dir, options, &registry, &volumes, &contents, &mut report)?;
     let mut lacks = false;
+    let mut deferred = DeferredFiles::default();
     for entry in index.listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
         if let Ok(file) = SampleFile::open(dir, *entry, false) {
             lacks |= catalog.adopt(&file.directory.series);
+            deferred.add(entry.number, &file.directory);
         }
     }
     if lacks {
@@ -216,7 +219,7 @@ pub fn recover(
 
     catalog.reserved = floor;
     let journal = RecoveredJournal { segments: kept, damaged, rewrite_catalog, last_seq };
-    Ok(Recovered { floor, catalog, samples, tables, registry, index, journal, report })
+    Ok(Recovered { floor, catalog, samples, deferred, tables, registry, index, journal, report })
 }
 
 const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \

@@ -1,8 +1,14 @@
-//! Samples that are in the journal but not yet in a file: the memtable of topics.
+//! Samples that are not yet in a file: the memtable of topics.
+//!
+//! A sample enters an open block. A full block waits in a queue for an encoder thread, and then for its flush. A *cut* ends a
+//! flush at the current seq, and all later samples belong to the next one.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
+use super::block::encode::Sealed;
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use crate::base::WorkerStatus;
 use crate::index::Volumes;
@@ -11,11 +17,49 @@ use crate::journal::record::SampleHead;
 /// No block spans a multiple of this, so that a clock glitch cannot make one span decades.
 pub const BLOCK_PERIOD_NS: i64 = 32 * 86_400_000_000_000;
 
-/// Empty buffers that are kept for new blocks.
-const MAX_SPARE_BLOCKS: usize = 256;
+/// The capacity of the empty buffers that are kept for new blocks.
+const MAX_SPARE_BYTES: usize = 32 << 20;
 
 /// Bytes that a buffered sample takes besides its payload.
 const SAMPLE_OVERHEAD: usize = 61;
+
+/// Encoding has a fixed cost for each block, which is too high for a few samples at a high rate. So a block that fills within this
+/// time grows on, up to this many times its size: once for each of these bytes in a sample.
+const BURST_NS: i64 = 20_000_000;
+const MAX_BURST_GROWTH: usize = 8;
+const SAMPLE_BYTES_PER_GROWTH: usize = 128;
+
+/// The samples between two cuts.
+#[derive(Debug, Default)]
+struct Flush {
+    /// The seq and the arrival of the first sample.
+    first: Option<(u64, Instant)>,
+    samples: u64,
+    /// The size of the samples as they arrived, which is about what they take in the journal.
+    input_bytes: usize,
+    /// What the samples take in memory now.
+    bytes: usize,
+    /// Blocks that are full, but not encoded yet.
+    unencoded: usize,
+    encoded: Vec<(u32, Sealed)>,
+}
+
+/// A flush that takes no more samples.
+#[derive(Debug)]
+struct Cut {
+    flush: Flush,
+    /// With the earlier cuts, it has every sample up to this seq.
+    through: u64,
+    /// The last request that the flush completes.
+    request: u64,
+}
+
+/// The blocks of a cut, each with its series.
+#[derive(Debug)]
+pub struct EncodedCut {
+    pub blocks: Vec<(u32, Sealed)>,
+    pub through: u64,
+}
 
 /// The samples' part of the engine state.
 #[derive(Debug, Default)]
@@ -24,115 +68,258 @@ pub struct SampleBuffers {
     pub worker: WorkerStatus,
     /// Open blocks by series, one for each period: nearly always one.
     open: Vec<Vec<OpenBlock>>,
-    /// Full blocks that wait for the seal thread.
-    full: VecDeque<OpenBlock>,
-    /// Buffers of sealed blocks, for reuse.
+    /// Full blocks that wait for an encoder, and their size.
+    queue: VecDeque<OpenBlock>,
+    queued_bytes: usize,
+    /// Buffers of encoded blocks for reuse, and their capacity.
     spare: Vec<OpenBlock>,
-    /// Bytes in open, full and encoded blocks.
+    spare_bytes: usize,
+    /// The oldest first.
+    cuts: VecDeque<Cut>,
+    current: Flush,
+    /// Bytes in the cuts and in the current flush.
     bytes: usize,
-    /// Arrival of the first sample since the seal thread last took all blocks.
-    since: Option<Instant>,
-    /// The smallest seq that the seal thread holds.
-    sealing_from: Option<u64>,
 }
 
 impl SampleBuffers {
-    /// Adds a journalled sample to its open block. Returns whether that block is full now.
+    /// Copies a sample into the open block of its series.
     pub fn push(
         &mut self,
         volumes: &Volumes,
         block_bytes: usize,
         head: &SampleHead,
         payload: &[u8],
-    ) -> bool {
+    ) {
+        self.count_sample(head, payload.len());
         // No block spans two volumes.
         let volume = volumes.of(head.seq, head.source_time).map_or(0, |it| it.id as i64);
         let period = (head.source_time.div_euclid(BLOCK_PERIOD_NS), volume);
-        self.since.get_or_insert_with(Instant::now);
         if self.open.len() <= head.series as usize {
             self.open.resize_with(head.series as usize + 1, Vec::new);
         }
         let open = &mut self.open[head.series as usize];
         let at = open.iter().position(|rows| rows.period == period).unwrap_or_else(|| {
-            open.push(match self.spare.pop() {
-                Some(mut rows) => {
-                    rows.reset(head.series, period);
-                    rows
-                }
-                None => OpenBlock::new(head.series, period),
-            });
+            let mut rows = self.spare.pop().unwrap_or_default();
+            self.spare_bytes -= capacity(&rows);
+            rows.reset(head.series, period);
+            open.push(rows);
             open.len() - 1
         });
-        let rows = &mut open[at];
-        rows.push(head, payload);
-        self.bytes += payload.len() + SAMPLE_OVERHEAD;
-        let is_full = rows.payload.len() >= block_bytes || rows.len() >= MAX_BLOCK_SAMPLES;
-        if is_full {
-            self.full.push_back(open.swap_remove(at));
+        open[at].push(head, payload);
+        if is_full(&open[at], block_bytes) {
+            let rows = open.swap_remove(at);
+            self.enqueue(rows);
         }
-        is_full
     }
 
+    /// Adds a sample as a block of its own, without a copy.
+    pub fn push_shared(&mut self, head: &SampleHead, payload: Bytes) {
+        self.count_sample(head, payload.len());
+        // Samples of equal time are read in the order of their blocks, so no block may have samples from before and after this one.
+        let open = self.open.get_mut(head.series as usize).map(std::mem::take);
+        for rows in open.into_iter().flatten() {
+            self.enqueue(rows);
+        }
+        self.enqueue(OpenBlock::shared(head, payload));
+    }
+
+    fn count_sample(&mut self, head: &SampleHead, payload_bytes: usize) {
+        let cost = payload_bytes + SAMPLE_OVERHEAD;
+        self.current.first.get_or_insert_with(|| (head.seq, Instant::now()));
+        self.current.samples += 1;
+        self.current.input_bytes += cost;
+        self.current.bytes += cost;
+        self.bytes += cost;
+    }
+
+    fn enqueue(&mut self, rows: OpenBlock) {
+        self.current.unencoded += 1;
+        self.queued_bytes += rows_cost(&rows);
+        self.queue.push_back(rows);
+    }
+
+    /// Bytes in open, full and encoded blocks.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The number of samples that the seal thread has not taken yet.
+    /// Bytes in the full blocks that no encoder has taken yet.
+    pub fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    /// The number of samples since the last cut.
     pub fn count(&self) -> u64 {
-        self.open.iter().flatten().chain(&self.full).map(|rows| rows.len() as u64).sum()
+        self.current.samples
     }
 
-    pub fn has_full_blocks(&self) -> bool {
-        !self.full.is_empty()
-    }
-
-    pub fn is_older_than(&self, age: Duration) -> bool {
-        self.since.is_some_and(|since| since.elapsed() >= age)
+    /// Whether the samples since the last cut are enough for a file, or have waited long enough. Samples that compress well take
+    /// little memory, but they must not fill the journal either.
+    pub fn is_cut_due(&self, max_bytes: usize, max_age: Duration) -> bool {
+        let Some((_, arrival)) = self.current.first else { return false };
+        self.current.bytes >= max_bytes / 4
+            || self.current.input_bytes >= max_bytes
+            || arrival.elapsed() >= max_age
     }
 
     /// Treats all open blocks as full.
     pub fn close_blocks(&mut self) {
-        self.full.extend(self.open.iter_mut().flat_map(|open| open.drain(..)));
-    }
-
-    /// Hands the full blocks to the seal thread, and with `all` the open ones too.
-    pub fn take(&mut self, all: bool) -> Vec<OpenBlock> {
-        if all {
-            self.close_blocks();
-            self.since = None;
+        for series in 0..self.open.len() {
+            while let Some(rows) = self.open[series].pop() {
+                self.enqueue(rows);
+            }
         }
-        // The journal must keep these samples until they are in a file.
-        self.sealing_from =
-            self.full.iter().map(|rows| rows.first_seq).chain(self.sealing_from).min();
-        self.full.drain(..).collect()
     }
 
-    /// Accounts for a block that now takes `bytes` in encoded form, and recycles its buffers.
-    pub fn encoded(&mut self, rows: OpenBlock, bytes: usize) {
-        self.bytes = self.bytes.saturating_sub(rows_cost(&rows)) + bytes;
-        if self.spare.len() < MAX_SPARE_BLOCKS && rows.payload.capacity() < 1 << 20 {
+    /// Ends the current flush. `last_seq` is the last that was assigned.
+    pub fn cut(&mut self, last_seq: u64) {
+        self.close_blocks();
+        let flush = std::mem::take(&mut self.current);
+        self.cuts.push_back(Cut { flush, through: last_seq, request: self.worker.requested() });
+    }
+
+    pub fn has_cuts(&self) -> bool {
+        !self.cuts.is_empty()
+    }
+
+    /// Hands the oldest full blocks to an encoder: one, and more while they have less than `enough` bytes.
+    pub fn take_full(&mut self, enough: usize) -> Vec<OpenBlock> {
+        let mut taken = Vec::new();
+        let mut bytes = 0;
+        while bytes < enough
+            && let Some(rows) = self.queue.pop_front()
+        {
+            bytes += rows_cost(&rows);
+            taken.push(rows);
+        }
+        self.queued_bytes -= bytes;
+        taken
+    }
+
+    /// Replaces a block that was taken by its encoded form, and recycles its buffers.
+    pub fn encoded(&mut self, rows: OpenBlock, sealed: Sealed) {
+        let cut = self.cuts.iter_mut().find(|cut| rows.first_seq <= cut.through);
+        let flush = cut.map_or(&mut self.current, |cut| &mut cut.flush);
+        flush.bytes = flush.bytes - rows_cost(&rows) + sealed.data.len();
+        self.bytes = self.bytes - rows_cost(&rows) + sealed.data.len();
+        flush.unencoded -= 1;
+        flush.encoded.push((rows.series, sealed));
+        if !rows.is_shared() && self.spare_bytes + capacity(&rows) <= MAX_SPARE_BYTES {
+            self.spare_bytes += capacity(&rows);
             self.spare.push(rows);
         }
     }
 
-    /// Accounts for encoded blocks that are in a file now.
-    pub fn written(&mut self, bytes: usize) {
-        self.worker.succeed();
-        self.bytes = self.bytes.saturating_sub(bytes);
+    /// Frees the buffers that are kept for new blocks.
+    pub fn release_spare(&mut self) {
+        self.spare = Vec::new();
+        self.spare_bytes = 0;
     }
 
-    pub fn set_sealing_from(&mut self, seq: Option<u64>) {
-        self.sealing_from = seq;
+    /// Whether all blocks of the oldest cut are encoded.
+    pub fn has_encoded_cut(&self) -> bool {
+        self.cuts.front().is_some_and(|cut| cut.flush.unencoded == 0)
+    }
+
+    /// Hands the oldest cut to the seal thread, if it is encoded. Its samples count as buffered until [`Self::written`].
+    pub fn take_encoded_cut(&mut self) -> Option<EncodedCut> {
+        let cut = self.cuts.front_mut().filter(|cut| cut.flush.unencoded == 0)?;
+        Some(EncodedCut { blocks: std::mem::take(&mut cut.flush.encoded), through: cut.through })
+    }
+
+    /// Forgets the oldest cut, which is in files now.
+    pub fn written(&mut self) {
+        let Some(cut) = self.cuts.pop_front() else { return };
+        self.bytes -= cut.flush.bytes;
+        self.worker.succeed();
+        self.worker.complete(cut.request);
     }
 
     /// The smallest seq of a sample that is not in a file.
     pub fn first_seq(&self) -> Option<u64> {
-        let blocks = self.open.iter().flatten().chain(&self.full);
-        blocks.map(|rows| rows.first_seq).chain(self.sealing_from).min()
+        let mut flushes = self.cuts.iter().map(|cut| &cut.flush).chain([&self.current]);
+        flushes.find_map(|flush| flush.first).map(|(seq, _)| seq)
     }
+}
+
+fn is_full(rows: &OpenBlock, block_bytes: usize) -> bool {
+    let bytes = rows.payload.len();
+    if rows.len() >= MAX_BLOCK_SAMPLES {
+        return true;
+    }
+    if bytes < block_bytes {
+        return false;
+    }
+    let filled_in = rows.reception[rows.len() - 1].saturating_sub(rows.reception[0]);
+    let is_burst = rows.len() > 1 && filled_in < BURST_NS;
+    let growth = (bytes / rows.len() / SAMPLE_BYTES_PER_GROWTH).min(MAX_BURST_GROWTH);
+    !is_burst || bytes >= block_bytes * growth
+}
+
+fn capacity(rows: &OpenBlock) -> usize {
+    rows.payload.capacity() + SAMPLE_OVERHEAD * rows.source.capacity()
 }
 
 /// Bytes that a buffered block takes.
 pub fn rows_cost(rows: &OpenBlock) -> usize {
-    rows.payload.len() + SAMPLE_OVERHEAD * rows.len()
+    rows.payloads().len() + SAMPLE_OVERHEAD * rows.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::block::encode::encode;
+
+    fn head(seq: u64, reception_time: i64) -> SampleHead {
+        SampleHead {
+            seq,
+            series: 0,
+            source_time: 0,
+            reception_time,
+            sequence: seq,
+            writer: Default::default(),
+            key: Default::default(),
+            state: Default::default(),
+        }
+    }
+
+    fn encode_into(buffers: &mut SampleBuffers, rows: OpenBlock) {
+        let sealed = encode(&rows, None);
+        buffers.encoded(rows, sealed);
+    }
+
+    #[test]
+    fn a_cut_has_exactly_its_samples_in_whatever_order_the_encoders_finish() {
+        let mut buffers = SampleBuffers::default();
+        buffers.push(&Volumes::default(), 100, &head(1, 0), b"open");
+        buffers.push_shared(&head(2, 0), vec![2; 500].into());
+        buffers.cut(2);
+        buffers.push_shared(&head(3, 0), vec![3; 500].into());
+        let [first, second, third] = buffers.take_full(usize::MAX).try_into().unwrap();
+        encode_into(&mut buffers, third);
+        encode_into(&mut buffers, second);
+        assert!(buffers.take_encoded_cut().is_none());
+        encode_into(&mut buffers, first);
+        let cut = buffers.take_encoded_cut().unwrap();
+        assert!(cut.blocks.iter().map(|(_, block)| block.header.first_seq).eq([2, 1]));
+        assert_eq!(buffers.first_seq(), Some(1), "the journal keeps them until they are written");
+        buffers.written();
+        assert_eq!(buffers.first_seq(), Some(3));
+        buffers.cut(3);
+        buffers.written();
+        assert_eq!((buffers.first_seq(), buffers.bytes()), (None, 0));
+    }
+
+    #[test]
+    fn only_a_burst_of_long_samples_gets_larger_blocks() {
+        let cases = [(1024, 1_000, 512), (1024, 1_000_000, 64), (64, 1_000, 1024)];
+        for (size, interval_ns, expected) in cases {
+            let mut buffers = SampleBuffers::default();
+            for seq in 1..2000 {
+                let head = head(seq, seq as i64 * interval_ns);
+                buffers.push(&Volumes::default(), 64 << 10, &head, &vec![0; size]);
+            }
+            assert_eq!(buffers.take_full(1)[0].len(), expected, "{size} B each {interval_ns} ns");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! The directory at the end of a sample file: its series and blocks.
 
+use super::block::encode::Sealed;
 use super::block::header::BlockHeader;
 use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
@@ -20,6 +21,14 @@ pub struct Block {
     pub series: u32,
     pub offset: u64,
     pub header: BlockHeader,
+    /// See [`Sealed::is_deferred`].
+    pub is_deferred: bool,
+}
+
+impl Block {
+    pub fn of(series: u32, offset: u64, sealed: &Sealed) -> Self {
+        Self { series, offset, header: sealed.header.clone(), is_deferred: sealed.is_deferred }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +57,12 @@ impl Directory {
         own.map(|own| own.iter().fold(none(own[0].series), add)).collect()
     }
 
+    /// The size of the blocks whose compression was deferred.
+    pub fn deferred_bytes(&self) -> u64 {
+        let deferred = self.blocks.iter().filter(|block| block.is_deferred);
+        deferred.map(|block| u64::from(block.header.data_len)).sum()
+    }
+
     pub fn of(&self, series: u32) -> std::ops::Range<usize> {
         let start = self.blocks.partition_point(|block| block.series < series);
         start..self.blocks.partition_point(|block| block.series <= series)
@@ -74,7 +89,7 @@ impl Directory {
         for block in &self.blocks {
             out.extend_from_slice(&block.series.to_le_bytes());
             word(&mut out, block.offset);
-            bytes(&mut out, &block.header.write());
+            bytes(&mut out, &block.header.write_with(block.is_deferred));
         }
         out
     }
@@ -91,8 +106,10 @@ impl Directory {
         }
         for _ in 0..rest.word()? {
             let (series, offset) = (rest.half()?, rest.word()?);
-            let header = BlockHeader::read(rest.bytes()?)?;
-            directory.blocks.push(Block { series, offset, header });
+            let bytes = rest.bytes()?;
+            let header = BlockHeader::read(bytes)?;
+            let is_deferred = BlockHeader::is_deferred(bytes);
+            directory.blocks.push(Block { series, offset, header, is_deferred });
         }
         match rest.0 {
             [] => Ok(directory),
@@ -148,7 +165,8 @@ mod tests {
             encoding: Encoding::Raw,
             stats: Vec::new(),
         };
-        let block = |series| Block { series, offset: 16, header: header.clone() };
+        let block =
+            |series| Block { series, offset: 16, header: header.clone(), is_deferred: series == 5 };
         let named = Named { id: 2, topic: 1, name: "a/b".into(), point: "ü".into() };
         let directory = Directory {
             seq: 9,

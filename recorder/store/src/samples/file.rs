@@ -63,10 +63,9 @@ pub fn image(
     let mut directory = Directory { seq, replaces, series, blocks: Vec::new() };
     let mut times = (i64::MAX, i64::MIN);
     for (series, sealed) in blocks {
-        let (offset, header) = (out.len() as u64, sealed.header.clone());
+        directory.blocks.push(Block::of(series, out.len() as u64, sealed));
         out.extend_from_slice(&sealed.data);
-        times = (times.0.min(header.min_time), times.1.max(header.max_time));
-        directory.blocks.push(Block { series, offset, header });
+        times = (times.0.min(sealed.header.min_time), times.1.max(sealed.header.max_time));
     }
     let offset = out.len() as u64;
     out.extend(end(&directory, offset));
@@ -219,7 +218,11 @@ impl SampleFile {
     /// Reads a block without decoding it, and verifies its checksum.
     pub fn copy(&self, block: usize) -> Result<Sealed, StoreError> {
         self.read(block, |block, data| match crc32fast::hash(data) == block.header.data_crc {
-            true => Ok(Sealed { header: block.header.clone(), data: data.to_vec() }),
+            true => Ok(Sealed {
+                header: block.header.clone(),
+                data: data.to_vec(),
+                is_deferred: block.is_deferred,
+            }),
             false => Err("the block's checksum is wrong"),
         })
     }

@@ -4,6 +4,7 @@
 
 pub mod block;
 mod buffer;
+mod deferred;
 mod directory;
 pub mod file;
 mod merge;
@@ -11,12 +12,13 @@ pub mod packer;
 mod remote;
 mod topics;
 
-pub(crate) use block::encode::{Sealed, encode_uncompressed};
+pub(crate) use block::encode::Sealed;
 pub(crate) use block::framed::{Encoded, Framed, FramedSample};
 pub(crate) use block::header::{BlockHeader, Encoding, Stats};
 pub(crate) use block::plan::Plan;
 pub(crate) use block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
-pub(crate) use buffer::{BLOCK_PERIOD_NS, SampleBuffers, rows_cost};
+pub(crate) use buffer::{BLOCK_PERIOD_NS, EncodedCut, SampleBuffers, rows_cost};
+pub(crate) use deferred::DeferredFiles;
 pub(crate) use directory::{Block, Directory};
 pub(crate) use file::{SampleFile, image, salvage};
 pub(crate) use merge::{merge_blocks, select, unpack};

@@ -1,5 +1,6 @@
 //! Compaction, and the maintenance thread that runs it together with retention.
 
+mod deferred;
 pub mod full;
 pub mod picker;
 pub mod rewrite;
@@ -20,6 +21,9 @@ use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
 /// How often an idle thread checks for work.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Background compression waits until no block has been deferred for this long. Until then the store needs the cores and the disk.
+const CALM_INTERVAL: Duration = Duration::from_millis(500);
+
 /// The limit for a merged sample file, which is built in memory.
 const MAX_SAMPLE_FILE_BYTES: u64 = 128 << 20;
 
@@ -28,20 +32,29 @@ pub struct Compactor {
     /// Files that are not compacted, because one of them is damaged.
     excluded: HashSet<u64>,
     pub threshold: Threshold,
+    /// Whether deferred compression waits while the store is behind.
+    awaits_calm: bool,
 }
 
 impl Compactor {
     pub fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, excluded: HashSet::new(), threshold: Threshold::BACKGROUND }
+        Self {
+            shared,
+            excluded: HashSet::new(),
+            threshold: Threshold::BACKGROUND,
+            awaits_calm: false,
+        }
     }
 
     /// The body of the maintenance thread.
     pub fn run_on(shared: Arc<Shared>) {
-        let mut this = Self::new(shared.clone());
+        let mut this = Self { awaits_calm: true, ..Self::new(shared.clone()) };
         let mut memo = RetentionMemo::default();
         while !this.is_stopping() && shared.clock.is_none() {
             let work = shared.rewrite.background();
-            let merged = this.compact_step().unwrap_or_else(|error| {
+            let step = this.compact_step();
+            let has_failed = step.is_err();
+            let merged = step.unwrap_or_else(|error| {
                 tracing::error!(%error, "compaction failed and will be retried");
                 false
             });
@@ -51,8 +64,10 @@ impl Compactor {
             drop(work);
             if !merged {
                 let mut state = shared.state.lock();
+                let has_work = !state.deferred.is_empty() && !has_failed;
+                let interval = if has_work { CALM_INTERVAL } else { IDLE_INTERVAL };
                 if !state.closing {
-                    shared.maintenance.wait_for(&mut state, IDLE_INTERVAL);
+                    shared.maintenance.wait_for(&mut state, interval);
                 }
             }
         }
@@ -66,11 +81,39 @@ impl Compactor {
         shared.expire(&mut RetentionMemo::default())
     }
 
-    /// Splits one file and merges one set of each kind, if needed. The caller holds the rewrite lock.
+    /// Splits one file, compresses one and merges one set of each kind, if needed. The caller holds the rewrite lock.
     pub fn compact_step(&mut self) -> Result<bool, StoreError> {
         let split = self.split()?;
         let merged = self.compact_rows()?;
-        Ok(self.compact_samples()? || merged || split)
+        let compressed = self.compress_deferred()?;
+        Ok(self.compact_samples()? || compressed || merged || split)
+    }
+
+    /// Compresses the oldest file that has deferred blocks, if there is one.
+    fn compress_deferred(&mut self) -> Result<bool, StoreError> {
+        if self.must_yield() {
+            return Ok(false);
+        }
+        let Some(entry) = self.next_deferred() else { return Ok(false) };
+        let shared = self.shared.clone();
+        let interrupted =
+            || self.is_stopping() || shared.rewrite.has_waiters() || self.must_yield();
+        let compressed = shared.compress_deferred(entry, &interrupted);
+        if matches!(compressed, Err(StoreError::Damaged { .. })) {
+            shared.state.lock().deferred.remove(entry.number);
+        }
+        self.exclude_damaged([entry.number].into_iter(), compressed)
+    }
+
+    fn next_deferred(&self) -> Option<Entry> {
+        let index = self.shared.index.lock();
+        let state = self.shared.state.lock();
+        index.listing.parts.iter().find(|entry| state.deferred.contains(entry.number)).copied()
+    }
+
+    fn must_yield(&self) -> bool {
+        let last_deferral = self.shared.state.lock().deferred.last_deferral;
+        self.awaits_calm && last_deferral.is_some_and(|at| at.elapsed() < CALM_INTERVAL)
     }
 
     fn is_stopping(&self) -> bool {
@@ -139,9 +182,13 @@ impl Compactor {
     fn compact_samples(&mut self) -> Result<bool, StoreError> {
         let shared = self.shared.clone();
         let listed = shared.index.lock().listing.parts.clone();
-        let listed: Vec<Entry> =
-            listed.into_iter().filter(|entry| entry.kind == Kind::Samples).collect();
-        let volumes = shared.state.lock().tables.volumes.clone();
+        let state = shared.state.lock();
+        // A file with deferred blocks is about to be rewritten anyway.
+        let is_settled =
+            |entry: &Entry| entry.kind == Kind::Samples && !state.deferred.contains(entry.number);
+        let listed: Vec<Entry> = listed.into_iter().filter(is_settled).collect();
+        let volumes = state.tables.volumes.clone();
+        drop(state);
         let known: Vec<Entry> = listed.iter().map(|entry| self.entry(&volumes, *entry)).collect();
         let mut files = Vec::new();
         for at in shortlist(&known, &volumes, MAX_SAMPLE_FILE_BYTES, self.threshold) {

@@ -36,7 +36,7 @@ impl Repair<'_> {
             }
             let fits = |ty: &&TypeDescriptor| {
                 let Some(plan) = Plan::new(ty) else { return false };
-                blocks.iter().all(|Sealed { header, data }| {
+                blocks.iter().all(|Sealed { header, data, .. }| {
                     let rows = decode::rows(header, data, Some(&plan));
                     rows.is_ok_and(|rows| check_rows(header, &rows).is_ok())
                 })
@@ -86,7 +86,7 @@ impl Repair<'_> {
         for key in path::list(self.dir, self.period_ns, true)? {
             let Ok(content) = content(&key.dir(self.dir, self.period_ns)) else { continue };
             let own = content.blocks.into_iter().filter(|(key, _)| of(key.series));
-            let own = own.map(|(_, (header, data))| Sealed { header, data });
+            let own = own.map(|(_, (header, data))| Sealed { header, data, is_deferred: false });
             let fits = |own: &Sealed| {
                 own.header.encoding == Encoding::Columnar
                     && crc32fast::hash(&own.data) == own.header.data_crc

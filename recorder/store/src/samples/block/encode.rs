@@ -1,9 +1,10 @@
 //! Encodes (seals) an open block into a header and compressed bytes.
 
-use tidewire_table::stream::{put_numbers, put_octets, put_texts, put_texts_uncompressed};
+use tidewire_table::stream::{put_numbers, put_octets};
 
 use super::decode::{self, Decoded};
 use super::header::{BlockHeader, Encoding, Stats};
+use super::large::{are_slow_to_compress, put_texts, put_texts_uncompressed};
 use super::plan::{Plan, head_of};
 use super::rows::OpenBlock;
 
@@ -17,6 +18,8 @@ pub const WHOLE: u8 = 1;
 pub struct Sealed {
     pub header: BlockHeader,
     pub data: Vec<u8>,
+    /// Whether it is uncompressed only for lack of time, and is to be encoded again.
+    pub is_deferred: bool,
 }
 
 /// Encodes rows; columnar where a plan is given, fits, and gives back the very same bytes.
@@ -30,16 +33,25 @@ pub fn encode(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     }
     let mut data = Vec::new();
     put_info(&mut data, rows);
-    put_texts(&mut data, &rows.ends, &rows.payload);
-    seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
+    put_texts(&mut data, &rows.ends, rows.payloads());
+    seal(rows, rows.payloads().len(), Encoding::Raw, data, Vec::new())
+}
+
+/// As [`encode`], but leaves large payloads uncompressed if that saves much time.
+pub fn encode_or_defer(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
+    if are_slow_to_compress(rows.len(), rows.payloads()) {
+        Sealed { is_deferred: true, ..encode_uncompressed(rows) }
+    } else {
+        encode(rows, plan)
+    }
 }
 
 pub fn encode_uncompressed(rows: &OpenBlock) -> Sealed {
     let sorted = rows.sorted();
     let (rows, mut data) = (sorted.as_ref().unwrap_or(rows), Vec::new());
     put_info(&mut data, rows);
-    put_texts_uncompressed(&mut data, &rows.ends, &rows.payload);
-    seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
+    put_texts_uncompressed(&mut data, &rows.ends, rows.payloads());
+    seal(rows, rows.payloads().len(), Encoding::Raw, data, Vec::new())
 }
 
 fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
@@ -72,7 +84,7 @@ fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
     put_texts(&mut data, &whole_ends, &whole);
     plan.write(&columns, &mut data, None);
     let stats = if covered { plan.stats(&columns) } else { Vec::new() };
-    let sealed = seal(rows, rows.payload.len(), Encoding::Columnar, data, stats);
+    let sealed = seal(rows, rows.payloads().len(), Encoding::Columnar, data, stats);
     // What cannot be read back exactly is not allowed to replace what was received.
     match decode::rows(&sealed.header, &sealed.data, Some(plan)) {
         Ok(back) if same(rows, &back) => Some(sealed),
@@ -81,7 +93,7 @@ fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
 }
 
 fn same(rows: &OpenBlock, back: &Decoded) -> bool {
-    rows.payload == back.payload && rows.ends == back.ends
+    rows.payloads() == back.payload && rows.ends == back.ends
 }
 
 pub(super) fn put_info(out: &mut Vec<u8>, rows: &OpenBlock) {
@@ -105,9 +117,11 @@ pub(super) fn seal(
     rows: &OpenBlock,
     payload: usize,
     encoding: Encoding,
-    data: Vec<u8>,
+    mut data: Vec<u8>,
     stats: Vec<Stats>,
 ) -> Sealed {
+    // A compressor reserves space for the worst case, and no limit counts the excess.
+    data.shrink_to_fit();
     let header = BlockHeader {
         count: rows.len() as u32,
         alive: rows.state.iter().filter(|&&s| s == 0).count() as u32,
@@ -121,5 +135,5 @@ pub(super) fn seal(
         encoding,
         stats,
     };
-    Sealed { header, data }
+    Sealed { header, data, is_deferred: false }
 }

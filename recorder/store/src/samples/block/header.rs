@@ -5,6 +5,9 @@ use crate::journal::record::{array_at, u32_at, u64_at};
 const VERSION: u8 = 1;
 const FIXED: usize = 64;
 const STAT: usize = 28;
+/// The offset of the flags, which earlier releases write as zero and ignore, and the only flag.
+const FLAGS: usize = 12;
+const DEFERRED: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
@@ -52,13 +55,23 @@ pub struct BlockHeader {
 
 impl BlockHeader {
     pub(crate) fn write(&self) -> Vec<u8> {
+        self.write_with(false)
+    }
+
+    /// Whether the bytes of a valid header say that the block's compression was deferred.
+    pub(crate) fn is_deferred(bytes: &[u8]) -> bool {
+        u32_at(bytes, FLAGS) & DEFERRED != 0
+    }
+
+    pub(crate) fn write_with(&self, is_deferred: bool) -> Vec<u8> {
+        let flags = if is_deferred { DEFERRED } else { 0 };
         let mut out = Vec::with_capacity(FIXED + self.stats.len() * STAT + 4);
         out.push(VERSION);
         out.push(self.encoding as u8);
         out.extend_from_slice(&(self.stats.len() as u16).to_le_bytes());
         out.extend_from_slice(&self.count.to_le_bytes());
         out.extend_from_slice(&self.alive.to_le_bytes());
-        out.extend_from_slice(&0u32.to_le_bytes());
+        out.extend_from_slice(&flags.to_le_bytes());
         out.extend_from_slice(&self.first_seq.to_le_bytes());
         out.extend_from_slice(&self.last_seq.to_le_bytes());
         out.extend_from_slice(&self.min_time.to_le_bytes());

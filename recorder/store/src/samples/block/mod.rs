@@ -4,6 +4,7 @@ pub mod decode;
 pub mod encode;
 pub mod framed;
 pub mod header;
+mod large;
 pub mod pick;
 pub mod plan;
 pub mod rows;

@@ -1,5 +1,6 @@
 //! The open block of a series: samples as they arrive, one array per field.
 
+use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash};
 
 use crate::journal::record::SampleHead;
@@ -25,12 +26,27 @@ pub struct OpenBlock {
     /// End of each payload in `payload`.
     pub ends: Vec<u32>,
     pub payload: Vec<u8>,
+    /// Stands in for `payload` in a block of one large sample, which the journal's queue holds too.
+    shared: Option<Bytes>,
     sorted: bool,
 }
 
 impl OpenBlock {
     pub fn new(series: u32, period: (i64, i64)) -> Self {
         Self { series, period, sorted: true, ..Self::default() }
+    }
+
+    /// A block of one sample. It takes no others.
+    pub fn shared(head: &SampleHead, payload: Bytes) -> Self {
+        let mut rows = Self::new(head.series, (0, 0));
+        rows.push(head, &[]);
+        rows.ends[0] = payload.len() as u32;
+        rows.shared = Some(payload);
+        rows
+    }
+
+    pub fn is_shared(&self) -> bool {
+        self.shared.is_some()
     }
 
     /// Empties it for another series. The buffers keep their capacity.
@@ -69,9 +85,14 @@ impl OpenBlock {
         self.source.len()
     }
 
+    /// All payloads, one after the other.
+    pub fn payloads(&self) -> &[u8] {
+        self.shared.as_deref().unwrap_or(&self.payload)
+    }
+
     pub fn payload(&self, i: usize) -> &[u8] {
         let start = if i == 0 { 0 } else { self.ends[i - 1] as usize };
-        &self.payload[start..self.ends[i] as usize]
+        &self.payloads()[start..self.ends[i] as usize]
     }
 
     /// The same rows by (source time, arrival); `None` where they already are.
@@ -97,6 +118,7 @@ impl OpenBlock {
             state: order.iter().map(|&i| self.state[i as usize]).collect(),
             ends,
             payload,
+            shared: None,
             sorted: true,
             ..*self
         })

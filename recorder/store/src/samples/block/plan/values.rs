@@ -1,9 +1,10 @@
 //! The values of a block's columns while it is taken apart or put together.
 
-use tidewire_table::stream::{DecodeError, Streams, put_numbers, put_octets, put_texts};
+use tidewire_table::stream::{DecodeError, Streams, put_numbers, put_octets};
 
 use super::Kind;
 use crate::samples::block::header::Stats;
+use crate::samples::block::large::put_texts;
 
 #[derive(Debug)]
 pub(in crate::samples::block) enum Column {

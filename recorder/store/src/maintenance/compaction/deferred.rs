@@ -1,0 +1,137 @@
+//! Compresses the blocks that were stored uncompressed while the store was behind.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Instant;
+
+use crate::base::StoreError;
+use crate::engine::{SampleFileWriter, Shared, encoder_count};
+use crate::index::Entry;
+use crate::samples::block::encode::encode;
+use crate::samples::{SampleFile, Sealed, select};
+
+/// The threads get about a tenth of a core that another thread wants.
+const NICENESS: i32 = 10;
+
+/// A block, and its position in the directory.
+type Compressed = (usize, Result<Sealed, StoreError>);
+
+/// What the threads that compress one file share.
+struct Compression<'a> {
+    shared: &'a Shared,
+    file: &'a SampleFile,
+    next_block: AtomicUsize,
+    is_stopped: AtomicBool,
+}
+
+impl Shared {
+    /// Replaces a file by one with the same blocks, all compressed. Returns `false` if it was interrupted. The caller holds the
+    /// rewrite lock.
+    pub fn compress_deferred(
+        &self,
+        entry: Entry,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<bool, StoreError> {
+        let began = Instant::now();
+        let file = SampleFile::open(&self.dir, entry, true)?;
+        let mut output = SampleFileWriter::create(self)?;
+        let compression = Compression {
+            shared: self,
+            file: &file,
+            next_block: AtomicUsize::new(0),
+            is_stopped: AtomicBool::new(false),
+        };
+        if !compression.run(&mut output, interrupted)? {
+            return Ok(false);
+        }
+        let new = output.finish(entry.seq, vec![entry.number], file.directory.series.clone())?;
+        if self.is_abandoned() {
+            return Ok(false);
+        }
+        self.replace_files(&[entry], vec![new])?;
+        let mut state = self.state.lock();
+        state.deferred.compressed_bytes += file.directory.deferred_bytes();
+        let bytes_left = state.deferred.bytes();
+        drop(state);
+        tracing::info!(
+            file = %new.path(&self.dir).display(),
+            bytes_before = entry.bytes,
+            bytes_after = new.bytes,
+            bytes_left,
+            ms = began.elapsed().as_millis() as u64,
+            "compressed samples that were stored uncompressed while the recorder was behind"
+        );
+        Ok(true)
+    }
+}
+
+impl Compression<'_> {
+    /// Compresses on all cores, and writes on this thread.
+    fn run(
+        &self,
+        output: &mut SampleFileWriter<'_>,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<bool, StoreError> {
+        std::thread::scope(|scope| {
+            let (sender, compressed) = sync_channel(1);
+            for _ in 0..encoder_count() {
+                let sender = sender.clone();
+                let thread = std::thread::Builder::new().name("store-compress".into());
+                thread
+                    .spawn_scoped(scope, move || self.compress_blocks(&sender))
+                    .map_err(StoreError::io(&self.shared.dir, "start a thread for"))?;
+            }
+            drop(sender);
+            let written = self.write_blocks(&compressed, output, interrupted);
+            self.is_stopped.store(true, Ordering::Relaxed);
+            written
+        })
+    }
+
+    fn compress_blocks(&self, compressed: &SyncSender<Compressed>) {
+        // On Linux this concerns the calling thread alone. The work is the same at any priority.
+        let _ = rustix::process::nice(NICENESS);
+        while !self.is_stopped.load(Ordering::Relaxed) {
+            let at = self.next_block.fetch_add(1, Ordering::Relaxed);
+            if at >= self.file.directory.blocks.len()
+                || compressed.send((at, self.compress_block(at))).is_err()
+            {
+                return;
+            }
+        }
+    }
+
+    fn compress_block(&self, at: usize) -> Result<Sealed, StoreError> {
+        let block = &self.file.directory.blocks[at];
+        if !block.is_deferred {
+            return self.file.copy(at);
+        }
+        let rows = select(&self.file.rows(at, None)?, block.series, &block.header, |_, _| true);
+        Ok(encode(&rows, self.shared.plan_of(block.series).as_deref()))
+    }
+
+    /// Writes the blocks in their old order. Returns whether all have arrived.
+    fn write_blocks(
+        &self,
+        compressed: &Receiver<Compressed>,
+        output: &mut SampleFileWriter<'_>,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<bool, StoreError> {
+        let mut early = HashMap::new();
+        for (at, block) in self.file.directory.blocks.iter().enumerate() {
+            let sealed = loop {
+                if let Some(sealed) = early.remove(&at) {
+                    break sealed;
+                }
+                let Ok((position, sealed)) = compressed.recv() else { return Ok(false) };
+                if interrupted() {
+                    return Ok(false);
+                }
+                early.insert(position, sealed?);
+            };
+            output.add(block.series, &sealed)?;
+        }
+        Ok(true)
+    }
+}
