@@ -47,7 +47,7 @@ pub fn median(values: &[f64]) -> f64 {
 }
 
 /// The value below which the given part of `values` lies, interpolated linearly between neighbours.
-fn quantile(values: &[f64], part: f64) -> f64 {
+pub(crate) fn quantile(values: &[f64], part: f64) -> f64 {
     let mut values = values.to_vec();
     values.sort_by(f64::total_cmp);
     let Some(last) = values.len().checked_sub(1) else { return f64::NAN };
@@ -60,7 +60,12 @@ fn quantile(values: &[f64], part: f64) -> f64 {
 
 /// The rounds and sides (0: ours, 1: the peer's) of interleaved runs. The sides take turns to go first.
 pub(crate) fn interleaved(runs: usize) -> impl Iterator<Item = (usize, usize)> {
-    (0..runs).flat_map(|round| [(round, round % 2), (round, 1 - round % 2)])
+    rotated(runs, 2)
+}
+
+/// The same for any number of sides. Each round begins with the side that came second in the one before.
+pub(crate) fn rotated(runs: usize, sides: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..runs).flat_map(move |round| (0..sides).map(move |turn| (round, (round + turn) % sides)))
 }
 
 #[cfg(test)]
@@ -84,6 +89,12 @@ mod tests {
         assert_eq!(figure.ours, 1.0);
         let json = serde_json::to_value(figure).unwrap();
         assert_eq!(json["ratio_range"], serde_json::json!([null, null]));
+    }
+
+    #[test]
+    fn the_sides_take_turns_to_go_first() {
+        assert!(interleaved(2).eq([(0, 0), (0, 1), (1, 1), (1, 0)]));
+        assert!(rotated(2, 3).eq([(0, 0), (0, 1), (0, 2), (1, 1), (1, 2), (1, 0)]));
     }
 
     #[test]
