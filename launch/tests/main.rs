@@ -2,6 +2,7 @@
 
 mod announced_types;
 mod bench_cluster;
+mod bench_flow;
 mod command_line;
 mod common;
 mod first_sample;

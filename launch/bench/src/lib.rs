@@ -3,10 +3,10 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! Each benchmark alternates the contenders run by run, so that a busy machine slows both, and
-//! reports the medians of at least five runs and of the ratios of neighbouring runs. Start at
-//! [`bus::run`], [`dds::run`], [`store::run`], [`robot::run`], [`files::run`], [`ingress::run()`],
-//! [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`], [`path::run`],
-//! [`python::run`] or [`detect::run`]. Results are printed, never asserted.
+//! reports the medians of several runs and of the ratios of neighbouring runs. Start at
+//! [`bus::run`], [`dds::run`], [`flow::run`], [`store::run`], [`robot::run`], [`files::run`],
+//! [`ingress::run()`], [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`],
+//! [`path::run`], [`python::run`] or [`detect::run`]. Results are printed, never asserted.
 //!
 //! ```
 //! use tidewire_bench::{Figure, median};
@@ -25,11 +25,14 @@ pub mod detect;
 mod disk;
 mod figure;
 pub mod files;
+pub mod flow;
 pub mod ingress;
 pub mod path;
 mod port;
 mod process;
 pub mod python;
+#[cfg(feature = "cyclone")]
+mod raw_cyclone;
 pub mod robot;
 mod script;
 pub mod server;
@@ -38,6 +41,7 @@ pub mod sites;
 pub mod sql;
 pub mod store;
 pub mod tsdb;
+mod usage;
 
 pub use figure::{Figure, median};
 

@@ -53,6 +53,10 @@ impl Far {
         Ok(Self { child, stdin: Some(stdin), stdout: BufReader::new(stdout) })
     }
 
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Sends `command`.
     ///
     /// # Errors

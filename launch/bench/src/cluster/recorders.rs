@@ -10,14 +10,11 @@ use tempfile::TempDir;
 use super::fail;
 use crate::cpu_quota::CpuQuota;
 use crate::tsdb::{Database, Lines, Listener, Programs, Server, interrupted};
-use crate::{BenchError, disk};
+use crate::{BenchError, disk, usage};
 
 const ROWS_PER_REQUEST: usize = 5000;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A recorder is idle if it takes at most this share of a CPU during the interval.
-const IDLE_CPU_SHARE: f64 = 0.12;
-const IDLE_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A query that reads one value of every row.
 const SCAN: &str = "SELECT hostname, avg(usage_user) AS busy FROM \"bench.cpu\" GROUP BY hostname ORDER BY busy LIMIT 5";
@@ -186,17 +183,9 @@ impl Recorders {
 
     /// Waits until no recorder compacts or scrubs a file, which would take a part of its quota.
     pub fn await_idle(&self, bench: &Bench<'_, '_>) -> Result<(), BenchError> {
-        let used = || self.servers.iter().map(Server::cpu_seconds).collect::<Result<Vec<_>, _>>();
-        let deadline = Instant::now() + IDLE_TIMEOUT;
-        loop {
-            let before = used()?;
-            bench.pause(IDLE_INTERVAL)?;
-            let most = IDLE_CPU_SHARE * IDLE_INTERVAL.as_secs_f64();
-            let is_idle = used()?.iter().zip(before).all(|(now, before)| now - before <= most);
-            if is_idle || Instant::now() > deadline {
-                return Ok(());
-            }
-        }
+        let processes: Vec<u32> = self.servers.iter().map(Server::process).collect();
+        usage::await_idle(&processes, IDLE_TIMEOUT, bench.listener.stop).map_err(fail)?;
+        interrupted(bench.listener.stop)
     }
 
     /// The duration of a query over all rows, in ms.

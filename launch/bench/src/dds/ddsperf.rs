@@ -7,6 +7,9 @@ use super::fail;
 use crate::side::Side;
 use crate::{BenchError, median};
 
+pub const HOW_TO_INSTALL: &str = "run deploy/ddsperf.sh, which builds that of the Cyclone DDS in this program, or install the \
+     system's (apt-get install cyclonedds-tools), or name one with --ddsperf";
+
 /// How a reader is notified of samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -62,9 +65,8 @@ impl Ddsperf {
             (Side::Far, &["pong", mode.name()]),
             (Side::Near, &["ping", "size", &size, mode.name()]),
         )?;
-        let found =
-            lines.iter().filter_map(|line| after(line, " 50% ")?.strip_suffix("us")?.parse().ok());
-        value(found.skip(1).map(|micros: f64| micros * 1e3).collect(), &lines)
+        let found = lines.iter().filter_map(|line| microseconds_after(line, " 50% "));
+        value(found.skip(1).map(|micros| micros * 1e3).collect(), &lines)
     }
 
     /// Samples of `bytes` that arrive per second while one process writes unthrottled.
@@ -107,8 +109,13 @@ impl Ddsperf {
 }
 
 /// The word that follows `mark`.
-fn after<'a>(line: &'a str, mark: &str) -> Option<&'a str> {
+pub fn after<'a>(line: &'a str, mark: &str) -> Option<&'a str> {
     line.split_once(mark)?.1.split_whitespace().next()
+}
+
+/// The duration that follows `mark`.
+pub fn microseconds_after(line: &str, mark: &str) -> Option<f64> {
+    after(line, mark)?.strip_suffix("us")?.parse().ok()
 }
 
 fn value(found: Vec<f64>, lines: &[String]) -> Result<f64, BenchError> {

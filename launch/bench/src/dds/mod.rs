@@ -10,7 +10,7 @@
 //! Not measured: several readers, two machines, network cards.
 
 mod cyclone;
-mod ddsperf;
+pub(crate) mod ddsperf;
 mod job;
 
 use std::path::Path;
@@ -20,11 +20,8 @@ use tidewire_bus::Backend;
 
 use crate::figure::interleaved;
 use crate::{BenchError, Figure};
-use ddsperf::{Ddsperf, Mode};
+use ddsperf::{Ddsperf, HOW_TO_INSTALL, Mode};
 use job::{Job, Measure};
-
-const REMEDY: &str = "ddsperf is not measured, as it is not here: run deploy/ddsperf.sh, which builds that of the \
-     Cyclone DDS in this program, or install the system's (apt-get install cyclonedds-tools), or name one with --ddsperf";
 
 fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "dds", what: what.to_string() }
@@ -62,7 +59,7 @@ pub fn run(
     }
     match &peer {
         Some(peer) => note(&format!("ddsperf is {}", peer.path().display())),
-        None => note(REMEDY),
+        None => note(&format!("ddsperf is not measured, as it is not here: {HOW_TO_INSTALL}")),
     }
     let mut figures = Vec::new();
     for (name, unit, measure, mode, bytes) in rows().into_iter().filter(|row| row.0.contains(only))

@@ -12,15 +12,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::client::Client;
 use super::database::{Database, Request};
 use super::{Programs, fail, interrupted};
-use crate::{BenchError, disk};
+use crate::{BenchError, disk, usage};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long one may take until its files stop changing.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// USER_HZ: Linux reports CPU time in hundredths of a second, whatever its own tick rate.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A database that runs. It is killed when dropped.
 pub struct Server {
@@ -173,26 +170,12 @@ impl Server {
     }
 
     pub fn cpu_seconds(&self) -> Result<f64, BenchError> {
-        let stat = self.proc("stat")?;
-        // The name, in brackets, may hold anything.
-        let fields =
-            stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-        let ticks: u64 = fields.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
-        Ok(ticks as f64 / TICKS_PER_SECOND)
+        usage::cpu_seconds(self.process()).map_err(fail)
     }
 
     /// Its current and peak memory in MiB.
     pub fn memory(&self) -> Result<[f64; 2], BenchError> {
-        let status = self.proc("status")?;
-        Ok(["VmRSS:", "VmHWM:"].map(|key| {
-            let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-            let kib = line.trim().trim_end_matches(" kB").parse::<f64>();
-            kib.map_or(f64::NAN, |kib| kib / 1024.0)
-        }))
-    }
-
-    fn proc(&self, file: &str) -> Result<String, BenchError> {
-        std::fs::read_to_string(format!("/proc/{}/{file}", self.process.id())).map_err(fail)
+        usage::memory(self.process()).map_err(fail)
     }
 }
 

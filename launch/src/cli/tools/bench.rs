@@ -7,12 +7,13 @@ use clap::ValueEnum;
 use tidewire_bench::Figure;
 use tidewire_bench::cluster::Scale;
 
-use super::tsdb;
+use super::{flow, tsdb};
 use crate::base::{Progress, Remedy, Usage, output};
 
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire bench bus\n  tidewire bench dds --only '64 B'\n  tidewire bench store --json\n  tidewire bench ingress --runs 9\n  \
+                  tidewire bench flow --runs 3 --only bridge --sizes 64,65536\n  \
                   tidewire bench tsdb --hosts 100000 --hours 0.5 --questions 0\n\n\
                   Medians over interleaved runs; ratio = ours / theirs of neighbouring runs. Measure with the binary \
                   of `make build` or of a\npackage: a plain `cargo build` is not optimised."
@@ -24,13 +25,13 @@ pub struct Args {
     /// Be the second process of a bus benchmark
     #[arg(long, hide = true, value_name = "JOB")]
     pub far_end: Option<String>,
-    /// Interleaved runs, at least 5
+    /// Interleaved runs, at least 5 (flow: at least 1)
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, sql, python)
+    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, flow, ingress, server, cluster, sites, path, tsdb, sql, python)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
-    /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
+    /// Cyclone DDS's own measuring program (dds, flow) [default: that of deploy/ddsperf.sh, else of the system]
     #[arg(long, value_name = "PROGRAM", env = "TIDEWIRE_DDSPERF")]
     pub ddsperf: Option<PathBuf>,
     /// Samples per run (store)
@@ -39,12 +40,14 @@ pub struct Args {
     /// Rows of the plant (sql); the market has three fifths as many, and the robot a fifth. Groups (cluster) scan half as many
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(10_000..))]
     pub rows: u32,
-    /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
+    /// Folder for scratch files (flow, store, robot, files, server, cluster, sites, path, tsdb, sql, python); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
     #[arg(long, value_name = "DIR", env = "TIDEWIRE_DATA", default_value = ".")]
     pub data: PathBuf,
+    #[command(flatten)]
+    pub flow: flow::Args,
     #[command(flatten)]
     pub tsdb: tsdb::Args,
 }
@@ -55,6 +58,8 @@ pub enum Name {
     Bus,
     /// The Cyclone backend, if built in, against Cyclone DDS's own ddsperf
     Dds,
+    /// Throughput, latency and losses of record, replay and bridge between programs on Cyclone DDS, against a direct connection (`apt-get install cyclonedds-tools`)
+    Flow,
     /// Recording against MCAP
     Store,
     /// Recording two 1080p cameras, a lidar and an IMU, against MCAP with zstd
@@ -86,10 +91,11 @@ pub enum Name {
 pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
 
 pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
-    if args.runs < 5 {
-        return Err(
-            Usage(format!("--runs {} is too few for a median: give 5 or more", args.runs)).into()
-        );
+    // One round of `flow` takes minutes, and already shows losses.
+    let min_runs = if args.name == Name::Flow { 1 } else { 5 };
+    if args.runs < min_runs {
+        let text = format!("--runs {} is too few for a median: give {min_runs} or more", args.runs);
+        return Err(Usage(text).into());
     }
     match (args.name, benches) {
         (Name::Python, _) => python(args, json),
@@ -112,6 +118,7 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(job) = &args.far_end {
         match args.name {
             Name::Dds => tidewire_bench::dds::far_end(job)?,
+            Name::Flow => tidewire_bench::flow::far_end(job)?,
             Name::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
             _ => tidewire_bench::bus::far_end(job)?,
         }
@@ -134,6 +141,7 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
             let ddsperf = args.ddsperf.as_deref();
             tidewire_bench::dds::run(runs, only, ddsperf, &far, &mut progress, &mut note)?
         }
+        Name::Flow => return flow::run(args, &this, json),
         Name::Store => tidewire_bench::store::run(dir, args.samples, runs, &mut progress)?,
         Name::Robot => tidewire_bench::robot::run(&this, dir, runs, &mut progress)?,
         Name::Files => tidewire_bench::files::run(dir, runs, &mut progress)?,

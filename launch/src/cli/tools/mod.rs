@@ -3,5 +3,6 @@
 pub mod bench;
 pub mod completion;
 pub mod doctor;
+mod flow;
 pub mod man;
 mod tsdb;
