@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Instant;
 
+use tidewire_memory::Charge;
+
 use crate::base::StoreError;
 use crate::engine::{SampleFileWriter, Shared, encoder_count};
 use crate::index::Entry;
@@ -13,6 +15,9 @@ use crate::samples::{SampleFile, Sealed, select};
 
 /// The threads get about a tenth of a core that another thread wants.
 const NICENESS: i32 = 10;
+
+/// A thread holds a block in about this many forms while it decodes, encodes and checks it.
+const COPIES_PER_THREAD: usize = 5;
 
 /// A block, and its position in the directory.
 type Compressed = (usize, Result<Sealed, StoreError>);
@@ -35,6 +40,7 @@ impl Shared {
     ) -> Result<bool, StoreError> {
         let began = Instant::now();
         let file = SampleFile::open(&self.dir, entry, true)?;
+        let _charge = charge_for(&file);
         let mut output = SampleFileWriter::create(self)?;
         let compression = Compression {
             shared: self,
@@ -64,6 +70,15 @@ impl Shared {
         );
         Ok(true)
     }
+}
+
+/// Books the working memory. It takes a quarter of the budget at most, so that it never starves the queues.
+fn charge_for(file: &SampleFile) -> Charge {
+    let sizes = file.directory.blocks.iter().map(|block| block.header.data_len as usize);
+    let bytes = sizes.max().unwrap_or_default() * COPIES_PER_THREAD * encoder_count();
+    let mut charge = Charge::default();
+    charge.set(bytes.min(tidewire_memory::budget() / 4));
+    charge
 }
 
 impl Compression<'_> {

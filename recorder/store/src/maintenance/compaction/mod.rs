@@ -10,6 +10,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidewire_memory::Charge;
+
 use super::retention::RetentionMemo;
 use crate::base::StoreError;
 use crate::engine::Shared;
@@ -24,8 +26,9 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Background compression waits until no block has been deferred for this long. Until then the store needs the cores and the disk.
 const CALM_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The limit for a merged sample file, which is built in memory.
+/// The limit for a merged sample file, which is built in memory, and the fraction of the memory budget that it may take.
 const MAX_SAMPLE_FILE_BYTES: u64 = 128 << 20;
+const BUDGET_FRACTION: u64 = 4;
 
 pub struct Compactor {
     shared: Arc<Shared>,
@@ -190,8 +193,9 @@ impl Compactor {
         let volumes = state.tables.volumes.clone();
         drop(state);
         let known: Vec<Entry> = listed.iter().map(|entry| self.entry(&volumes, *entry)).collect();
+        let limit = MAX_SAMPLE_FILE_BYTES.min(tidewire_memory::budget() as u64 / BUDGET_FRACTION);
         let mut files = Vec::new();
-        for at in shortlist(&known, &volumes, MAX_SAMPLE_FILE_BYTES, self.threshold) {
+        for at in shortlist(&known, &volumes, limit, self.threshold) {
             match SampleFile::open(&shared.dir, listed[at], false) {
                 Ok(file) => files.push(file),
                 Err(_) => drop(self.excluded.insert(listed[at].number)),
@@ -203,10 +207,12 @@ impl Compactor {
             Candidate::new(&volumes, entry, age, Some(Vec::new()))
         };
         let candidates: Vec<Candidate> = files.iter().map(candidate).collect();
-        let Some(chosen) = pick(&candidates, MAX_SAMPLE_FILE_BYTES, self.threshold) else {
+        let Some(chosen) = pick(&candidates, limit, self.threshold) else {
             return Ok(false);
         };
         let chosen: Vec<Arc<SampleFile>> = chosen.into_iter().map(|at| files[at].clone()).collect();
+        let mut charge = Charge::default();
+        charge.set(chosen.iter().map(|file| file.entry.bytes as usize).sum());
         let plan = |series: u32| shared.plan_of(series);
         let enough = shared.options.block_bytes;
         let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
