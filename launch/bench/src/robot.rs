@@ -2,14 +2,16 @@
 //! 200 Hz, 395 MB a second.
 //!
 //! Each side is a process of its own. The recorder gets the messages from this process over shared memory, at their pace, and makes
-//! them durable every 10 ms. The other side has them in memory, writes them with zstd as fast as it can, and syncs once. Pictures are
-//! gradients with two bits of noise. Not measured: DDS between hosts, and rosbag2 itself.
+//! them durable as they come. It then runs on until it has compressed what it had no time for. The other side has the messages in
+//! memory, writes them with zstd as fast as it can, and syncs once. Pictures are gradients with two bits of noise. Not measured: DDS
+//! between hosts, and rosbag2 itself.
 
 use std::error::Error;
 use std::fs::File;
 use std::io::BufWriter;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
@@ -28,6 +30,12 @@ const BENCH: &str = "robot";
 const SECONDS: u64 = 4;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The recorder has caught up once its files have not changed for this long.
+const SETTLED_AFTER: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+
+const MEMORY_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Distinct messages of a topic, which alternate. No compressor's window reaches that far back.
 const VARIANTS: usize = 2;
 
@@ -37,6 +45,41 @@ struct Topic {
     raw: RawTopic,
     hz: u64,
     messages: Vec<Vec<u8>>,
+}
+
+/// What one side has achieved in one run.
+struct Outcome {
+    messages: u64,
+    /// Until the last message was taken. It exceeds [`SECONDS`] if the recorder has held up the writers.
+    intake: Duration,
+    /// Until the files had their final size.
+    total: Duration,
+    bytes: u64,
+    usage: Usage,
+}
+
+impl Outcome {
+    /// A run takes half a minute, so each is reported.
+    fn summary(&self) -> String {
+        format!(
+            "{} messages in {:.1} s, {} MB after {:.1} s, {:.1} s of CPU, {:.0} MiB ({:.0} with shared memory)",
+            self.messages,
+            self.intake.as_secs_f64(),
+            self.bytes / 1_000_000,
+            self.total.as_secs_f64(),
+            self.usage.cpu_seconds,
+            self.usage.own_peak_mib,
+            self.usage.peak_mib,
+        )
+    }
+}
+
+struct Usage {
+    cpu_seconds: f64,
+    /// The peak of the resident memory, in MiB.
+    peak_mib: f64,
+    /// The same without shared memory, which belongs to the writers.
+    own_peak_mib: f64,
 }
 
 fn topic(
@@ -134,36 +177,41 @@ fn measure(
     progress: &mut dyn FnMut(&str),
 ) -> Fallible<Vec<Figure>> {
     let (topics, schedule) = load()?;
-    let mut results: [Vec<[f64; 4]>; 2] = Default::default();
+    let mut outcomes: [Vec<Outcome>; 2] = Default::default();
     for (round, side) in interleaved(runs) {
         progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
         let dir = disk::temp_dir(scratch)?;
         let mut command = Command::new(tidewire);
         command.stdout(Stdio::null()).stderr(Stdio::null());
-        let (messages, [cpu, memory]) = if side == 0 {
+        let outcome = if side == 0 {
             record(command, &dir.path().join("run"), &topics, &schedule)?
         } else {
-            let file = dir.path().join("run.mcap");
-            (
-                schedule.len() as u64,
-                usage(command.args(["bench", BENCH, "--far-end"]).arg(file).spawn()?)?,
-            )
+            run_mcap(command, dir.path(), schedule.len() as u64)?
         };
-        results[side].push([messages as f64, cpu, disk::size(dir.path()) as f64 / 1e6, memory]);
+        progress(&outcome.summary());
+        outcomes[side].push(outcome);
     }
-    let names = [
-        ("messages recorded", "1"),
-        ("CPU time", "s"),
-        ("size on disk", "MB"),
-        ("peak memory", "MiB"),
-    ];
-    let figure = |(at, (name, unit))| {
-        let [ours, theirs] = results
-            .each_ref()
-            .map(|runs| runs.iter().map(|it: &[f64; 4]| it[at]).collect::<Vec<f64>>());
+    let figure = |name, unit, value: fn(&Outcome) -> f64| {
+        let [ours, theirs] = outcomes.each_ref().map(|runs| Vec::from_iter(runs.iter().map(value)));
         Figure::of_runs(name, unit, &ours, "mcap", &theirs)
     };
-    Ok(names.into_iter().enumerate().map(figure).collect())
+    Ok(vec![
+        figure("messages recorded", "1", |it| it.messages as f64),
+        figure("time to take them", "s", |it| it.intake.as_secs_f64()),
+        figure("time until all is compressed", "s", |it| it.total.as_secs_f64()),
+        figure("CPU time", "s", |it| it.usage.cpu_seconds),
+        figure("size on disk, once all is compressed", "MB", |it| it.bytes as f64 / 1e6),
+        figure("peak memory without shared memory", "MiB", |it| it.usage.own_peak_mib),
+        figure("peak memory", "MiB", |it| it.usage.peak_mib),
+    ])
+}
+
+fn run_mcap(mut command: Command, dir: &Path, messages: u64) -> Fallible<Outcome> {
+    let began = Instant::now();
+    command.args(["bench", BENCH, "--far-end"]).arg(dir.join("run.mcap"));
+    let usage = Watched::spawn(&mut command)?.wait()?;
+    let total = began.elapsed();
+    Ok(Outcome { messages, intake: total, total, bytes: disk::size(dir), usage })
 }
 
 fn record(
@@ -171,7 +219,7 @@ fn record(
     dir: &Path,
     topics: &[Topic],
     schedule: &[(u64, usize, usize)],
-) -> Fallible<(u64, [f64; 2])> {
+) -> Fallible<Outcome> {
     let domain = Domain::borrow()?;
     let bus =
         Participant::builder().domain(domain.id()).interface("127.0.0.1".to_owned()).build()?;
@@ -179,60 +227,107 @@ fn record(
         .iter()
         .map(|topic| bus.raw_writer(&topic.raw, &Qos::reliable()))
         .collect::<Result<Vec<_>, _>>()?;
-    command.args([
-        "record",
-        "--interface",
-        "127.0.0.1",
-        "--domain",
-        &domain.id().to_string(),
-        "-o",
-    ]);
-    let recorder = command.arg(dir).spawn()?;
-    let found = writers.iter().try_for_each(|writer| writer.wait_for_readers(1, TIMEOUT).map(drop));
+    command.args(["record", "--interface", "127.0.0.1", "--domain", &domain.id().to_string()]);
+    let recorder = Watched::spawn(command.arg("-o").arg(dir))?;
+    for writer in &writers {
+        writer.wait_for_readers(1, TIMEOUT)?;
+    }
     let began = Instant::now();
-    for (time, topic, message) in schedule.iter().filter(|_| found.is_ok()) {
+    for (time, topic, message) in schedule {
         std::thread::sleep(Duration::from_nanos(*time).saturating_sub(began.elapsed()));
-        // A camera does not block: what the recorder has no capacity for is lost.
+        // A camera does not try again: a message whose write times out is lost.
         let _ = writers[*topic].write(&topics[*topic].messages[*message], now_ns(), None);
     }
+    let intake = began.elapsed();
     writers.iter().for_each(|writer| _ = writer.wait_until_taken(TIMEOUT));
-    rustix::process::kill_process(
-        rustix::process::Pid::from_child(&recorder),
-        rustix::process::Signal::INT,
-    )?;
-    let usage = usage(recorder)?;
-    found?;
-    Ok((StoreReader::open(dir)?.topics().iter().map(|topic| topic.alive).sum(), usage))
+    let total = await_last_change(dir)? - began;
+    let process = rustix::process::Pid::from_child(&recorder.child);
+    rustix::process::kill_process(process, rustix::process::Signal::INT)?;
+    let usage = recorder.wait()?;
+    let messages = StoreReader::open(dir)?.topics().iter().map(|topic| topic.alive).sum();
+    Ok(Outcome { messages, intake, total, bytes: disk::size(dir), usage })
 }
 
-/// Waits for a process, and returns its CPU time in s and its peak memory in MiB.
-fn usage(mut child: Child) -> Fallible<[f64; 2]> {
-    let cpu = || {
-        // SAFETY: all zeros are a valid `rusage`, and the call writes to nothing else.
-        let usage = unsafe {
-            let mut usage = std::mem::zeroed();
-            libc::getrusage(libc::RUSAGE_CHILDREN, &raw mut usage);
-            usage
-        };
-        [usage.ru_utime, usage.ru_stime]
-            .iter()
-            .map(|it| it.tv_sec as f64 + it.tv_usec as f64 / 1e6)
-            .sum::<f64>()
-    };
-    let (before, path, mut peak) = (cpu(), format!("/proc/{}/status", child.id()), 0.0);
-    loop {
-        let status = std::fs::read_to_string(&path).unwrap_or_default();
-        let kib = status
-            .split("VmHWM:")
-            .nth(1)
-            .and_then(|rest| rest.split_whitespace().next()?.parse::<f64>().ok());
-        peak = kib.map_or(peak, |kib| kib / 1024.0);
-        match child.try_wait()? {
-            Some(status) if status.success() => return Ok([cpu() - before, peak]),
-            Some(status) => return Err(format!("a side ended with {status}").into()),
-            None => std::thread::sleep(Duration::from_millis(10)),
+/// Waits until a running recorder has stopped rewriting its files, and returns when it did. Nothing asks it to rewrite them.
+fn await_last_change(dir: &Path) -> Fallible<Instant> {
+    let began = Instant::now();
+    let mut changed = began;
+    let mut files = disk::files(dir);
+    while changed.elapsed() < SETTLED_AFTER {
+        if began.elapsed() > CATCH_UP_TIMEOUT {
+            return Err("the recorder's compaction does not come to an end".into());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+        let now = disk::files(dir);
+        if now != files {
+            files = now;
+            changed = Instant::now();
         }
     }
+    Ok(changed)
+}
+
+/// A process whose memory is sampled from its start. Dropping it kills the process.
+struct Watched {
+    child: Child,
+    sampler: Option<JoinHandle<[f64; 2]>>,
+}
+
+impl Watched {
+    fn spawn(command: &mut Command) -> Fallible<Self> {
+        let child = command.spawn()?;
+        let process = child.id();
+        Ok(Self { child, sampler: Some(std::thread::spawn(move || sample_memory(process))) })
+    }
+
+    fn wait(mut self) -> Fallible<Usage> {
+        let sampled = self.sampler.take().and_then(|sampler| sampler.join().ok());
+        let [peak_mib, own_peak_mib] = sampled.ok_or("the memory could not be measured")?;
+        let cpu_before = cpu_seconds_of_children();
+        let status = self.child.wait()?;
+        if !status.success() {
+            return Err(format!("a side ended with {status}").into());
+        }
+        Ok(Usage { cpu_seconds: cpu_seconds_of_children() - cpu_before, peak_mib, own_peak_mib })
+    }
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        // Both do nothing once the process has been waited for.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Returns the peaks of a process with and without shared memory once it has ended, in MiB. Linux keeps only the first.
+fn sample_memory(process: u32) -> [f64; 2] {
+    let mut peaks = [0.0; 2];
+    loop {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+        // A process that has ended has no such lines.
+        let sizes = ["VmHWM:", "VmRSS:", "RssShmem:"].map(|key| mib_of(&status, key));
+        let [Some(peak), Some(resident), Some(shared)] = sizes else { return peaks };
+        peaks = [peak.max(peaks[0]), (resident - shared).max(peaks[1])];
+        std::thread::sleep(MEMORY_INTERVAL);
+    }
+}
+
+fn mib_of(status: &str, key: &str) -> Option<f64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(key))?;
+    Some(line.split_whitespace().next()?.parse::<f64>().ok()? / 1024.0)
+}
+
+/// The CPU time of all children that have been waited for.
+fn cpu_seconds_of_children() -> f64 {
+    // SAFETY: all zeros are a valid `rusage`, and the call writes to nothing else.
+    let usage = unsafe {
+        let mut usage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_CHILDREN, &raw mut usage);
+        usage
+    };
+    let times = [usage.ru_utime, usage.ru_stime];
+    times.iter().map(|it| it.tv_sec as f64 + it.tv_usec as f64 / 1e6).sum()
 }
 
 /// The peer's side: writes the MCAP file.
