@@ -50,6 +50,8 @@ struct Topic {
 /// What one side has achieved in one run.
 struct Outcome {
     messages: u64,
+    /// Writes that failed, because the recorder held up the writer for longer than its QoS allows.
+    refused: u64,
     /// Until the last message was taken. It exceeds [`SECONDS`] if the recorder has held up the writers.
     intake: Duration,
     /// Until the files had their final size.
@@ -62,8 +64,9 @@ impl Outcome {
     /// A run takes half a minute, so each is reported.
     fn summary(&self) -> String {
         format!(
-            "{} messages in {:.1} s, {} MB after {:.1} s, {:.1} s of CPU, {:.0} MiB ({:.0} with shared memory)",
+            "{} messages ({} writes timed out) in {:.1} s, {} MB after {:.1} s, {:.1} s of CPU, {:.0} MiB ({:.0} with shared memory)",
             self.messages,
+            self.refused,
             self.intake.as_secs_f64(),
             self.bytes / 1_000_000,
             self.total.as_secs_f64(),
@@ -211,7 +214,7 @@ fn run_mcap(mut command: Command, dir: &Path, messages: u64) -> Fallible<Outcome
     command.args(["bench", BENCH, "--far-end"]).arg(dir.join("run.mcap"));
     let usage = Watched::spawn(&mut command)?.wait()?;
     let total = began.elapsed();
-    Ok(Outcome { messages, intake: total, total, bytes: disk::size(dir), usage })
+    Ok(Outcome { messages, refused: 0, intake: total, total, bytes: disk::size(dir), usage })
 }
 
 fn record(
@@ -233,10 +236,12 @@ fn record(
         writer.wait_for_readers(1, TIMEOUT)?;
     }
     let began = Instant::now();
+    let mut refused = 0;
     for (time, topic, message) in schedule {
         std::thread::sleep(Duration::from_nanos(*time).saturating_sub(began.elapsed()));
         // A camera does not try again: a message whose write times out is lost.
-        let _ = writers[*topic].write(&topics[*topic].messages[*message], now_ns(), None);
+        let written = writers[*topic].write(&topics[*topic].messages[*message], now_ns(), None);
+        refused += u64::from(written.is_err());
     }
     let intake = began.elapsed();
     writers.iter().for_each(|writer| _ = writer.wait_until_taken(TIMEOUT));
@@ -245,7 +250,7 @@ fn record(
     rustix::process::kill_process(process, rustix::process::Signal::INT)?;
     let usage = recorder.wait()?;
     let messages = StoreReader::open(dir)?.topics().iter().map(|topic| topic.alive).sum();
-    Ok(Outcome { messages, intake, total, bytes: disk::size(dir), usage })
+    Ok(Outcome { messages, refused, intake, total, bytes: disk::size(dir), usage })
 }
 
 /// Waits until a running recorder has stopped rewriting its files, and returns when it did. Nothing asks it to rewrite them.
