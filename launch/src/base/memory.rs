@@ -1,7 +1,14 @@
 //! The memory of this process: allocator settings, trimming and locking.
 
+use std::sync::Once;
+use std::time::Duration;
+
 use rustix::mm::{MlockAllFlags, mlockall};
 use tidewire_resources::host::Abilities;
+
+/// How often the queues are looked at, and by how much they must have shrunk for memory to be returned.
+const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_RETURNED_BYTES: usize = 8 << 20;
 
 /// Limits the allocator's arenas, so that query threads share freed memory. By default glibc keeps eight arenas per core, and each keeps
 /// what its largest result took.
@@ -29,6 +36,39 @@ pub fn share() {}
 /// Returns the memory that writers and the allocator have cached to the system.
 pub fn tidy() {
     tidewire_bus::trim_writers();
+    trim_allocator();
+}
+
+/// Gives the queues of this process half of a node's memory limit at most, and returns their memory after each backlog.
+pub fn manage_queues(limit: Option<u64>) {
+    if let Some(half) = limit.and_then(|bytes| usize::try_from(bytes / 2).ok()) {
+        tidewire_memory::set_budget(half.min(tidewire_memory::budget()));
+    }
+    static STARTED: Once = Once::new();
+    STARTED.call_once(|| {
+        let thread = std::thread::Builder::new().name("tidewire-memory".into());
+        if let Err(error) = thread.spawn(return_memory_after_backlogs) {
+            tracing::warn!(%error, "memory is not returned after a backlog");
+        }
+    });
+}
+
+fn return_memory_after_backlogs() {
+    let mut highest = 0;
+    loop {
+        std::thread::sleep(BACKLOG_CHECK_INTERVAL);
+        let peak = tidewire_memory::take_peak();
+        highest = peak.max(highest);
+        // Under a steady load the same memory is soon needed again.
+        if peak < highest / 2 && highest - peak >= MIN_RETURNED_BYTES {
+            trim_allocator();
+            tracing::debug!(bytes = highest - peak, "returned the memory of a backlog");
+            highest = peak;
+        }
+    }
+}
+
+fn trim_allocator() {
     // SAFETY: any thread may call it at any time.
     #[cfg(target_env = "gnu")]
     unsafe {

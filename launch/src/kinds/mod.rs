@@ -63,6 +63,7 @@ pub fn find(name: &str) -> Option<&'static Kind> {
 
 /// Runs a node until it ends or `stop` is set.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    crate::base::memory::manage_queues(spec.resources.memory);
     match find(&spec.kind) {
         Some(kind) => match (kind.run)(spec, stop, counts) {
             Err(error) if error.is::<InvalidParams>() => Err(error).remedy(kind.help_hint()),
