@@ -55,11 +55,7 @@ impl Participant {
     /// [`BusError::NobodyThere`] if no other participant is on the topic.
     pub fn discovered_type(&self, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
         let deadline = Instant::now() + timeout;
-        let local = self.topics().into_iter().find(|it| it.name == topic).and_then(|info| {
-            let mut writers = info.writers.iter().filter(|it| it.type_name == info.type_name);
-            writers.find_map(|writer| self.local_type(topic, writer))
-        });
-        if let Some(ty) = local {
+        if let Some(ty) = self.type_on_this_host(topic) {
             return Ok(ty);
         }
         let mut failed = self.core.unmatched("other writer or reader", topic, timeout);
@@ -75,6 +71,25 @@ impl Participant {
             }
         }
         Err(failed)
+    }
+
+    /// This asks shared memory itself. [`topics`](Self::topics) leaves out the writers of a participant that DDS has discovered, until
+    /// DDS has discovered them, too.
+    fn type_on_this_host(&self, topic: &str) -> Option<TypeHandle> {
+        let shm = self.core.shm.as_ref()?;
+        let mut writers = shm.endpoints();
+        writers.retain(|endpoint| endpoint.writer && endpoint.topic == topic);
+        // Where writers disagree, the topic has the type that discovery lists first.
+        if let Some(info) =
+            self.topics().iter().find(|it| it.name == topic && !it.writers.is_empty())
+        {
+            writers.retain(|writer| writer.type_name == info.type_name);
+        }
+        writers.sort_by_key(|writer| writer.guid);
+        let announced = writers
+            .iter()
+            .find_map(|writer| shm.announced_type(&writer.guid.prefix(), topic, &writer.type_name));
+        announced.map(Arc::new)
     }
 
     fn local_type(&self, topic: &str, writer: &EndpointInfo) -> Option<TypeHandle> {
