@@ -18,6 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// A writer whose samples may wait for others until the packet is full or their budget is spent.
 pub(crate) struct Batch {
+    writer: dds_entity_t,
     packer: Packer,
     budget: Duration,
     /// Whether the event thread knows that samples wait.
@@ -39,8 +40,8 @@ impl Batch {
         budget: Duration,
     ) -> Arc<Self> {
         // SAFETY: the caller guarantees it.
-        let packer = unsafe { Packer::new(writer, ty) };
-        Arc::new(Self { packer, budget, waiting: AtomicBool::new(false) })
+        let packer = unsafe { Packer::new(ty) };
+        Arc::new(Self { writer, packer, budget, waiting: AtomicBool::new(false) })
     }
 
     /// Writes a sample, which is flushed within the budget.
@@ -53,7 +54,7 @@ impl Batch {
         shared: &Shared,
     ) -> dds_return_t {
         // SAFETY: the caller guarantees it.
-        let result = unsafe { self.packer.write(serdata) };
+        let result = unsafe { self.packer.write(self.writer, serdata) };
         // It may be in the packet even if local delivery failed.
         if !self.waiting.swap(true, Ordering::AcqRel) {
             shared.post(Message::Flush(Instant::now() + self.budget, self.clone()));

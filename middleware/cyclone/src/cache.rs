@@ -7,16 +7,24 @@
 use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cyclors::{DDSI_STATUSINFO_DISPOSE, DDSI_STATUSINFO_UNREGISTER, dds_return_t, ddsi_serdata};
-use tidewire_idl::{InstanceState, KeyHash};
+use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_transport::dds::{DdsSample, Sink};
 
 use crate::alias::Naming;
-use crate::callback;
 use crate::serdata::Serdata;
-use crate::shared::Shared;
-use crate::sys::{CacheOps, WriterInfo, guid_of};
+use crate::shared::{Message, Shared};
+use crate::sys::{CacheOps, DomainState, WriterInfo, guid_of};
+use crate::{callback, proxy_writer};
+
+/// A writer of Cyclone DDS asks for an acknowledgment only when its window of 500 kB is full, and then stands still until it has one.
+/// A reader that sends one after this many bytes keeps the window open.
+const ACKNOWLEDGED_BYTES: usize = 128 << 10;
+
+/// About what a writer counts for a sample beside its payload.
+const SAMPLE_OVERHEAD_BYTES: usize = 80;
 
 /// Begins with the operations, as `struct dds_rhc` does.
 #[repr(C)]
@@ -26,6 +34,9 @@ pub(crate) struct Cache {
     keyed: bool,
     naming: Naming,
     shared: Arc<Shared>,
+    domain: DomainState,
+    /// Of all writers together, since an acknowledgment was last sent unasked.
+    received_bytes: AtomicUsize,
 }
 
 static OPS: CacheOps = CacheOps {
@@ -48,8 +59,11 @@ impl Cache {
         keyed: bool,
         naming: Naming,
         shared: Arc<Shared>,
+        domain: DomainState,
     ) -> *mut cyclors::dds_rhc {
-        Box::into_raw(Box::new(Self { ops: &OPS, sink, keyed, naming, shared })).cast()
+        let received_bytes = AtomicUsize::new(0);
+        let cache = Self { ops: &OPS, sink, keyed, naming, shared, domain, received_bytes };
+        Box::into_raw(Box::new(cache)).cast()
     }
 
     /// Frees one that no reader has taken.
@@ -63,6 +77,9 @@ impl Cache {
 
     fn deliver(&self, writer: &WriterInfo, serdata: &Serdata) {
         let writer = guid_of(&writer.guid);
+        if self.sink.ignores(&writer) {
+            return;
+        }
         // What other aliases write arrives under the plain name too.
         if self.naming != Naming::Plain && !self.shared.escaped.lock().contains(&writer) {
             return;
@@ -97,8 +114,31 @@ impl Cache {
             let payload = self.sink.key_payload(&sample.payload).unwrap_or_default();
             sample = DdsSample { sequence: 0, payload, ..sample };
         }
+        let bytes = sample.payload.len();
         self.sink.deliver(sample);
-        self.sink.flush();
+        if !(serdata.is_followed && self.sink.takes_batches()) {
+            self.sink.flush();
+        }
+        self.control_flow(writer, bytes);
+    }
+
+    /// Slows down the writer of a sample that is being delivered, or lets it go on.
+    fn control_flow(&self, writer: Guid, bytes: usize) {
+        if let Some(gauge) = self.sink.pressure_on(&writer) {
+            if self.shared.throttles.add(writer, gauge) {
+                self.shared.post(Message::Throttle);
+            }
+            return;
+        }
+        // Races between receive threads only shift the next acknowledgment.
+        let mut received =
+            self.received_bytes.load(Ordering::Relaxed) + bytes + SAMPLE_OVERHEAD_BYTES;
+        if received >= ACKNOWLEDGED_BYTES {
+            received = 0;
+            // SAFETY: this is called during that delivery.
+            unsafe { proxy_writer::acknowledge_during_delivery(self.domain, writer) };
+        }
+        self.received_bytes.store(received, Ordering::Relaxed);
     }
 }
 

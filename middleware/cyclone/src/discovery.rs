@@ -150,8 +150,12 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
         if !alive {
             shared.types.lock().remove(&guid);
             shared.escaped.lock().remove(&guid);
+            shared.impatient.lock().remove(&guid);
             shared.discover(DdsEvent::EndpointLost(guid));
             return;
+        }
+        if entity_name.as_deref() == Some(crate::writer::IMPATIENT_NAME) {
+            shared.impatient.lock().insert(guid);
         }
         let ty = types::announced(endpoint);
         let type_hash = ty.as_ref().and_then(types::TypeInfo::minimal);

@@ -14,6 +14,7 @@ use crate::batch::Due;
 use crate::first_sample::Requests;
 use crate::shared::{Message, Shared};
 use crate::sys::{guid_of_entity, guid_shown};
+use crate::throttle::ThrottleReview;
 
 /// The thread is joined when the participant is dropped.
 pub(crate) struct EventThread {
@@ -44,13 +45,16 @@ impl Drop for EventThread {
 
 fn run(shared: &Shared, messages: &Receiver<Message>) {
     let (mut due, mut requests) = (Due::default(), Requests::default());
+    let mut throttles = ThrottleReview::default();
     loop {
-        let post = match due.next().into_iter().chain(requests.next()).min() {
+        let post = match [due.next(), requests.next(), throttles.next()].into_iter().flatten().min()
+        {
             Some(at) => messages.recv_deadline(at),
             None => messages.recv().map_err(RecvTimeoutError::from),
         };
         due.flush();
         requests.send_due();
+        throttles.run_if_due(&shared.throttles);
         let post = match post {
             Ok(post) => post,
             Err(RecvTimeoutError::Timeout) => continue,
@@ -76,6 +80,7 @@ fn run(shared: &Shared, messages: &Receiver<Message>) {
                 };
                 notify_observers(shared, &DdsEvent::Status { local, status });
             }
+            Message::Throttle => throttles.start(),
             Message::Stop => return,
         }
     }

@@ -18,6 +18,7 @@
 mod alias;
 mod anchor;
 mod batch;
+mod burst;
 mod cache;
 mod callback;
 mod discovery;
@@ -25,10 +26,12 @@ mod domain;
 mod endpoint;
 mod event;
 mod first_sample;
+mod lookahead;
 mod matches;
 mod name;
 mod packer;
 mod participant;
+mod proxy_writer;
 mod qos;
 mod reader;
 mod security;
@@ -36,9 +39,11 @@ mod serdata;
 mod sertype;
 mod shared;
 mod sys;
+mod throttle;
 mod types;
 mod writer;
 
+pub use burst::{begin_burst, end_burst, flush_burst, has_unsent_burst};
 pub use participant::DdsParticipant;
 pub use reader::DdsReader;
 pub use tidewire_transport::dds::{

@@ -12,12 +12,10 @@ use cyclors::{
 };
 use parking_lot::Mutex;
 
-use crate::sys;
+use crate::sys::{self, DomainState};
 
 pub(crate) struct Packer {
-    writer: dds_entity_t,
-    /// `struct ddsi_domaingv` of the writer's domain.
-    domain: *mut c_void,
+    domain: DomainState,
     /// `struct ddsi_xpack`; null once closed. It is used only under the lock.
     pack: Mutex<*mut c_void>,
 }
@@ -29,33 +27,30 @@ unsafe impl Send for Packer {}
 unsafe impl Sync for Packer {}
 
 impl Packer {
-    /// For `writer`, of the type `ty`.
+    /// For writers in the domain of the type `ty`.
     ///
     /// # Safety
     /// `ty` is of a topic entity; its domain lives until the packer is closed.
-    pub unsafe fn new(writer: dds_entity_t, ty: *const ddsi_sertype) -> Self {
+    pub unsafe fn new(ty: *const ddsi_sertype) -> Self {
         // SAFETY: a type is bound to its domain when its topic is made.
-        let (domain, pack) = unsafe {
-            let domain = (*ty).gv.v as *mut c_void;
-            (domain, sys::ddsi_xpack_new(domain, false))
-        };
-        Self { writer, domain, pack: Mutex::new(pack) }
+        let domain = unsafe { DomainState::of(ty) };
+        // SAFETY: the domain lives.
+        let pack = unsafe { sys::ddsi_xpack_new(domain.as_ptr(), false) };
+        Self { domain, pack: Mutex::new(pack) }
     }
 
     /// As `dds_forwardcdr`, but the sample stays until the packet is full, or flushed.
     ///
     /// # Safety
     /// `serdata` is of the writer's type, and Cyclone's from now on, whatever the result.
-    pub unsafe fn write(&self, serdata: *mut ddsi_serdata) -> dds_return_t {
+    pub unsafe fn write(&self, entity: dds_entity_t, serdata: *mut ddsi_serdata) -> dds_return_t {
         let pack = self.pack.lock();
         let mut writer = std::ptr::null_mut();
         // SAFETY: a writer that is gone gives an error, and what is locked stays until unlocked.
         unsafe {
             let locked = match pack.is_null() {
                 true => DDS_RETCODE_ALREADY_DELETED,
-                false => {
-                    sys::dds_entity_lock(self.writer, dds_entity_kind_DDS_KIND_WRITER, &mut writer)
-                }
+                false => sys::dds_entity_lock(entity, dds_entity_kind_DDS_KIND_WRITER, &mut writer),
             };
             if locked < 0 {
                 ddsi_serdata_unref(serdata);
@@ -81,7 +76,7 @@ impl Packer {
     fn send(&self, pack: *mut c_void) {
         if !pack.is_null() {
             // SAFETY: not closed, so the domain lives.
-            self.awake(|| unsafe { sys::ddsi_xpack_send(pack, true) });
+            unsafe { self.domain.awake(|| sys::ddsi_xpack_send(pack, true)) };
         }
     }
 
@@ -90,21 +85,12 @@ impl Packer {
         let pack = std::mem::replace(&mut *self.pack.lock(), std::ptr::null_mut());
         if !pack.is_null() {
             // SAFETY: the domain is still alive, and no other thread can reach the packer any more.
-            self.awake(|| unsafe {
-                sys::ddsi_xpack_send(pack, true);
-                sys::ddsi_xpack_free(pack);
-            });
-        }
-    }
-
-    /// Runs `work` while Cyclone's garbage collector knows that this thread is inside.
-    fn awake(&self, work: impl FnOnce()) {
-        // SAFETY: every thread has a state, made when it is first asked for; the domain lives.
-        unsafe {
-            let thread = sys::ddsi_lookup_thread_state();
-            sys::ddsi_thread_state_awake(thread, self.domain);
-            work();
-            sys::ddsi_thread_state_asleep(thread);
+            unsafe {
+                self.domain.awake(|| {
+                    sys::ddsi_xpack_send(pack, true);
+                    sys::ddsi_xpack_free(pack);
+                });
+            }
         }
     }
 }

@@ -33,7 +33,9 @@ impl Drop for Owner {
         let (entity, rest) = (self.entity, self.rest.take());
         // Discovery events from here on are not failures.
         let _ = self.shared.failed.set("it has left the domain".to_owned());
+        let shared = self.shared.clone();
         callback::outside(move || {
+            shared.throttles.leave();
             // SAFETY: ours; with it go its discovery readers. Deleting waits for calls that use their
             // listener's argument, which goes after.
             unsafe { cyclors::dds_delete(entity) };
@@ -112,6 +114,13 @@ impl DdsParticipant {
     pub fn assert_liveliness(&self) {
         // SAFETY: the participant is ours. A failure to reach peers can be ignored.
         unsafe { cyclors::dds_assert_liveliness(self.owner.entity) };
+    }
+
+    /// Whether readers can and may [slow down](Sink::pressure_on) this writer.
+    pub fn may_press(&self, writer: &Guid) -> bool {
+        crate::proxy_writer::IS_SUPPORTED
+            && writer.prefix() != self.prefix()
+            && !self.owner.shared.impatient.lock().contains(writer)
     }
 
     /// A writer for `spec`.

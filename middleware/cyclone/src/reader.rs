@@ -11,7 +11,7 @@ use crate::alias::{AliasReader, Naming};
 use crate::cache::Cache;
 use crate::endpoint::{Endpoint, Listener};
 use crate::participant::Owner;
-use crate::sys::check;
+use crate::sys::{DomainState, check};
 use crate::{qos, security, sertype};
 
 /// A reader on the wire; dropping it leaves the topic.
@@ -28,8 +28,11 @@ fn create(
     sink: Arc<dyn Sink>,
 ) -> Result<(dds_entity_t, dds_entity_t), String> {
     let policies = naming.mark(qos::reader(&spec.qos)?)?;
-    let (topic, _) = sertype::topic(owner.entity, spec, &naming.topic(&spec.topic))?;
-    let cache = Cache::make(sink, spec.keyed, naming, owner.shared.clone());
+    let (topic, ty) = sertype::topic(owner.entity, spec, &naming.topic(&spec.topic))?;
+    // SAFETY: the type is of that topic.
+    let domain = unsafe { DomainState::of(ty) };
+    owner.shared.throttles.join(domain);
+    let cache = Cache::make(sink, spec.keyed, naming, owner.shared.clone(), domain);
     // SAFETY: everything is valid; Cyclone owns the cache if the call succeeds, and keeps the listener's
     // argument, which lives as long as the endpoint.
     let created = unsafe {

@@ -16,6 +16,7 @@ use crate::anchor::Anchor;
 use crate::batch::Batch;
 use crate::endpoint::Own;
 use crate::matches::Matches;
+use crate::throttle::Throttles;
 use crate::types::TypeInfo;
 
 type Observer = Box<dyn Fn(&DdsEvent) + Send + Sync>;
@@ -29,6 +30,8 @@ pub(crate) enum Message {
     Status(dds_entity_t, DdsStatus, u64),
     /// Flush this batch at that time.
     Flush(Instant, Arc<Batch>),
+    /// A reader has begun to press a writer.
+    Throttle,
     Stop,
 }
 
@@ -46,10 +49,13 @@ pub(crate) struct Shared {
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
     /// Endpoints of earlier releases that have announced an escaped topic name.
     pub escaped: Mutex<HashSet<Guid>>,
+    /// Writers of Tidewire that no reader may slow down.
+    pub impatient: Mutex<HashSet<Guid>>,
     /// Where participants of Fast DDS receive user traffic.
     pub fast_dds: Mutex<HashMap<Prefix, Vec<SocketAddrV4>>>,
     pub messages: Sender<Message>,
     pub anchor: Anchor,
+    pub throttles: Throttles,
 }
 
 impl Shared {
@@ -64,9 +70,11 @@ impl Shared {
             matches: Matches::default(),
             types: Mutex::default(),
             escaped: Mutex::default(),
+            impatient: Mutex::default(),
             fast_dds: Mutex::default(),
             messages,
             anchor: Anchor::default(),
+            throttles: Throttles::default(),
         }
     }
 

@@ -43,6 +43,43 @@ unsafe extern "C" {
     ) -> dds_return_t;
 }
 
+/// A `struct ddsi_domaingv`: all that Cyclone knows of one domain.
+#[derive(Clone, Copy)]
+pub struct DomainState(*mut c_void);
+
+// SAFETY: Cyclone shares it between threads itself.
+unsafe impl Send for DomainState {}
+// SAFETY: as above.
+unsafe impl Sync for DomainState {}
+
+impl DomainState {
+    /// # Safety
+    /// `ty` is of a topic entity, which has bound it to its domain.
+    pub unsafe fn of(ty: *const cyclors::ddsi_sertype) -> Self {
+        // SAFETY: the caller guarantees it.
+        Self(unsafe { (*ty).gv.v } as *mut c_void)
+    }
+
+    pub fn as_ptr(self) -> *mut c_void {
+        self.0
+    }
+
+    /// Runs `work` while Cyclone's garbage collector knows that this thread is inside.
+    ///
+    /// # Safety
+    /// The domain is alive.
+    pub unsafe fn awake<R>(self, work: impl FnOnce() -> R) -> R {
+        // SAFETY: every thread has a state, made when it is first asked for; the domain lives.
+        unsafe {
+            let thread = ddsi_lookup_thread_state();
+            ddsi_thread_state_awake(thread, self.0);
+            let result = work();
+            ddsi_thread_state_asleep(thread);
+            result
+        }
+    }
+}
+
 /// The first member of `struct ddsi_writer_info`; the rest is not looked at.
 #[repr(C)]
 pub struct WriterInfo {
@@ -131,6 +168,17 @@ impl Received<'_> {
         };
         word(16) << 32 | word(20)
     }
+
+    /// Whether the same writer's next sample follows in this datagram.
+    pub fn is_followed(&self) -> bool {
+        // SAFETY: the packet is Cyclone's for as long as `self` lives. Its size counts the datagram and what Cyclone has allocated
+        // behind it, all in one buffer that no other thread writes.
+        let bytes = unsafe {
+            let packet = self.first.packet;
+            std::slice::from_raw_parts(packet.add(1).cast::<u8>(), (*packet).size as u32 as usize)
+        };
+        bytes.get(usize::from(self.first.submessage)..).is_some_and(crate::lookahead::is_followed)
+    }
 }
 
 impl Scattered for Received<'_> {
@@ -171,6 +219,16 @@ pub fn guid_of(guid: &ddsi_guid) -> Guid {
         to.copy_from_slice(&word.to_be_bytes());
     }
     Guid(bytes)
+}
+
+/// The reverse of [`guid_of`].
+pub fn inner_guid(guid: Guid) -> ddsi_guid {
+    let (words, _) = guid.0.as_chunks();
+    let word = |at: usize| u32::from_be_bytes(words[at]);
+    ddsi_guid {
+        prefix: cyclors::ddsi_guid_prefix { u: [word(0), word(1), word(2)] },
+        entityid: cyclors::ddsi_entityid { u: word(3) },
+    }
 }
 
 /// A GUID as Cyclone shows it to applications, in network order.

@@ -1,7 +1,7 @@
 //! The description from which a transport creates an endpoint.
 
 use tidewire_idl::TypeHandle;
-use tidewire_qos::Qos;
+use tidewire_qos::{Qos, Reliability};
 
 /// A writer or reader to be created.
 #[derive(Clone, Debug)]
@@ -23,6 +23,16 @@ pub struct EndpointSpec {
     /// The type to announce, where the transport can; readers are then matched by it (DDS-XTypes 1.3,
     /// 7.6.3.4.2). `None` takes whatever has the type's name.
     pub ty: Option<TypeHandle>,
+}
+
+/// Whether a writer would rather lose samples than wait for a recorder or a bridge: it has a KEEP_LAST history, and would not wait for
+/// ever. Tidewire's writers announce that to each other, since they block whatever their history is.
+pub fn is_impatient(qos: &Qos) -> bool {
+    let waits_forever = matches!(
+        qos.reliability,
+        Reliability::Reliable { max_blocking_time } if max_blocking_time.is_infinite()
+    );
+    qos.history.depth().is_some() && !waits_forever
 }
 
 impl EndpointSpec {

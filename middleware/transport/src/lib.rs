@@ -32,7 +32,7 @@ pub use clock::now_ns;
 pub use counters::{Arrival, Counter, SequenceGaps};
 #[allow(deprecated)]
 pub use deprecated::*;
-pub use endpoint::EndpointSpec;
+pub use endpoint::{EndpointSpec, is_impatient};
 pub use latch::{Latch, RawLatch};
 pub use meta::{DISPOSES, HISTORY, HISTORY_START, KIND, Prefix, SampleMeta, is_over};
 pub use prune::PruneThreshold;

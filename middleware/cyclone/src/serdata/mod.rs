@@ -32,6 +32,8 @@ pub(crate) struct Serdata {
     pub hash_only: bool,
     /// The writer's count; 0 if unknown.
     pub sequence: u64,
+    /// Whether the next sample of its writer came in the same datagram.
+    pub is_followed: bool,
     /// Its share of the writer's send window.
     share: Option<Share>,
 }
@@ -86,6 +88,7 @@ impl Serdata {
             instance: KeyHash::default(),
             hash_only: false,
             sequence: 0,
+            is_followed: false,
             share: None,
         });
         // SAFETY: `serdata` is writable, `ty` valid. The hash of an instance that is none is zero.

@@ -63,6 +63,7 @@ unsafe extern "C" fn from_ser(
     // SAFETY: called through the operations of `ty`, which Cyclone keeps as long as its samples.
     let mut serdata = unsafe { Serdata::new(ty, kind, Body::Shared(payload)) };
     serdata.sequence = received.sequence();
+    serdata.is_followed = received.is_followed();
     Box::into_raw(serdata).cast()
 }
 

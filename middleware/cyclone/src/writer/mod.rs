@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::{DataRepresentation, Durability};
 use tidewire_transport::dds::{DdsError, DdsWriteError, check_payload};
-use tidewire_transport::{Counter, EndpointSpec};
+use tidewire_transport::{Counter, EndpointSpec, is_impatient};
 
 use crate::alias::{AliasWriter, Naming};
 use crate::batch::Batch;
@@ -23,12 +23,15 @@ use crate::endpoint::{Endpoint, Listener};
 use crate::participant::Owner;
 use crate::serdata::Serdata;
 use crate::sys::{check, reason};
-use crate::{qos, security, sertype};
+use crate::{burst, qos, security, sertype};
 use backlog::Backlog;
 pub(crate) use backlog::{PendingChange, Share, Window};
 
 /// The latest RTPS time, in 2106 (RTPS 2.5, 9.3.2.1), in ns since the Unix epoch.
 const MAX_TIME: i64 = (u32::MAX as i64 - 1) * 1_000_000_000;
+
+/// The entity name of a writer that [is impatient](is_impatient). To Cyclone DDS all our writers have KEEP_ALL.
+pub(crate) const IMPATIENT_NAME: &str = "tidewire:keep_last";
 
 /// A writer on the wire; dropping it leaves the topic.
 pub struct DdsWriter {
@@ -68,7 +71,11 @@ fn create(
     naming: Naming,
     listener: &Listener,
 ) -> Result<(dds_entity_t, dds_entity_t, *const ddsi_sertype), String> {
-    let policies = naming.mark(qos::writer(&spec.qos)?)?;
+    let mut policies = qos::writer(&spec.qos)?;
+    if spec.qos.reliability.is_reliable() && is_impatient(&spec.qos) {
+        policies = policies.entity_name(IMPATIENT_NAME)?;
+    }
+    let policies = naming.mark(policies)?;
     let (topic, ty) = sertype::topic(owner.entity, spec, &naming.topic(&spec.topic))?;
     // SAFETY: everything is valid; the listener's argument lives as long as the endpoint.
     let created = unsafe {
@@ -180,6 +187,7 @@ impl DdsWriter {
     /// Waits until every matched RELIABLE reader has acknowledged everything written.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         let until = Instant::now() + timeout;
+        burst::flush_burst();
         if self.open_alias().is_some_and(|alias| !alias.wait_for_acknowledgments(timeout)) {
             return false;
         }
@@ -304,7 +312,7 @@ impl Inner {
             let serdata = Serdata::write(self.ty, payload, key, status, time, next, share);
             match &self.batch {
                 Some(batch) => batch.write(serdata, &self.endpoint.owner.shared),
-                None => cyclors::dds_forwardcdr(self.endpoint.entity, serdata),
+                None => burst::write(&self.endpoint.owner, self.endpoint.entity, self.ty, serdata),
             }
         };
         match result {
@@ -321,6 +329,7 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
+        burst::flush_burst();
         if let Some(batch) = &self.batch {
             batch.close();
         }

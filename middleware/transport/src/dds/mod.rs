@@ -15,11 +15,13 @@
 mod discovery;
 mod error;
 mod options;
+mod pressure;
 mod sample;
 
 pub use discovery::{DdsEvent, DdsStatus, Discovered, RemoteEndpoint, RemoteParticipant};
 pub use error::{DdsError, DdsWriteError};
 pub use options::DdsOptions;
+pub use pressure::{Pressure, PressureGauge};
 pub use sample::{
     DdsSample, HEADER, Sink, Waiters, check_payload, encoding_for, representation_of,
 };

@@ -56,10 +56,22 @@ pub trait Sink: Send + Sync {
     fn key_payload(&self, _payload: &[u8]) -> Option<Bytes> {
         None
     }
+    /// Whether all samples of this writer would be dropped, so that the backend need not deliver them.
+    fn ignores(&self, _writer: &Guid) -> bool {
+        false
+    }
     /// Takes one sample.
     fn deliver(&self, sample: DdsSample);
     /// Called after a batch of samples, to wake waiting threads.
     fn flush(&self);
+    /// Whether one [`flush`](Self::flush) is enough for all samples of a datagram.
+    fn takes_batches(&self) -> bool {
+        false
+    }
+    /// The reader's gauge, if this writer of a delivered sample is to be slowed down now.
+    fn pressure_on(&self, _writer: &Guid) -> Option<&std::sync::Arc<super::PressureGauge>> {
+        None
+    }
 }
 
 /// The threads that wait for samples, and fetch them from the backend when they are woken.
