@@ -1,6 +1,7 @@
 //! One participant's membership in a domain's shared memory.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ pub(crate) struct Shared {
     pub(crate) peers: Arc<Peers>,
     pub(crate) control: Arc<Control>,
     pub(crate) options: ShmOptions,
+    /// Whether this participant's readers drop the samples of its own writers.
+    pub(crate) ignores_own_writers: AtomicBool,
     _leave: LeaveGuard,
 }
 
@@ -136,6 +139,7 @@ impl ShmDomain {
             peers,
             control,
             options,
+            ignores_own_writers: AtomicBool::new(false),
             _leave,
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -291,10 +295,15 @@ impl ShmDomain {
         self.shared.own.wake().wait(seen_epoch, timeout)
     }
 
+    /// Keeps the samples of this participant's writers from its own readers. Call it before there are any.
+    pub fn ignore_own_writers(&self) {
+        self.shared.ignores_own_writers.store(true, Ordering::Relaxed);
+    }
+
     /// Wakes the threads that wait on this participant. Other transports call it when they have
     /// samples.
     pub fn wake_self(&self) {
-        self.shared.own.wake().wake();
+        self.shared.own.wake().wake_own();
     }
 }
 
@@ -308,6 +317,11 @@ impl std::fmt::Debug for ShmDomain {
 }
 
 impl Shared {
+    /// Whether `participant` is this one, and its readers ignore its writers.
+    pub(crate) fn is_ignored(&self, participant: Prefix) -> bool {
+        self.ignores_own_writers.load(Ordering::Relaxed) && participant == self.own.peer().prefix()
+    }
+
     pub(crate) fn janitor_waker(&self) -> JanitorWaker {
         self.janitor.janitor_waker()
     }

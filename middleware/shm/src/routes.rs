@@ -174,6 +174,12 @@ pub(crate) fn count_writers(peers: &Peers, topic: u128, requested: &Qos) -> usiz
     endpoints(peers, topic, true).filter(|(_, _, offered)| fits(offered, requested)).count()
 }
 
+/// Whether all writers on this host that match what a reader requests would rather lose samples than wait.
+pub(crate) fn are_writers_impatient(peers: &Peers, topic: u128, requested: &Qos) -> bool {
+    let mut offers = endpoints(peers, topic, true).map(|(_, _, offered)| offered);
+    offers.all(|offered| offered.is_impatient || !fits(&offered, requested))
+}
+
 /// Whether `writer` matches what a reader requests; `None` if it is gone.
 pub(crate) fn writer_matches(
     peers: &Peers,

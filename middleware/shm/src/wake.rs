@@ -23,6 +23,8 @@ pub(crate) struct WakeWords {
     waiters: AtomicU32,
     /// A packed [`SpinBudget`]. It is only a hint, so races between waiters are harmless.
     budget: AtomicU32,
+    /// Not 0 if a thread has gone to sleep since [`wake_own`](Self::wake_own) last entered the kernel.
+    has_new_sleeper: AtomicU32,
 }
 
 impl WakeWords {
@@ -40,6 +42,18 @@ impl WakeWords {
             let _ = futex::wake(&self.epoch, futex::Flags::empty(), i32::MAX as u32);
         }
         epoch
+    }
+
+    /// Like [`wake`](Self::wake), from the waiters' own process. A woken thread counts as a waiter until it gets a CPU, and this makes
+    /// no further system calls for it meanwhile. Other processes cannot do the same: a waiter of release 0.1 sets no flag.
+    pub(crate) fn wake_own(&self) {
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+        if self.has_new_sleeper.load(Ordering::SeqCst) != 0
+            && self.has_new_sleeper.swap(0, Ordering::SeqCst) != 0
+        {
+            // The flag may be that of a thread which has seen the new epoch, and is not in the kernel yet. It must not get there.
+            self.wake();
+        }
     }
 
     /// Waits until the epoch is no longer `seen`; false when `timeout` passed first.
@@ -80,6 +94,7 @@ impl WakeWords {
     fn sleep(&self, seen: u32, deadline: Option<Instant>) -> bool {
         self.waiters.fetch_add(1, Ordering::SeqCst);
         let woken = loop {
+            self.has_new_sleeper.store(1, Ordering::SeqCst);
             if self.epoch() != seen {
                 break true;
             }

@@ -8,7 +8,7 @@ use tidewire_qos::policy::{
     Reliability,
 };
 use tidewire_qos::{Duration, Qos};
-use tidewire_transport::Prefix;
+use tidewire_transport::{Prefix, is_impatient};
 
 use super::annex;
 
@@ -25,12 +25,15 @@ pub(crate) struct EndpointQos {
     pub(crate) entity: [u8; 4],
     /// With the other policies at their defaults.
     pub(crate) qos: Qos,
+    /// See [`is_impatient`]. Release 0.1 leaves its bit 0.
+    pub(crate) is_impatient: bool,
 }
 
 impl EndpointQos {
     /// For a writer, only the representation that it uses counts.
     pub(crate) fn new(guid: Guid, qos: &Qos) -> Self {
         let [.., a, b, c, d] = guid.0;
+        let is_impatient = is_impatient(qos);
         let Qos { reliability, durability, deadline, latency_budget, liveliness, .. } = qos.clone();
         let Qos { ownership, ownership_strength, destination_order, presentation, .. } =
             qos.clone();
@@ -54,7 +57,7 @@ impl EndpointQos {
             data_representation,
             ..Qos::default()
         };
-        Self { entity: [a, b, c, d], qos }
+        Self { entity: [a, b, c, d], qos, is_impatient }
     }
 
     /// The endpoint's GUID, given its participant's `prefix`.
@@ -84,6 +87,7 @@ impl EndpointQos {
         bits.put(1, u64::from(annex::is_needed(qos)));
         let lifespan_us = qos.lifespan.nanos().map(|nanos| nanos.div_ceil(1000).max(1));
         bits.put(LIFESPAN_BITS, lifespan_us.filter(|us| *us < 1 << LIFESPAN_BITS).unwrap_or(0));
+        bits.put(1, u64::from(self.is_impatient));
         let nanos = |duration: Duration| duration.nanos().unwrap_or(u64::MAX);
         let identity = u64::from(u32::from_le_bytes(self.entity)) << 32;
         let blocking = match qos.reliability {
@@ -149,11 +153,12 @@ impl EndpointQos {
             0 => Duration::INFINITE,
             micros => Duration::from_micros(micros),
         };
+        let is_impatient = bits.take(1) == 1;
         qos.deadline = span(deadline);
         qos.latency_budget = span(latency_budget);
         qos.liveliness.lease = span(lease);
         qos.ownership_strength = identity as u32 as i32;
-        (Self { entity: ((identity >> 32) as u32).to_le_bytes(), qos }, annexed)
+        (Self { entity: ((identity >> 32) as u32).to_le_bytes(), qos, is_impatient }, annexed)
     }
 }
 

@@ -198,6 +198,11 @@ impl ShmReader {
         WriterWatch::new(self.port.shared(), self.topic, self.spec.qos.clone())
     }
 
+    /// Whether all its writers have a KEEP_LAST history and a finite `max_blocking_time`. Those of release 0.1 do not tell.
+    pub fn has_only_impatient_writers(&self) -> bool {
+        crate::routes::are_writers_impatient(&self.port.shared().peers, self.topic, &self.spec.qos)
+    }
+
     /// Writers on this host that this reader matches.
     pub fn matched(&self) -> usize {
         count_writers(&self.port.shared().peers, self.topic, &self.spec.qos)

@@ -143,6 +143,9 @@ impl ShmReader {
             }
             let (meta, since) = (meta.read(), meta.since());
             let matches = *compatible.entry(meta.writer).or_insert_with(|| {
+                if own.shared().is_ignored(meta.writer.prefix()) {
+                    return false;
+                }
                 // A departed writer's policies are unknown, so accept its samples.
                 writer_matches(&own.shared().peers, *topic, meta.writer, &spec.qos).unwrap_or(true)
             });

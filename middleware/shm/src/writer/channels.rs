@@ -75,6 +75,10 @@ impl ShmWriter {
         }
         self.generation = now;
         let mut routes = Routes::find(&self.shared.peers, self.topic, &self.spec.qos);
+        // Beside other readers, ignoring ones get the samples of the channel that they share, and must be woken to drop them.
+        if routes.list.iter().all(|route| self.shared.is_ignored(route.prefix())) {
+            routes = Routes::default();
+        }
         routes.inherit(&self.routes);
         self.routes = routes;
         for place in &mut self.ports {
