@@ -196,6 +196,18 @@ impl DdsParticipant {
         }
     }
 
+    /// Whether a reader that is behind can slow down this writer. RustDDS acknowledges whatever it receives.
+    pub fn may_press(&self, writer: &Guid) -> bool {
+        match self {
+            Self::RustDds(_) => {
+                let _ = writer;
+                false
+            }
+            #[cfg(feature = "cyclone")]
+            Self::Cyclone(dds) => dds.may_press(writer),
+        }
+    }
+
     /// Whether the backend supports [`type_of`](Self::type_of).
     pub fn reads_types(&self) -> bool {
         match self {

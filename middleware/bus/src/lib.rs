@@ -62,6 +62,8 @@ pub use liveliness::{LivelinessChanged, LivelinessLost};
 pub use participant::{
     Builder, EndpointInfo, Event, Participant, ParticipantInfo, RawTopic, TopicInfo, Transports,
 };
+#[doc(hidden)]
+pub use reader::Spared;
 pub use reader::{
     CachedReader, CachedSample, Change, InstanceStateKind, LoanedSample, RawCachedReader,
     RawReader, Reader, ReaderStatus, SampleStateKind, SampleStates, States, TypedSample,
@@ -71,7 +73,7 @@ pub use status::{
     IncompatibleQos, Matched, RejectedReason, SampleLost, SampleRejected, StatusMask,
 };
 pub use waitset::{Condition, GuardCondition, ReadCondition, StatusCondition, WaitSet};
-pub use writer::{Loan, RawWriter, Writer, WriterStatus, trim_writers};
+pub use writer::{Loan, RawWriter, WriteBatch, Writer, WriterStatus, trim_writers};
 
 pub use tidewire_filter::{Filter, FilterError};
 pub use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};

@@ -1,5 +1,6 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod batch;
 mod common;
 mod conformance;
 mod cyclone;
@@ -16,8 +17,10 @@ mod liveliness;
 mod loaned;
 mod names;
 mod policies;
+mod pressure;
 mod process;
 mod security;
 mod stopped;
+mod types;
 mod unused;
 mod users;

@@ -33,6 +33,9 @@ const HISTORY_PERIOD: Duration = Duration::from_millis(20);
 /// How often deadlines and the liveliness of writers are checked.
 const MONITOR_PERIOD: Duration = Duration::from_millis(5);
 
+/// How often readers that spare their writers are checked. Two periods are well below the default `max_blocking_time`.
+const RELIEF_PERIOD: Duration = Duration::from_millis(20);
+
 /// The longest sleep of the listener and async-notifier threads, which bounds a participant's
 /// shutdown.
 const LISTEN_PERIOD: Duration = Duration::from_millis(20);
@@ -94,6 +97,7 @@ pub(crate) struct Core {
     next_entity: AtomicU32,
     history: OnceLock<()>,
     watch: OnceLock<()>,
+    relief: OnceLock<()>,
     pub(super) heartbeat: Heartbeat,
     listening: OnceLock<()>,
     notify: OnceLock<Arc<Notify>>,
@@ -122,6 +126,7 @@ impl Core {
             next_entity: AtomicU32::new(1),
             history: OnceLock::new(),
             watch: OnceLock::new(),
+            relief: OnceLock::new(),
             heartbeat: Heartbeat::default(),
             listening: OnceLock::new(),
             notify: OnceLock::new(),
@@ -337,6 +342,19 @@ impl Core {
             }
             core.writers().iter().for_each(|writer| missed |= writer.watch(now));
             if missed {
+                core.wake.wake();
+            }
+        })
+    }
+
+    /// Starts the thread that keeps readers from holding up local writers, unless it is running.
+    pub fn start_relief(self: &Arc<Self>) -> Result<(), BusError> {
+        self.spawn_periodic(RELIEF_PERIOD, "tidewire-relief", &self.relief, |core| {
+            let mut has_moved = false;
+            for reader in core.readers().iter() {
+                has_moved |= reader.relieve_writers();
+            }
+            if has_moved {
                 core.wake.wake();
             }
         })

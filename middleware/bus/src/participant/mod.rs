@@ -341,6 +341,13 @@ impl Participant {
         self.core.prefix
     }
 
+    /// Saves the work of passing samples from this participant's writers to its own readers in shared memory. They may still get them
+    /// if there is no shared memory. Call it before there are any endpoints.
+    #[doc(hidden)]
+    pub fn ignore_own_writers(&self) {
+        self.core.shm.iter().for_each(|shm| shm.ignore_own_writers());
+    }
+
     /// Announces to the domain that another participant was killed. Otherwise its RELIABLE readers block
     /// writers on other hosts until its lease expires. A participant that is in fact alive is rediscovered.
     pub fn declare_dead(&self, other: &Prefix) {

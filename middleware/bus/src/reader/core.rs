@@ -18,6 +18,8 @@ use super::cache::Cache;
 use super::content::ContentFilter;
 use super::dedup::Tracks;
 use super::incoming::Incoming;
+use super::queued::QueuedSample;
+use super::relief::Spared;
 use crate::backend::DdsReader;
 use crate::durable;
 use crate::error::{BusError, ReadError};
@@ -53,6 +55,10 @@ pub(crate) struct ReaderCore {
     /// Whether `take` must poll the DDS backend: a remote writer is matched, and the backend does not push.
     pub(super) polls_dds: AtomicBool,
     pub(super) dds: Option<DdsReader>,
+    /// Set if some local writers must not be held up.
+    pub(super) spared: OnceLock<Spared>,
+    /// Whether a take has found nothing since the writers were last relieved.
+    pub(super) was_emptied: AtomicBool,
     /// Serialises match updates, so that an older result never overwrites a newer one.
     matching: Mutex<()>,
     pub(super) content: Option<Arc<ContentFilter>>,
@@ -68,6 +74,8 @@ pub(super) struct State {
     pub(super) point: LastPoint,
     /// Which transport to try first next time, so that neither starves the other.
     pub(super) dds_first: bool,
+    /// Empty between takes, and kept for its capacity.
+    pub(super) run: Vec<QueuedSample>,
 }
 
 impl ReaderCore {
@@ -117,6 +125,7 @@ impl ReaderCore {
                 tracks: Tracks::new(spec.qos.reliability.is_reliable(), joined),
                 point: LastPoint::default(),
                 dds_first: false,
+                run: Vec::new(),
             }),
             received: Counter::default(),
             durable: spec.qos.durability > Durability::Volatile,
@@ -127,6 +136,8 @@ impl ReaderCore {
             idle: AtomicU32::new(0),
             polls_dds: AtomicBool::new(false),
             dds,
+            spared: OnceLock::new(),
+            was_emptied: AtomicBool::new(true),
             matching: Mutex::default(),
             content,
             statuses: Statuses::new(),
@@ -301,6 +312,7 @@ impl Drop for ReaderCore {
     fn drop(&mut self) {
         // Drop the listener's captures here, not on the transport thread that drops the sink.
         self.incoming.listener.set(None);
+        self.incoming.stop_pressing();
         // Delete the history reader first. DDS must not delete one reader while it deletes another
         // whose queue owns the first.
         if let Some(history_client) = &self.incoming.history_client {

@@ -144,7 +144,8 @@ impl Incoming {
             .retain(|QueuedSample { sample, .. }| self.pass_content(sample.state, &sample.payload));
         // Locked before the queue, so that every recorded sample is already in the queue.
         let mut filters = self.shared_filters.for_arrival();
-        let mut queue = self.queue.lock();
+        let mut arrivals = self.arrivals.lock();
+        let queue = &mut arrivals.queue;
         let mut live: Vec<QueuedSample> = queue.samples.drain(..).flatten().collect();
         let mut waiting: HashMap<KeyHash, usize> = HashMap::new();
         for arrived in live.iter().filter(|arrived| arrived.counts_in_depth()) {
@@ -158,8 +159,9 @@ impl Incoming {
         if let Some(filters) = &mut filters {
             // Discovery must not be queried under the queue's lock. No sample arrives meanwhile.
             let filter = || self.filter_history(filters, &mut history, &mut live);
-            MutexGuard::unlocked(&mut queue, filter);
+            MutexGuard::unlocked(&mut arrivals, filter);
         }
+        let queue = &mut arrivals.queue;
         for arrived in history.into_iter().chain(live) {
             // DDS samples without a key hash may each belong to a different instance.
             let known = self.knows_instances || arrived.sample.key != KeyHash::default();

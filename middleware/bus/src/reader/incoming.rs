@@ -1,6 +1,6 @@
 //! The reader's queue of samples received over DDS.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tidewire_idl::{Guid, InstanceState, KeyHash, KeyReader};
 use tidewire_qos::{Durability, Ownership};
-use tidewire_transport::dds::{DdsSample, Sink};
+use tidewire_transport::dds::{DdsSample, Pressure, PressureGauge, Sink};
 use tidewire_transport::{
     Arrival, Counter, EndpointSpec, Prefix, PruneThreshold, SampleMeta, SequenceGaps, now_ns,
 };
@@ -16,6 +16,7 @@ use tidewire_transport::{
 use super::content::ContentFilter;
 use super::listen::Listener;
 use super::policy_filters::{Change, Verdict};
+use super::queue::Queue;
 use super::queued::{FilterState, QueuedSample};
 use super::shared_filters::SharedFilters;
 use crate::deadline::Deadlines;
@@ -24,15 +25,8 @@ use crate::keys::Keys;
 use crate::liveliness::LivelinessTracker;
 use crate::participant::{Core, CoreRef, ThreadRefs};
 
-/// The queue limit of a KEEP_ALL reader. Further samples are lost.
-const MAX_QUEUE_BYTES: usize = 256 << 20;
-
-/// Beyond this queue length, filtered-out changes are not recorded. A reader whose cache stays full
-/// may then report no writers for an instance that a weaker writer still writes.
-const MAX_FILTERED_ENTRIES: usize = 65_536;
-
-/// A queue with no more holes than this is never compacted.
-const MIN_HOLES_TO_COMPACT: usize = 64;
+/// How many times its budget a process may hold before even RELIABLE samples are dropped.
+const MAX_OVERDRAFT: usize = 2;
 
 /// The capacity of the caches of writers and of participant locality.
 const MAX_CACHED_PEERS: usize = 1024;
@@ -40,8 +34,8 @@ const MAX_CACHED_PEERS: usize = 1024;
 /// The queue between the receive thread and `take`.
 ///
 /// KEEP_LAST replaces the oldest sample of the same instance, but a dispose or unregister never
-/// replaces data. KEEP_ALL cannot apply back-pressure to a DDS writer, because RustDDS acknowledges
-/// what its own cache holds. Its limit is therefore memory, and the excess counts as lost.
+/// replaces data. A RELIABLE reader with KEEP_ALL slows down its writers, where the backend can.
+/// Otherwise what exceeds the process's memory budget counts as lost.
 pub(crate) struct Incoming {
     core: std::sync::Weak<Core>,
     thread_refs: Arc<ThreadRefs>,
@@ -51,7 +45,10 @@ pub(crate) struct Incoming {
     /// The depth for samples that carry their key hash, as on shared memory.
     pub(super) depth_by_key: Option<usize>,
     pub(super) knows_instances: bool,
-    pub(super) queue: Mutex<Queue>,
+    pub(super) arrivals: Mutex<Arrivals>,
+    gauge: Arc<PressureGauge>,
+    own_prefix: Prefix,
+    has_shared_memory: bool,
     pub(super) waiting: AtomicUsize,
     local: RwLock<HashMap<Prefix, bool>>,
     discovery_count: AtomicU32,
@@ -75,17 +72,10 @@ pub(crate) struct Incoming {
     pub history_client: Option<HistoryClient>,
 }
 
+/// What the receive thread locks for each sample.
 #[derive(Default)]
-pub(super) struct Queue {
-    /// Replaced samples leave a hole, so that positions stay.
-    pub(super) samples: VecDeque<Option<QueuedSample>>,
-    /// Position of the first entry of `samples`.
-    first: u64,
-    /// Positions by instance, under KEEP_LAST.
-    instances: HashMap<HistoryKey, VecDeque<u64>>,
-    bytes: usize,
-    /// The number of `None` entries in `samples`.
-    holes: usize,
+pub(super) struct Arrivals {
+    pub(super) queue: Queue,
     gaps: SequenceGaps,
     prune: PruneThreshold,
     sources: HashMap<Guid, WriterInfo>,
@@ -100,6 +90,8 @@ struct WriterInfo {
     /// The discovery event count at which this was cached.
     discovery_count: u32,
     is_local: bool,
+    /// Whether it is slowed down while the reader is behind. What a local writer sends over DDS is for its other readers.
+    is_pressed: bool,
     /// The announced lifespan, in ns.
     lifespan: Option<i64>,
 }
@@ -116,6 +108,11 @@ impl Incoming {
         // Without keys, a keyed topic looks like one instance, to which the depth must not apply.
         let knows_instances = !keyed || keys.known();
         let has_lease = !qos.liveliness.lease.is_infinite();
+        let gauge = Arc::<PressureGauge>::default();
+        let mut arrivals = Arrivals::default();
+        if qos.reliability.is_reliable() && qos.history.depth().is_none() {
+            arrivals.queue.gauge = Some(gauge.clone());
+        }
         Self {
             core: Arc::downgrade(core),
             thread_refs: core.thread_refs.clone(),
@@ -124,7 +121,10 @@ impl Incoming {
             depth: qos.history.depth().filter(|_| knows_instances).map(|depth| depth as usize),
             depth_by_key: qos.history.depth().map(|depth| depth as usize),
             knows_instances,
-            queue: Mutex::default(),
+            arrivals: Mutex::new(arrivals),
+            gauge,
+            own_prefix: core.prefix,
+            has_shared_memory: core.shm.is_some(),
             waiting: AtomicUsize::new(0),
             local: RwLock::default(),
             discovery_count: AtomicU32::new(0),
@@ -198,30 +198,52 @@ impl Incoming {
         if !self.waits() {
             return None;
         }
-        let mut queue = self.queue.lock();
-        while let Some(entry) = queue.samples.pop_front() {
-            queue.first += 1;
-            match entry {
-                Some(arrived) => {
-                    queue.unindex(&arrived);
-                    self.waiting.fetch_sub(1, Ordering::AcqRel);
-                    if !self.is_blocked(&arrived.sample.writer) {
-                        return Some(arrived);
-                    }
-                }
-                None => queue.holes -= 1,
+        let mut arrivals = self.arrivals.lock();
+        while let Some(arrived) = arrivals.queue.pop() {
+            self.waiting.fetch_sub(1, Ordering::AcqRel);
+            if !self.is_blocked(&arrived.sample.writer) {
+                return Some(arrived);
             }
         }
         None
     }
 
+    /// Moves the oldest samples to `out` under one lock, until it has `max` of them or `max_bytes` of payload.
+    pub fn pop_into(&self, out: &mut Vec<QueuedSample>, max: usize, max_bytes: usize) {
+        let before = out.len();
+        let mut bytes = 0;
+        let mut arrivals = self.arrivals.lock();
+        while out.len() < max
+            && bytes < max_bytes
+            && let Some(arrived) = arrivals.queue.pop()
+        {
+            bytes += arrived.sample.payload.len();
+            out.push(arrived);
+        }
+        self.waiting.fetch_sub(out.len() - before, Ordering::AcqRel);
+    }
+
     pub fn put_back(&self, arrived: QueuedSample) {
-        self.queue.lock().put_back(arrived);
+        self.arrivals.lock().queue.put_back(arrived);
         self.waiting.fetch_add(1, Ordering::AcqRel);
     }
 
     pub fn lost(&self) -> u64 {
-        self.lost.get()
+        self.lost.get() + self.gauge.abandoned.get()
+    }
+
+    pub fn count_lost(&self) {
+        self.lost.add(1);
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.arrivals.lock().queue.has_room()
+    }
+
+    /// From now on all samples are acknowledged, and those that do not fit count as lost.
+    pub fn stop_pressing(&self) {
+        self.arrivals.lock().queue.gauge = None;
+        self.gauge.set(Pressure::Relaxed);
     }
 
     pub fn block(&self, writer: Guid) {
@@ -276,13 +298,13 @@ impl Incoming {
         let filter_state = FilterState::Synthetic;
         let arrived =
             QueuedSample { sample, reception_time: now, expires: 0, filter_state, disposes: false };
-        self.queue.lock().push(arrived, None);
+        self.arrivals.lock().queue.push(arrived, None);
         self.waiting.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Queues a shared-memory sample, under the same history depth.
     pub fn park(&self, arrived: QueuedSample) {
-        if self.queue.lock().push(arrived, self.depth_by_key) == 0 {
+        if self.arrivals.lock().queue.push(arrived, self.depth_by_key) == 0 {
             self.waiting.fetch_add(1, Ordering::AcqRel);
         }
     }
@@ -292,33 +314,38 @@ impl Incoming {
     }
 
     /// Locks the queue, and looks up the writer of an arriving sample.
-    fn queue_of(&self, writer: &Guid) -> (MutexGuard<'_, Queue>, WriterInfo) {
+    fn lock_for(&self, writer: &Guid) -> (MutexGuard<'_, Arrivals>, WriterInfo) {
         let discovery_count = self.discovery_count.load(Ordering::Acquire);
-        let mut queue = self.queue.lock();
+        let mut arrivals = self.arrivals.lock();
         let known = |source: &&WriterInfo| {
             source.writer == *writer && source.discovery_count == discovery_count
         };
-        if let Some(last) = queue.source.as_ref().filter(known).copied() {
-            return (queue, last);
+        if let Some(last) = arrivals.source.as_ref().filter(known).copied() {
+            return (arrivals, last);
         }
-        let found = queue.sources.get(writer).filter(known).copied();
+        let found = arrivals.sources.get(writer).filter(known).copied();
         let source = found.unwrap_or_else(|| {
             // Discovery must not be queried under the lock.
-            MutexGuard::unlocked(&mut queue, || {
+            MutexGuard::unlocked(&mut arrivals, || {
                 let is_local = self.is_local(&writer.prefix());
                 let lifespan = self.lifespan(writer);
-                WriterInfo { writer: *writer, discovery_count, is_local, lifespan }
+                let is_pressed = !is_local && self.may_press(writer);
+                WriterInfo { writer: *writer, discovery_count, is_local, is_pressed, lifespan }
             })
         });
         if found.is_none() {
-            if queue.sources.len() >= MAX_CACHED_PEERS {
+            if arrivals.sources.len() >= MAX_CACHED_PEERS {
                 // Only a cache: the entries can be looked up again.
-                queue.sources.clear();
+                arrivals.sources.clear();
             }
-            queue.sources.insert(*writer, source);
+            arrivals.sources.insert(*writer, source);
         }
-        queue.source = Some(source);
-        (queue, source)
+        arrivals.source = Some(source);
+        (arrivals, source)
+    }
+
+    fn may_press(&self, writer: &Guid) -> bool {
+        self.core().is_some_and(|core| core.dds.as_ref().is_some_and(|dds| dds.may_press(writer)))
     }
 
     fn lifespan(&self, writer: &Guid) -> Option<i64> {
@@ -355,117 +382,19 @@ impl Incoming {
         let Some(dds) = &core.dds else { return };
         let there: HashSet<Guid> =
             dds.with_discovered(|known| known.writers.keys().copied().collect());
-        let mut queue = self.queue.lock();
-        let Queue { gaps, prune, .. } = &mut *queue;
+        let mut arrivals = self.arrivals.lock();
+        let Arrivals { gaps, prune, .. } = &mut *arrivals;
         gaps.retain(|writer| writer.prefix() == core.prefix || there.contains(writer));
         prune.reset(gaps.writers());
     }
 }
 
-/// Samples with the same history key replace each other. An instance's data and its ends have
-/// different keys, so that the last value stays.
-type HistoryKey = (KeyHash, bool);
-
-fn history_key(arrived: &QueuedSample) -> HistoryKey {
-    (arrived.sample.key, arrived.is_end())
-}
-
-fn queued_bytes(payload: &Bytes) -> usize {
-    payload.len() + size_of::<Option<QueuedSample>>()
-}
-
-impl Queue {
-    /// Appends a filtered-out change. Returns false if that is redundant: the first of a writer's
-    /// run is enough.
-    fn push_filtered(&mut self, mut change: QueuedSample) -> bool {
-        let name = |arrived: &QueuedSample| {
-            let DdsSample { writer, key, state, .. } = arrived.sample;
-            (arrived.filter_state, writer, key, state)
-        };
-        let repeats = self.samples.back().and_then(Option::as_ref).map(name) == Some(name(&change));
-        let adds = !repeats && self.samples.len() < MAX_FILTERED_ENTRIES;
-        if adds {
-            change.sample.payload = Bytes::new();
-            self.push(change, None);
-        }
-        adds
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.samples.clear();
-        self.instances.clear();
-        (self.bytes, self.holes) = (0, 0);
-    }
-
-    /// Updates the index after the first entry was taken.
-    fn unindex(&mut self, taken: &QueuedSample) {
-        self.bytes -= queued_bytes(&taken.sample.payload);
-        let place = history_key(taken);
-        let Some(positions) = self.instances.get_mut(&place) else { return };
-        // Not every entry of an instance is in the index.
-        if positions.front() == Some(&(self.first - 1)) {
-            positions.pop_front();
-        }
-        if positions.is_empty() {
-            self.instances.remove(&place);
-        }
-    }
-
-    /// Reinserts the first entry, which can no longer be replaced.
-    fn put_back(&mut self, arrived: QueuedSample) {
-        self.first -= 1;
-        self.bytes += queued_bytes(&arrived.sample.payload);
-        self.samples.push_front(Some(arrived));
-    }
-
-    pub(super) fn push(&mut self, arrived: QueuedSample, depth: Option<usize>) -> usize {
-        let position = self.first + self.samples.len() as u64;
-        let mut replaced = 0;
-        if let Some(depth) = depth.filter(|_| arrived.counts_in_depth()) {
-            let positions = self.instances.entry(history_key(&arrived)).or_default();
-            positions.push_back(position);
-            if positions.len() > depth
-                && let Some(oldest) = positions.pop_front()
-                && let Some(old) = self.samples[(oldest - self.first) as usize].take()
-            {
-                self.bytes -= queued_bytes(&old.sample.payload);
-                self.holes += 1;
-                replaced = 1;
-            }
-        }
-        self.bytes += queued_bytes(&arrived.sample.payload);
-        self.samples.push_back(Some(arrived));
-        // Drop leading holes at once, so that the queue stays short even if the application never takes.
-        while matches!(self.samples.front(), Some(None)) {
-            self.samples.pop_front();
-            self.first += 1;
-            self.holes -= 1;
-        }
-        // Holes can pile up without bound behind a sample that stays.
-        if self.holes > MIN_HOLES_TO_COMPACT && 2 * self.holes > self.samples.len() {
-            self.compact();
-        }
-        replaced
-    }
-
-    #[cold]
-    fn compact(&mut self) {
-        let mut filled = 0;
-        let moved: Vec<u64> = self
-            .samples
-            .iter()
-            .map(|entry| {
-                let position = self.first + filled;
-                filled += u64::from(entry.is_some());
-                position
-            })
-            .collect();
-        for position in self.instances.values_mut().flatten() {
-            *position = moved[(*position - self.first) as usize];
-        }
-        self.samples.retain(Option::is_some);
-        self.holes = 0;
-    }
+/// Whether a sample is queued although there is no room, since its writer is about to be refused and would not send it again.
+fn may_overdraw(queue: &Queue, source: &WriterInfo) -> bool {
+    // The last condition holds unless the backend fails to refuse.
+    queue.gauge.is_some()
+        && source.is_pressed
+        && tidewire_memory::used() / MAX_OVERDRAFT < tidewire_memory::budget()
 }
 
 impl Sink for Incoming {
@@ -481,9 +410,13 @@ impl Sink for Incoming {
         self.keys.payload_of(payload)
     }
 
+    fn ignores(&self, writer: &Guid) -> bool {
+        self.has_shared_memory && writer.prefix() == self.own_prefix
+    }
+
     fn deliver(&self, mut sample: DdsSample) {
         let mut filters = self.shared_filters.for_arrival();
-        let (mut queue, source) = self.queue_of(&sample.writer);
+        let (mut arrivals, source) = self.lock_for(&sample.writer);
         if source.is_local || self.is_blocked(&sample.writer) {
             return;
         }
@@ -497,8 +430,10 @@ impl Sink for Incoming {
         let expires = source.lifespan.map_or(0, |nanos| sample.source_time.saturating_add(nanos));
         // Cyclone DDS gives no sequence number for samples from this participant's own writers.
         if sample.sequence != 0 {
-            match queue.gaps.observe(sample.writer, sample.sequence) {
-                Arrival::New { missed } if self.gaps_are_loss => self.lost.add(missed),
+            // The history for a late joiner has gaps, but that has long arrived when a reader refuses samples.
+            let gaps_are_loss = self.gaps_are_loss || arrivals.queue.has_refused;
+            match arrivals.gaps.observe(sample.writer, sample.sequence) {
+                Arrival::New { missed } if missed > 0 && gaps_are_loss => self.lost.add(missed),
                 Arrival::New { .. } => {}
                 Arrival::Seen => return,
             }
@@ -511,7 +446,7 @@ impl Sink for Incoming {
         if !self.record_live(&change, &sample.payload) {
             return;
         }
-        if queue.bytes + queued_bytes(&sample.payload) > MAX_QUEUE_BYTES {
+        if !arrivals.queue.has_room() && !may_overdraw(&arrivals.queue, &source) {
             self.lost.add(1);
             return;
         }
@@ -521,7 +456,7 @@ impl Sink for Incoming {
         let verdict = filters.as_mut().zip(core).map(|(filters, core)| {
             let writers = self.writers(&core);
             // The policies query discovery, which needs the lock released.
-            MutexGuard::unlocked(&mut queue, || filters.pass(&change, reception_time, &writers))
+            MutexGuard::unlocked(&mut arrivals, || filters.pass(&change, reception_time, &writers))
         });
         let filter_state = match verdict {
             None => FilterState::Pending,
@@ -540,18 +475,20 @@ impl Sink for Incoming {
         }
         let adds = match filter_state {
             FilterState::Filtered => {
-                self.records_filtered.load(Ordering::Acquire) && queue.push_filtered(arrived)
+                self.records_filtered.load(Ordering::Acquire)
+                    && arrivals.queue.push_filtered(arrived)
             }
             // The queue grows only if the sample replaced none.
-            _ => queue.push(arrived, self.depth) == 0,
+            _ => arrivals.queue.push(arrived, self.depth) == 0,
         };
-        let needs_pruning = queue.prune.is_exceeded(queue.gaps.writers());
-        drop(queue);
-        if needs_pruning {
-            self.forget();
-        }
+        let needs_pruning = arrivals.prune.is_exceeded(arrivals.gaps.writers());
+        // Under the lock, so that the count is never below what is taken.
         if adds {
             self.waiting.fetch_add(1, Ordering::AcqRel);
+        }
+        drop(arrivals);
+        if needs_pruning {
+            self.forget();
         }
     }
 
@@ -564,6 +501,19 @@ impl Sink for Incoming {
             core.wake.wake();
         }
     }
+
+    /// Under KEEP_LAST, a sample that is not taken at once may be replaced by the next. A listener is called without a wake-up.
+    fn takes_batches(&self) -> bool {
+        self.depth_by_key.is_none() && !self.listener.is_set()
+    }
+
+    fn pressure_on(&self, writer: &Guid) -> Option<&Arc<PressureGauge>> {
+        if self.gauge.get() == Pressure::Relaxed {
+            return None;
+        }
+        let (_arrivals, source) = self.lock_for(writer);
+        source.is_pressed.then_some(&self.gauge)
+    }
 }
 
 #[cfg(test)]
@@ -572,6 +522,7 @@ mod tests {
 
     use super::*;
     use crate::reader::ReaderCore;
+    use crate::reader::queue::queued_bytes;
     use crate::writer::WriterCore;
 
     fn alive(writer: u8, sequence: u64, key: u8) -> DdsSample {
@@ -604,7 +555,7 @@ mod tests {
             incoming.deliver(alive(1, sequence, (2 + sequence % 3) as u8));
         }
         {
-            let queue = incoming.queue.lock();
+            let queue = &incoming.arrivals.lock().queue;
             assert!(queue.samples.len() < 200, "{}", queue.samples.len());
             assert_eq!(queue.bytes, 7 * queued_bytes(&alive(1, 1, 1).payload));
         }
@@ -612,7 +563,7 @@ mod tests {
         incoming.deliver(alive(1, 10_001, 1));
         let taken = std::iter::from_fn(|| incoming.pop()).map(|arrived| arrived.sample.sequence);
         assert_eq!(taken.collect::<Vec<_>>(), (9_994..10_002).collect::<Vec<_>>());
-        let queue = incoming.queue.lock();
+        let queue = &incoming.arrivals.lock().queue;
         assert_eq!((queue.bytes, queue.holes, queue.instances.len()), (0, 0, 0));
     }
 

@@ -71,6 +71,10 @@ impl Listener {
         self.set.load(Ordering::Acquire) && self.run()
     }
 
+    pub fn is_set(&self) -> bool {
+        self.set.load(Ordering::Acquire)
+    }
+
     fn run(&self) -> bool {
         // One call at a time, without blocking: an arrival during a call triggers another call.
         if self.pending.fetch_add(1, Ordering::AcqRel) > 0 {

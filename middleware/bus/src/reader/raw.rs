@@ -45,17 +45,28 @@ impl RawReader {
     /// Appends up to `max` samples to `out` and returns their number. An error stops it early and
     /// is logged. If the error persists, the next [`take`](Self::take) returns it.
     pub fn take_into(&self, out: &mut Vec<Sample>, max: usize) -> usize {
-        for taken in 0..max {
+        self.take_batch(out, max, usize::MAX)
+    }
+
+    /// Like [`take_into`](Self::take_into), but it also stops once the samples have `max_bytes`.
+    #[doc(hidden)]
+    pub fn take_batch(&self, out: &mut Vec<Sample>, max: usize, max_bytes: usize) -> usize {
+        let before = out.len();
+        let mut bytes = self.core.take_run(out, max, max_bytes);
+        while out.len() - before < max && bytes < max_bytes {
             match self.take() {
-                Ok(Some(sample)) => out.push(sample),
-                Ok(None) => return taken,
+                Ok(Some(sample)) => {
+                    bytes += sample.payload.len();
+                    out.push(sample);
+                }
+                Ok(None) => break,
                 Err(error) => {
                     tracing::warn!(topic = self.topic(), %error, "reading stopped early");
-                    return taken;
+                    break;
                 }
             }
         }
-        max
+        out.len() - before
     }
 
     /// The next sample, waiting for it up to `timeout`.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tidewire_idl::{Guid, SampleInfo};
+use tidewire_idl::{Guid, Sample, SampleInfo};
 use tidewire_shm::{ShmError, ShmReader, ShmSample, SubscriberPort};
 use tidewire_transport::buffer;
 use tidewire_transport::dds::DdsSample;
@@ -70,12 +70,55 @@ impl ReaderCore {
                 (arrived.info(point), Payload::Dds(arrived.sample.payload))
             },
         );
-        if let (Some((stopwatch, since)), Ok(Some((info, _)))) = (&self.stopwatch, &taken)
+        if let Ok(Some((info, _))) = &taken {
+            self.note_latency(info);
+        }
+        taken.map_err(|error| *error)
+    }
+
+    /// Appends a run of queued samples to `out` under one lock, if no policy needs them one by one. Returns their bytes.
+    pub fn take_run(&self, out: &mut Vec<Sample>, max: usize, max_bytes: usize) -> usize {
+        if !self.incoming.waits()
+            || !self.incoming.shared_filters.is_open()
+            || self.cache.get().is_some()
+        {
+            return 0;
+        }
+        let mut state = self.state.lock();
+        if self.behind.load(Ordering::Relaxed) {
+            return 0;
+        }
+        let State { shm, point, run, .. } = &mut *state;
+        // Shared memory must get its turn, too.
+        let is_shared = shm.as_ref().is_some_and(ShmReader::waits);
+        let share = if is_shared { 2 } else { 1 };
+        self.incoming.pop_into(run, max / share, max_bytes / share);
+        let now = now_ns();
+        let mut bytes = 0;
+        for arrived in run.drain(..) {
+            let is_dropped = arrived.filter_state == FilterState::Filtered
+                || tidewire_transport::is_over(arrived.expires, now)
+                || self.incoming.is_blocked(&arrived.sample.writer);
+            if is_dropped {
+                continue;
+            }
+            let info = arrived.info(self.point(point, &arrived.sample.writer));
+            self.note_latency(&info);
+            self.received.step();
+            bytes += arrived.sample.payload.len();
+            out.push(Sample { info, payload: arrived.sample.payload });
+        }
+        self.idle.store(0, Ordering::Relaxed);
+        bytes
+    }
+
+    #[inline]
+    fn note_latency(&self, info: &SampleInfo) {
+        if let Some((stopwatch, since)) = &self.stopwatch
             && info.source_time >= *since
         {
             stopwatch.note(now_ns() - info.source_time, 1);
         }
-        taken.map_err(|error| *error)
     }
 
     /// The next change, converted by `shm` or `dds`. The transports take turns.
@@ -190,6 +233,7 @@ impl ReaderCore {
     /// The result of an empty take: `None`, or an error if the DDS backend has stopped.
     #[inline]
     fn nothing<R>(&self) -> Result<Option<R>, BoxedError> {
+        self.was_emptied.store(true, Ordering::Relaxed);
         match self.core.check() {
             Ok(()) => Ok(None),
             Err(error) => Err(Box::new(error.into())),

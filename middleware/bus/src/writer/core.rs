@@ -223,6 +223,21 @@ impl WriterCore {
         sent
     }
 
+    /// Like [`send`](Self::send). DDS gets the payload itself, unless a history would then keep the larger buffer that it is part of.
+    pub fn send_shared(
+        &self,
+        state: &mut State,
+        change: InstanceState,
+        key: KeyHash,
+        source_time: i64,
+        payload: &Bytes,
+    ) -> Result<(), WriteError> {
+        if self.spec.qos.durability > Durability::Volatile {
+            return self.send(state, change, key, source_time, payload);
+        }
+        self.send_as(state, (change, key, source_time), payload, || payload.clone())
+    }
+
     fn send_as(
         &self,
         state: &mut State,

@@ -17,6 +17,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod batch;
 mod core;
 mod history;
 mod lease;
@@ -27,6 +28,7 @@ mod status;
 mod trim;
 mod typed;
 
+pub use batch::WriteBatch;
 pub(crate) use core::WriterCore;
 pub use loan::Loan;
 pub use raw::RawWriter;

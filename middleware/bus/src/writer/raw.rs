@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidewire_idl::{Guid, InstanceState, KeyHash, TypeHandle};
+use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
@@ -108,6 +108,15 @@ impl RawWriter {
         self.send(InstanceState::Unregistered, key_payload, source_time, key)
     }
 
+    /// Writes a received or recorded sample again, or its dispose or unregister, with this source time. The payload is not copied for DDS.
+    #[doc(hidden)]
+    pub fn forward(&self, sample: &Sample, source_time: i64) -> Result<(), WriteError> {
+        let Sample { info, payload } = sample;
+        self.check(info.state, payload)?;
+        let key = if self.core.spec.keyed { info.key } else { KeyHash::default() };
+        self.core.send_shared(&mut self.core.state.lock(), info.state, key, source_time, payload)
+    }
+
     fn send(
         &self,
         change: InstanceState,
@@ -115,6 +124,12 @@ impl RawWriter {
         source_time: i64,
         key: Option<KeyHash>,
     ) -> Result<(), WriteError> {
+        self.check(change, payload)?;
+        let mut state = self.core.state.lock();
+        self.core.send(&mut state, change, key.unwrap_or_default(), source_time, payload)
+    }
+
+    fn check(&self, change: InstanceState, payload: &[u8]) -> Result<(), WriteError> {
         let spec = &self.core.spec;
         if payload.len() < 4 {
             return Err(WriteError::Header { topic: spec.topic.clone(), len: payload.len() });
@@ -122,8 +137,7 @@ impl RawWriter {
         if change != InstanceState::Alive && !spec.keyed {
             return Err(WriteError::NoKey(spec.topic.clone()));
         }
-        let mut state = self.core.state.lock();
-        self.core.send(&mut state, change, key.unwrap_or_default(), source_time, payload)
+        Ok(())
     }
 }
 

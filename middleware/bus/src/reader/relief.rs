@@ -1,0 +1,67 @@
+//! Keeps a reader that is behind from holding up local writers that have not asked for that.
+//!
+//! A RELIABLE writer waits while a reader's queue in shared memory is full. For the readers of recorders and bridges, a thread moves
+//! the samples into the process's own memory instead. What does not fit there counts as lost.
+
+use std::sync::atomic::Ordering;
+
+use super::core::ReaderCore;
+use super::raw::RawReader;
+use crate::error::BusError;
+
+/// The RELIABLE writers that a reader never holds up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Spared {
+    /// Those with a KEEP_LAST history, which would rather lose old samples than wait. Over DDS that is so for every reader.
+    KeepLast,
+    /// All of them.
+    All,
+}
+
+impl RawReader {
+    /// Lets these writers go on while the reader is behind. Call it once, before samples are taken.
+    ///
+    /// # Errors
+    /// [`BusError::Thread`] if the thread for that cannot be started.
+    #[doc(hidden)]
+    pub fn spare(&self, spared: Spared) -> Result<(), BusError> {
+        let reader = &self.core;
+        if spared == Spared::All {
+            reader.incoming.stop_pressing();
+        }
+        if reader.port.is_none() || !reader.spec.qos.reliability.is_reliable() {
+            return Ok(());
+        }
+        let _ = reader.spared.set(spared);
+        reader.core.start_relief()
+    }
+}
+
+impl ReaderCore {
+    /// Empties the queue in shared memory, if the application has not done so since the last call. Returns whether to wake it.
+    pub fn relieve_writers(&self) -> bool {
+        let Some(spared) = self.spared.get() else { return false };
+        if self.was_emptied.swap(false, Ordering::Relaxed) {
+            return false;
+        }
+        let Some(mut state) = self.state.try_lock() else { return false };
+        let Some(shm) = state.shm.as_ref().filter(|shm| shm.waits()) else { return false };
+        // The writers share the queue, so one that wants to wait decides for all.
+        if *spared == Spared::KeepLast && !shm.has_only_impatient_writers() {
+            return false;
+        }
+        for _ in 0..MAX_SAMPLES_PER_RELIEF {
+            let Ok(Some((sample, time, filter_guard))) = self.take_shm(&mut state) else { break };
+            if self.incoming.has_room() {
+                self.park(&sample, time, filter_guard);
+                self.behind.store(true, Ordering::Relaxed);
+            } else {
+                self.incoming.count_lost();
+            }
+        }
+        true
+    }
+}
+
+/// It is several full queues. A writer that is faster still must not keep the application from its reader.
+const MAX_SAMPLES_PER_RELIEF: usize = 65_536;
