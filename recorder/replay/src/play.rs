@@ -4,9 +4,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, WriteError, now_ns};
+use tidewire_bus::{Participant, WriteBatch, WriteError, now_ns};
 use tidewire_capture::latency::Histogram;
-use tidewire_idl::{InstanceState, KeyHash, Sample};
+use tidewire_idl::{InstanceState, Sample};
 use tidewire_ros::Node;
 use tidewire_store::Order;
 
@@ -262,8 +262,14 @@ impl<'a> Player<'a> {
         order: Order,
     ) -> Result<Next, ReplayError> {
         let mut has_begun = false;
+        // Samples that are due together share datagrams. It is flushed before every wait.
+        let batch = &WriteBatch::begin();
         loop {
-            let chunk = match chunks.recv_timeout(RETRY_DELAY) {
+            let received = chunks.try_recv().or_else(|_| {
+                batch.flush();
+                chunks.recv_timeout(RETRY_DELAY)
+            });
+            let chunk = match received {
                 Ok(chunk) => chunk?,
                 Err(RecvTimeoutError::Disconnected) => {
                     return Ok(self.interrupted().unwrap_or(Next::End));
@@ -288,12 +294,12 @@ impl<'a> Player<'a> {
                     if !std::mem::replace(&mut has_begun, true) {
                         self.pace.seek(start);
                     }
-                    match self.wait_until_due(time) {
-                        Next::Sample => self.clock_before(time),
+                    match self.wait_until_due(time, batch) {
+                        Next::Sample => self.clock_before(time, batch),
                         other => return Ok(other),
                     }
                 }
-                self.write(track, &sample)?;
+                self.write(track, &sample, batch)?;
             }
         }
     }
@@ -308,18 +314,19 @@ impl<'a> Player<'a> {
     }
 
     /// In lockstep, readers get the clock tick before the samples of that time.
-    fn clock_before(&mut self, time: i64) {
+    fn clock_before(&mut self, time: i64, batch: &WriteBatch) {
         if let Some(step) = &mut self.lockstep
             && let Some(clock) = self.controller.clock.as_mut().filter(|clock| clock.wants(time))
         {
             clock.publish(time, Instant::now());
             let clock = clock.writer();
+            batch.flush();
             step.wait(&clock, || self.controller.poll(&mut self.pace));
         }
     }
 
     /// Waits until a sample of `time` is due.
-    fn wait_until_due(&mut self, time: i64) -> Next {
+    fn wait_until_due(&mut self, time: i64, batch: &WriteBatch) -> Next {
         self.pace.expect(time);
         loop {
             if let Some(turn) = self.interrupted() {
@@ -329,6 +336,7 @@ impl<'a> Player<'a> {
                 if self.controller.step(&mut self.pace, time) {
                     return Next::Sample;
                 }
+                batch.flush();
                 self.controller.sleep(Duration::MAX);
                 continue;
             }
@@ -340,14 +348,20 @@ impl<'a> Player<'a> {
                 }
                 return Next::Sample;
             }
-            match (due - now).checked_sub(SPIN_MARGIN) {
+            batch.flush();
+            match due.saturating_duration_since(Instant::now()).checked_sub(SPIN_MARGIN) {
                 Some(rest) => self.controller.sleep(rest),
                 None => std::hint::spin_loop(),
             }
         }
     }
 
-    fn write(&mut self, track: usize, sample: &Sample) -> Result<(), ReplayError> {
+    fn write(
+        &mut self,
+        track: usize,
+        sample: &Sample,
+        batch: &WriteBatch,
+    ) -> Result<(), ReplayError> {
         let info = &sample.info;
         let is_row = self.publishers[track].track.is_table();
         if sample.payload.len() < 4 && (is_row || info.state != InstanceState::Alive) {
@@ -358,20 +372,17 @@ impl<'a> Player<'a> {
         let kind = self.publishers[track].kind_of(sample);
         let writer = match self.publishers[track].find(kind) {
             Some(writer) => writer,
-            None => self.open(track, kind)?,
+            None => {
+                batch.flush();
+                self.open(track, kind)?
+            }
         };
         self.bridges.check()?;
         let Publisher { writers, done, .. } = &mut self.publishers[track];
         let writer = &writers[writer];
-        let key = (info.key != KeyHash::default()).then_some(info.key);
         loop {
             let time = if self.keep_timestamps { info.source_time } else { now_ns() };
-            let written = match info.state {
-                InstanceState::Alive => writer.write(&sample.payload, time, key),
-                InstanceState::Disposed => writer.dispose(&sample.payload, key, time),
-                InstanceState::Unregistered => writer.unregister(&sample.payload, key, time),
-            };
-            match written {
+            match writer.forward(sample, time) {
                 Ok(()) => break,
                 // A slow RELIABLE reader applies backpressure.
                 Err(WriteError::Timeout { .. }) => {
@@ -380,6 +391,7 @@ impl<'a> Player<'a> {
                         return Ok(());
                     }
                     self.controller.poll(&mut self.pace);
+                    batch.flush();
                     std::thread::sleep(RETRY_DELAY);
                 }
                 Err(source) => {
@@ -391,6 +403,7 @@ impl<'a> Player<'a> {
         done.bytes += sample.payload.len() as u64;
         self.controller.report.now.samples += 1;
         if let Some(step) = &mut self.lockstep {
+            batch.flush();
             step.wait(writer, || self.controller.poll(&mut self.pace));
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::recordings::Recordings;
 use crate::timeline::Item;
 
 /// The limits of one chunk. Up to [`PREFETCH_CHUNKS`] chunks are queued.
-const CHUNK_SAMPLES: usize = 256;
+const CHUNK_SAMPLES: usize = 1024;
 const CHUNK_BYTES: usize = 4 << 20;
 pub(crate) const PREFETCH_CHUNKS: usize = 4;
 
