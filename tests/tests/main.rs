@@ -4,6 +4,7 @@ mod alerts;
 mod api;
 mod architecture;
 mod authorization;
+mod back_pressure;
 mod backup;
 mod bridge;
 mod bridged_sites;

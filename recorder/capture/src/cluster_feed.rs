@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
 use tidewire_idl::{Guid, InstanceState, Sample};
+use tidewire_memory::Charge;
 use tidewire_store::replication::{Captured, Change, Replicator, Samples, Span};
 use tidewire_store::{Batch, Store, StoreError, TopicId, TopicMeta};
 use tidewire_text::{hex, unhex};
@@ -103,7 +104,9 @@ pub(crate) struct ClusterFeed {
     busy: bool,
     polled: Instant,
     reviewed: Option<Instant>,
-    /// When the cluster last failed to commit.
+    charge: Charge,
+    /// Whether the cluster cannot commit now, and when that last was so.
+    has_trouble: bool,
     last_failure: Instant,
     /// Nothing is proposed before this time.
     retry_at: Instant,
@@ -163,6 +166,8 @@ impl ClusterFeed {
             busy: false,
             polled: now,
             reviewed: None,
+            charge: Charge::default(),
+            has_trouble: false,
             last_failure: now,
             retry_at: now,
             hurry: false,
@@ -199,6 +204,15 @@ impl ClusterFeed {
             self.drop_oldest();
         }
         Appended::Later
+    }
+
+    /// Whether further samples should stay with their readers, which then slow down the writers. That is only for a cluster that is
+    /// slow: a recorder that is cut off must not hold up what the others record.
+    pub fn is_behind(&self) -> bool {
+        let is_half_full = self.bytes > MAX_PENDING_BYTES / 2
+            || self.count > MAX_PENDING_SAMPLES / 2
+            || !self.charge.has_room();
+        is_half_full && !self.hurry && !self.has_trouble
     }
 
     /// From now on proposes everything, without waiting for primaries.
@@ -240,7 +254,8 @@ impl ClusterFeed {
 
     /// Determines the live recorders, and this one's role for each topic.
     fn assign_roles(&mut self, topics: &[TopicRecorder], now: Instant) {
-        if self.peers.trouble().is_some() || self.store.refusal().is_some() {
+        self.has_trouble = self.peers.trouble().is_some() || self.store.refusal().is_some();
+        if self.has_trouble {
             self.last_failure = now;
         }
         for (at, topic) in topics.iter().enumerate() {
@@ -282,6 +297,7 @@ impl ClusterFeed {
         if !self.busy && now >= self.retry_at {
             self.propose(topics, now, &mut round.invalid);
         }
+        self.charge.set(self.bytes);
         round
     }
 

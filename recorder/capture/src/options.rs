@@ -93,9 +93,12 @@ pub struct StartOptions {
     /// How long a snapshot goes on after its trigger. A trigger in that time extends it. It has no effect without
     /// [`CaptureOptions::snapshot`].
     pub snapshot_after: Duration,
+    /// Names or patterns of topics whose writers are never slowed down. While the recorder is behind, what exceeds its memory counts as
+    /// lost. For other topics that holds only of writers that are BEST_EFFORT or have a KEEP_LAST history.
+    pub never_block: Vec<String>,
 }
 
-fn named(patterns: &[String], topic: &str) -> bool {
+pub(crate) fn named(patterns: &[String], topic: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, topic))
 }
 

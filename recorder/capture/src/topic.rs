@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::qos_class::QosClass;
-use tidewire_bus::{EndpointInfo, Filter, Participant, RawReader, RawTopic, TopicInfo, now_ns};
+use tidewire_bus::{
+    BusError, EndpointInfo, Filter, Participant, RawReader, RawTopic, Spared, TopicInfo, now_ns,
+};
 use tidewire_idl::{Guid, InstanceState, KeyReader, Sample, TypeHandle, TypeSupport};
+use tidewire_memory::Charge;
 use tidewire_qos::names::ros_topic;
 use tidewire_qos::{Durability, Profile};
 use tidewire_store::{Store, TableName, TopicId, TopicMeta};
@@ -25,6 +28,7 @@ use crate::types::has_other_members;
 
 /// Samples taken from one reader before the next reader is polled.
 const MAX_SAMPLES_PER_POLL: usize = 512;
+const MAX_BYTES_PER_POLL: usize = 4 << 20;
 
 /// Bytes of samples that wait for the name of their node, or for their type.
 const MAX_WAITING_BYTES: usize = 64 << 20;
@@ -55,10 +59,13 @@ pub(crate) struct TopicRecorder {
     /// Whether its type is being requested from a node.
     pub(crate) lacks_type: bool,
     pub(crate) throttle: Option<Throttle>,
+    /// Whether even its KEEP_ALL writers go on while the recorder is behind.
+    pub(crate) never_blocks: bool,
     /// Present if its writers are told what is on disk.
     receipts: Option<TopicReceipts>,
     /// Samples that were taken and are not recorded yet, and their bytes.
     waiting: (VecDeque<Sample>, usize),
+    waiting_charge: Charge,
     filter: Option<String>,
     filter_stage: FilterStage,
     /// Samples that the filter dropped outside the readers.
@@ -90,8 +97,9 @@ pub(crate) struct TopicRecorder {
     durable: Option<Arc<DurableTopic>>,
 }
 
-/// Appends a sample of a topic to the recording.
-type Append<'a> = dyn FnMut(Option<TopicId>, &Sample) -> Result<Appended, CaptureError> + 'a;
+/// Appends the first samples of a topic to the recording. Returns how many, which is at least one, and what became of them.
+type Append<'a> =
+    dyn FnMut(Option<TopicId>, &[Sample]) -> Result<(usize, Appended), CaptureError> + 'a;
 
 impl TopicRecorder {
     /// Registers the topic with the store, with its type if known, unless its samples become rows.
@@ -143,8 +151,10 @@ impl TopicRecorder {
             ty: known,
             lacks_type,
             throttle: None,
+            never_blocks: false,
             receipts: None,
             waiting: Default::default(),
+            waiting_charge: Charge::default(),
             filter: filter.map(str::to_owned),
             filter_stage,
             filtered: 0,
@@ -169,7 +179,7 @@ impl TopicRecorder {
 
     /// Whether every sample becomes a row.
     pub(crate) fn has_complete_rows(&self) -> bool {
-        self.id.is_none() && self.filter.is_none() && self.throttle.is_none()
+        self.id.is_none() && self.filter.is_none() && self.throttle.is_none() && !self.never_blocks
     }
 
     pub(crate) fn keep_receipts(&mut self) {
@@ -331,6 +341,7 @@ impl TopicRecorder {
                     (Some(ty), _) => participant.raw_reader_of(&self.raw, ty, &qos),
                     (None, _) => participant.raw_reader(&self.raw, &qos),
                 };
+                let reader = reader.and_then(|reader| self.spare_writers(reader));
                 let reader = reader.map_err(|source| CaptureError::Reader {
                     topic: self.raw.name.clone(),
                     source,
@@ -349,6 +360,16 @@ impl TopicRecorder {
         Ok(())
     }
 
+    /// A slow disk must not stall a robot. But a receipt would cover the samples that were dropped before it.
+    fn spare_writers(&self, reader: RawReader) -> Result<RawReader, BusError> {
+        if self.never_blocks {
+            reader.spare(Spared::All)?;
+        } else if self.receipts.is_none() {
+            reader.spare(Spared::KeepLast)?;
+        }
+        Ok(reader)
+    }
+
     /// Takes up to [`MAX_SAMPLES_PER_POLL`] samples per reader. Passes each sample received by `cutoff_ns` to `append`, and to
     /// `durable` if it is kept for late joiners. Returns how many were taken, not counting those after the cutoff.
     /// Until there is a cutoff, ROS 2 samples may wait for node names and types that `ros` does not know yet.
@@ -359,33 +380,15 @@ impl TopicRecorder {
         durable: Option<&Durable>,
         append: &mut Append<'_>,
     ) -> Result<usize, CaptureError> {
-        let mut taken = 0;
-        let mut batch = std::mem::take(&mut self.batch);
-        let mut last = None;
+        let taken = self.take_from_readers(cutoff_ns);
+        if self.waiting.0.is_empty() {
+            return Ok(taken);
+        }
+        ros.clock.iter_mut().for_each(SimClock::update);
         let durable = durable.zip(self.durable.clone());
         let filters_early = matches!(self.filter_stage, FilterStage::Readers);
-        for index in 0..self.slots.len() {
-            taken += self.slots[index].reader.take_into(&mut batch, MAX_SAMPLES_PER_POLL);
-            for sample in batch.drain(..) {
-                if sample.info.reception_time > cutoff_ns {
-                    taken -= 1;
-                    continue;
-                }
-                if !self.is_class_of(&sample.info.writer, index) {
-                    continue;
-                }
-                if self.mismatched.contains(&sample.info.writer) {
-                    self.stats.received += 1;
-                    self.stats.rejected += 1;
-                } else if !filters_early || self.passes(&sample) {
-                    self.waiting.1 += sample.payload.len();
-                    self.waiting.0.push_back(sample);
-                }
-            }
-        }
-        if !self.waiting.0.is_empty() {
-            ros.clock.iter_mut().for_each(SimClock::update);
-        }
+        let mut batch = std::mem::take(&mut self.batch);
+        let mut last_received = 0;
         while let Some(mut sample) = self.next(ros, cutoff_ns == i64::MAX) {
             if !filters_early && !self.passes(&sample) {
                 continue;
@@ -393,6 +396,8 @@ impl TopicRecorder {
             if self.already_recorded.contains(&sample) {
                 self.stats.repeated += 1;
                 if let Some((durable, topic)) = &durable {
+                    // The service must get the samples in their order.
+                    self.append_all(&mut batch, last_received, Some((durable, topic)), append)?;
                     self.identify(&mut sample);
                     durable.feed(DurableSample { topic: topic.clone(), sample, again: true });
                 }
@@ -405,31 +410,80 @@ impl TopicRecorder {
             self.stats.received += 1;
             self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
             // The writer chooses the source time freely.
-            let info = &sample.info;
-            self.latency.record(info.reception_time.saturating_sub(info.source_time));
-            let received = info.reception_time;
+            last_received = sample.info.reception_time;
+            self.latency.record(last_received.saturating_sub(sample.info.source_time));
             sample.info.reception_time =
-                ros.clock.as_ref().and_then(|it| it.at(received)).unwrap_or(received);
-            let appended = append(self.id, &sample)?;
-            self.count(&sample, appended);
-            match appended {
-                Appended::At(seq) => last = Some((seq, received)),
-                Appended::Later => {}
-                Appended::Rejected => continue,
-            }
-            if let Some((durable, topic)) = &durable {
-                // IMPORTANT: identify a row only after it is appended. Its table needs the writer's point, which has the site.
-                if self.id.is_none() {
-                    self.identify(&mut sample);
+                ros.clock.as_ref().and_then(|it| it.at(last_received)).unwrap_or(last_received);
+            batch.push(sample);
+        }
+        let durable = durable.as_ref().map(|(durable, topic)| (*durable, topic));
+        self.append_all(&mut batch, last_received, durable, append)?;
+        self.batch = batch;
+        self.waiting_charge.set(self.waiting.1);
+        Ok(taken)
+    }
+
+    /// Moves samples from the readers to those that wait. Returns how many were received by `cutoff_ns`.
+    fn take_from_readers(&mut self, cutoff_ns: i64) -> usize {
+        let mut taken = 0;
+        let mut batch = std::mem::take(&mut self.batch);
+        let filters_early = matches!(self.filter_stage, FilterStage::Readers);
+        for index in 0..self.slots.len() {
+            let reader = &self.slots[index].reader;
+            reader.take_batch(&mut batch, MAX_SAMPLES_PER_POLL, MAX_BYTES_PER_POLL);
+            for sample in batch.drain(..).filter(|it| it.info.reception_time <= cutoff_ns) {
+                taken += 1;
+                if !self.is_class_of(&sample.info.writer, index) {
+                    continue;
                 }
-                durable.feed(DurableSample { topic: topic.clone(), sample, again: false });
+                if self.mismatched.contains(&sample.info.writer) {
+                    self.stats.received += 1;
+                    self.stats.rejected += 1;
+                } else if !filters_early || self.passes(&sample) {
+                    self.waiting.1 += sample.payload.len();
+                    self.waiting.0.push_back(sample);
+                }
             }
         }
         self.batch = batch;
-        if let Some((seq, reception_time)) = last {
-            self.settle(seq, reception_time);
+        taken
+    }
+
+    /// Empties `samples` into the recording and the durability service. The last of them was received at `last_received`.
+    fn append_all(
+        &mut self,
+        samples: &mut Vec<Sample>,
+        last_received: i64,
+        durable: Option<(&Durable, &Arc<DurableTopic>)>,
+        append: &mut Append<'_>,
+    ) -> Result<(), CaptureError> {
+        let mut rest = &samples[..];
+        let mut last_seq = None;
+        while !rest.is_empty() {
+            let (count, appended) = append(self.id, rest)?;
+            for sample in &rest[..count] {
+                self.count(sample, appended);
+                if let Some((durable, topic)) = durable
+                    && appended != Appended::Rejected
+                {
+                    let mut sample = sample.clone();
+                    // IMPORTANT: identify a row only after it is appended. Its table needs the writer's point, which has the site.
+                    if self.id.is_none() {
+                        self.identify(&mut sample);
+                    }
+                    durable.feed(DurableSample { topic: topic.clone(), sample, again: false });
+                }
+            }
+            if let Appended::At(seq) = appended {
+                last_seq = Some(seq);
+            }
+            rest = &rest[count..];
         }
-        Ok(taken)
+        samples.clear();
+        if let Some(seq) = last_seq {
+            self.settle(seq, last_received);
+        }
+        Ok(())
     }
 
     /// Applies the filter, unless the readers have, and then the rate limit. Counts what they drop.
@@ -457,6 +511,7 @@ impl TopicRecorder {
         if is_ros
             && may_wait
             && *bytes < MAX_WAITING_BYTES
+            && self.waiting_charge.has_room()
             // A filter waits as long as the request lasts, since it would reject the sample for good.
             && (self.lacks_type && self.filter.is_some() || ros.is_awaited(queue.front()?, self.lacks_type))
         {

@@ -4,6 +4,7 @@ Each prints JSON lines, the first with the event `ready`, and runs the commands 
 """
 
 import array
+import contextlib
 import json
 import random
 import sys
@@ -17,7 +18,7 @@ import scene
 from geometry_msgs.msg import PointStamped, TransformStamped
 from rclpy.action import ActionClient, ActionServer
 from rclpy.duration import Duration
-from rclpy.qos import DurabilityPolicy, QoSProfile, qos_profile_sensor_data
+from rclpy.qos import DurabilityPolicy, HistoryPolicy, QoSProfile, qos_profile_sensor_data
 from rclpy.serialization import serialize_message
 from rclpy.time import Time
 from rosgraph_msgs.msg import Clock
@@ -350,7 +351,25 @@ def rover(node):
     return {"publish": publish}
 
 
-ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, busy, rover)}
+def flood(node, history):
+    """Publishes RELIABLE strings of 8 KB on /flood without end, with a history of `all` or of that depth."""
+    qos = QoSProfile(history=HistoryPolicy.KEEP_ALL) if history == "all" else QoSProfile(depth=int(history))
+    publisher = node.create_publisher(String, "/flood", qos)
+
+    def publish():
+        await_subscribers([publisher])
+        text = String(data="x" * 8000)
+        while True:
+            # A full history makes `publish` raise after its blocking time.
+            with contextlib.suppress(Exception):
+                publisher.publish(text)
+            time.sleep(0.0005)
+
+    threading.Thread(target=publish, daemon=True).start()
+    return {}
+
+
+ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, busy, rover, flood)}
 
 
 def main():

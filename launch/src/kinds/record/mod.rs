@@ -68,6 +68,9 @@ params::declare! {
         /// Topic names or patterns not to record
         #[arg(long, value_name = "TOPIC")]
         pub exclude: Vec<String> => optional(List(&Text)),
+        /// Topics whose KEEP_ALL writers are not slowed down when the recorder is behind: it drops and counts their samples instead
+        #[arg(long, value_name = "TOPIC")]
+        pub never_block: Vec<String> => optional(List(&Text)),
         // The next three have no keys: `tidewire up` expects all written samples to be recorded.
         /// Record only the samples of a topic that match the expression (repeatable)
         #[arg(long = "filter", value_name = "TOPIC:=EXPR")]
@@ -192,6 +195,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
             let mut all = known.get().map(|stats| figures(&stats.get())).unwrap_or_default();
             all.extend(neighbour::figures(&counts.neighbours()));
             all.extend(rules.figures());
+            all.push(queued_bytes());
             all
         })
     };
@@ -225,6 +229,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     }
     let mut start_options = StartOptions::default();
     start_options.profile = profile;
+    start_options.never_block = params.never_block;
     start_options.snapshot_after = params.snapshots.after();
     let recorder =
         Recorder::start_with_options(&participant, store.clone(), capture, types, start_options)?;
@@ -292,6 +297,15 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         bail!("{}: {why}", dir.display());
     }
     Ok(again)
+}
+
+fn queued_bytes() -> Metric {
+    Metric {
+        name: "queued_bytes",
+        help: "Memory that holds samples on their way to the disk",
+        labels: Vec::new(),
+        value: tidewire_memory::used() as f64,
+    }
 }
 
 /// The recorder's metrics for `/metrics`.

@@ -138,7 +138,7 @@ impl Recorder {
         types: TypeRegistry,
         start_options: StartOptions,
     ) -> Result<Self, CaptureError> {
-        let StartOptions { profile, snapshot_after } = start_options;
+        let StartOptions { profile, snapshot_after, never_block } = start_options;
         let store = store.into();
         if let Err(error) = finish_interrupted(&store) {
             tracing::warn!(%error, "an interrupted snapshot stays unlisted");
@@ -167,6 +167,7 @@ impl Recorder {
             options,
             types: Types::new(types),
             profile,
+            never_block,
             shared: shared.clone(),
             topics: Vec::new(),
             durable,

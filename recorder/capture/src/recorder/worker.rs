@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, Sample, TopicFollower, TopicInfo, now_ns};
 use tidewire_qos::Profile;
 use tidewire_qos::names::{matches, ros_topic};
-use tidewire_store::{Store, StoreError};
+use tidewire_store::{Store, StoreError, TopicId};
 
 use super::Shared;
 use crate::cluster_feed::{ClusterFeed, PollOutcome};
 use crate::durable::Durable;
 use crate::error::CaptureError;
-use crate::options::CaptureOptions;
+use crate::options::{CaptureOptions, named};
 use crate::rate::Throttle;
 use crate::receipts::ReceiptSender;
 use crate::ros::{Described, Ros};
@@ -55,6 +55,8 @@ pub(super) struct Worker {
     pub types: Types,
     pub ros: Ros,
     pub profile: Option<Profile>,
+    /// Patterns of the topics whose writers are never slowed down.
+    pub never_block: Vec<String>,
     pub shared: Arc<Shared>,
     pub topics: Vec<TopicRecorder>,
     pub durable: Option<Durable>,
@@ -292,6 +294,7 @@ impl Worker {
                 let limit =
                     self.options.max_hz.iter().find(|limit| matches(&limit.topic, &info.name));
                 topic.throttle = limit.map(Throttle::new);
+                topic.never_blocks = named(&self.never_block, &info.name);
                 if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
                     snapshot_buffer.begin(self.topics.len(), &info.name, &info.type_name);
                 } else {
@@ -348,24 +351,28 @@ impl Worker {
             shared.stop_request().map_or(i64::MAX, |stop_request| stop_request.cutoff_ns);
         let mut moved = 0;
         for (at, topic) in topics.iter_mut().enumerate() {
+            if cluster_feed.as_ref().is_some_and(ClusterFeed::is_behind) {
+                break;
+            }
             let is_durable = topic.is_durable;
-            let mut append = |id: Option<_>, sample: &Sample| {
+            let mut append = |id: Option<_>, samples: &[Sample]| {
+                let first = &samples[0];
                 if let Some(snapshot_buffer) = &mut *snapshot_buffer {
                     let durable = is_durable && id.is_some();
                     snapshot_buffer.add(BufferedSample {
                         topic: at,
                         id,
-                        sample: sample.clone(),
+                        sample: first.clone(),
                         durable,
                     });
-                    return Ok(Appended::Later);
+                    return Ok((1, Appended::Later));
                 }
                 match (&mut *cluster_feed, id) {
-                    (Some(cluster_feed), id) => Ok(cluster_feed.add(at, id, sample)),
-                    (None, Some(id)) => persist(shared, &mut || store.append(id, sample)),
+                    (Some(cluster_feed), id) => Ok((1, cluster_feed.add(at, id, first))),
+                    (None, Some(id)) => persist_samples(shared, store, id, samples),
                     (None, None) => {
-                        rows.add(at, sample);
-                        Ok(Appended::Later)
+                        rows.add(at, first);
+                        Ok((1, Appended::Later))
                     }
                 }
             };
@@ -547,6 +554,22 @@ fn check_description(topic: &TopicRecorder, failure: Option<&str>) -> Result<(),
         )),
         _ => Ok(()),
     }
+}
+
+/// Appends as many of the samples as the store takes in one go. One that it rejects is alone.
+fn persist_samples(
+    shared: &Shared,
+    store: &Store,
+    topic: TopicId,
+    samples: &[Sample],
+) -> Result<(usize, Appended), CaptureError> {
+    let mut count = 1;
+    let appended = persist(shared, &mut || {
+        let appended = store.append_batch(topic, samples)?;
+        count = appended.count;
+        Ok(appended.last_seq)
+    })?;
+    Ok((count, appended))
 }
 
 /// Appends with `put`, and retries as long as the store rejects writes: a sample is never dropped for a full disk,

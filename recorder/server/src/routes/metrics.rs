@@ -115,6 +115,16 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
             stats.unsealed_bytes as f64,
         ),
         one(
+            "deferred_bytes",
+            "Bytes of samples that are stored uncompressed and wait for compaction",
+            stats.deferred_bytes as f64,
+        ),
+        one(
+            "compressed_later_bytes_total",
+            "Bytes of such samples that compaction has compressed",
+            stats.compressed_later_bytes as f64,
+        ),
+        one(
             "damaged_files",
             "Files in which the scrub has found damage",
             shared.store.damage().len() as f64,

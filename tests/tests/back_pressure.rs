@@ -1,0 +1,130 @@
+//! A recorder whose disk stalls, beside the writers of Cyclone DDS and of ROS 2. Each test has a process, and so a memory budget, of
+//! its own.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Backend, Participant};
+use tidewire_capture::{CaptureOptions, Recorder, StartOptions};
+use tidewire_idl::Sample;
+use tidewire_store::{
+    Batch, Inspect, Rows, Store, StoreError, StoreReader, TableName, TopicMeta, WriteHook,
+};
+use tidewire_tests::{Child, Peer, until};
+
+/// A reader withholds acknowledgments at 16 MiB, and refuses samples at half of this.
+const BUDGET_BYTES: usize = 40 << 20;
+const BEHIND_BYTES: usize = 16 << 20;
+
+/// A writer that is not held up overflows the budget many times over in this time.
+const STALL: Duration = Duration::from_secs(4);
+
+const DDSPERF_TOPIC: &str = "DDSPerfRDataKS";
+
+/// Appends stall while it is locked for writing.
+#[derive(Clone, Debug, Default)]
+struct Disk(Arc<RwLock<()>>);
+
+impl WriteHook for Disk {
+    fn watches(&self, _: &TableName) -> bool {
+        false
+    }
+
+    fn pass(&self, _: Vec<Rows>, _: &Store, _: &mut Batch) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn topic(&self, _: &TopicMeta) -> Option<Box<dyn Inspect>> {
+        Some(Box::new(self.clone()))
+    }
+}
+
+impl Inspect for Disk {
+    fn passes(&mut self, _: &Sample, _: &mut Batch) -> bool {
+        drop(self.0.read());
+        true
+    }
+}
+
+/// Records a topic through a stall. Returns how many samples the recorder has counted as lost, after checking that against the gaps in
+/// the writer's sequence numbers.
+fn lost_in_a_stall(topic: &str, never_blocks: bool, start_writer: impl Fn(u16) -> Child) -> u64 {
+    tidewire_memory::set_budget(BUDGET_BYTES);
+    let domain = free_domain();
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::default();
+    let store = Store::open(dir.path(), Default::default()).unwrap();
+    store.set_write_hook(Arc::new(disk.clone()));
+    let bus = Participant::builder().domain(domain).dds(Backend::Cyclone).build().unwrap();
+    let options = CaptureOptions { topics: vec![topic.to_owned()], ..Default::default() };
+    let mut start = StartOptions::default();
+    start.never_block.extend(never_blocks.then(|| topic.to_owned()));
+    let types = tidewire_types::registry();
+    let recorder = Recorder::start_with_options(&bus, store, options, types, start).unwrap();
+    let recorded = || recorder.stats().topics.first().map_or(0, |topic| topic.recorded);
+    let _writer = start_writer(domain);
+    until("the first samples", || recorded() > 0);
+
+    let stall = disk.0.write();
+    let queued_before = tidewire_memory::used();
+    until("the recorder is behind", || {
+        tidewire_memory::used() >= BEHIND_BYTES.min(queued_before + BEHIND_BYTES / 2)
+    });
+    std::thread::sleep(STALL);
+    assert!(tidewire_memory::used() < BUDGET_BYTES);
+    let stalled_at = tidewire_bus::now_ns();
+    let recorded_before = recorded();
+    drop(stall);
+    until("the backlog and more", || recorded() > recorded_before + 10_000);
+    let lost = recorder.stop(Duration::ZERO).unwrap().topics[0].lost;
+
+    let recording = StoreReader::open(dir.path()).unwrap();
+    let read = recording.merged_at(&[topic], None, None, None).unwrap();
+    let samples: Vec<Sample> = read.map(|row| row.unwrap().1).collect();
+    assert!(samples.last().unwrap().info.reception_time > stalled_at, "the writer goes on");
+    let numbers = samples.iter().map(|sample| sample.info.sequence);
+    let span = numbers.clone().max().unwrap() - numbers.min().unwrap() + 1;
+    assert_eq!(span - samples.len() as u64, lost);
+    lost
+}
+
+fn lost_of_ddsperf(history: &str, never_blocks: bool) -> Option<u64> {
+    let program = Peer::program("ddsperf")?;
+    Some(lost_in_a_stall(DDSPERF_TOPIC, never_blocks, |domain| {
+        let mut command = Command::new(&program);
+        command.args(["-i", &domain.to_string(), "-k", history, "-D", "120"]);
+        Child::spawn(command.args(["pub", "300Hz", "burst", "10", "size", "8k"]))
+    }))
+}
+
+fn lost_of_ros(history: &str) -> u64 {
+    lost_in_a_stall("rt/flood", false, |domain| Peer::ros("kilted", domain, &["flood", history]))
+}
+
+#[test]
+fn a_keep_all_writer_of_cyclone_dds_waits() {
+    lost_of_ddsperf("all", false).inspect(|lost| assert_eq!(*lost, 0));
+}
+
+#[test]
+fn a_keep_last_writer_of_cyclone_dds_goes_on() {
+    lost_of_ddsperf("100", false).inspect(|lost| assert!(*lost > 0));
+}
+
+#[test]
+fn a_keep_all_writer_goes_on_if_its_topic_never_blocks() {
+    lost_of_ddsperf("all", true).inspect(|lost| assert!(*lost > 0));
+}
+
+#[test]
+fn a_keep_all_publisher_of_ros_2_waits() {
+    assert_eq!(lost_of_ros("all"), 0);
+}
+
+#[test]
+fn a_keep_last_publisher_of_ros_2_goes_on() {
+    assert!(lost_of_ros("100") > 0);
+}
