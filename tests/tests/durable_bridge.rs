@@ -487,6 +487,22 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_reports_it() {
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
 }
 
+/// The link needs five seconds for what is written at once, and the log has room for a third of it.
+#[test]
+fn a_link_that_is_merely_slow_keeps_the_order_and_loses_nothing() {
+    let port = free_port();
+    let office = Site::started("office", &format!("--listen tcp/127.0.0.1:{port}"));
+    let reader = office.reader("level");
+    let options = format!("--connect tcp/127.0.0.1:{port} --bandwidth 10Mbit --max-size 2MB");
+    let mine = Site::started("mine", &options);
+    until("the sites are linked", || mine.neighbour()["joined"] == true);
+    let writer = mine.writer("level", &Qos::reliable());
+    std::thread::scope(|scope| {
+        scope.spawn(|| write(&writer, 0..6000, 1000));
+        assert!(numbers(&reader, 6000).into_iter().eq(0..6000));
+    });
+}
+
 #[test]
 fn a_bridge_starts_on_a_full_disk_and_frees_space() {
     let Some(disk) = SmallDisk::mount(16) else { return };

@@ -44,6 +44,8 @@ pub struct Options {
     pub on_demand: Vec<String>,
     /// Patterns of topics that have a namespace here for each other site.
     pub namespaced: Vec<String>,
+    /// Patterns of this site's topics whose writers are never slowed down. What the bridge cannot keep then counts as lost.
+    pub never_block: Vec<String>,
 }
 
 impl Options {
@@ -66,6 +68,7 @@ impl Options {
             max_age: Vec::new(),
             on_demand: Vec::new(),
             namespaced: Vec::new(),
+            never_block: Vec::new(),
         }
     }
 
@@ -108,7 +111,7 @@ impl Options {
 
     /// The options that apply to a topic by any of its names.
     pub(crate) fn rule(&self, names: &[&str]) -> Rule {
-        let any = |patterns: &[String]| patterns.iter().any(|pattern| selects(pattern, names));
+        let any = |patterns: &[String]| selects_any(patterns, names);
         // An age for `cmd_vel` also holds for /cmd_vel, since a forgotten slash must not let old commands through.
         let relative_names = names.iter().filter_map(|name| ros_topic(name)?.strip_prefix('/'));
         let aged_names: Vec<&str> = names.iter().copied().chain(relative_names).collect();
@@ -120,6 +123,7 @@ impl Options {
             live_only: any(&self.live_only),
             max_age: first_value(&self.max_age, &aged_names),
             on_demand: any(&self.on_demand),
+            never_block: selects_any(&self.never_block, &aged_names),
         }
     }
 }
@@ -127,6 +131,10 @@ impl Options {
 fn selects(pattern: &String, names: &[&str]) -> bool {
     let filter = Filter::new(std::slice::from_ref(pattern), &[]);
     filter.is_ok_and(|filter| names.iter().any(|name| filter.passes(name)))
+}
+
+fn selects_any(patterns: &[String], names: &[&str]) -> bool {
+    patterns.iter().any(|pattern| selects(pattern, names))
 }
 
 fn first_value<T: Copy>(values: &[(String, T)], names: &[&str]) -> Option<T> {
@@ -143,4 +151,5 @@ pub struct Rule {
     pub live_only: bool,
     pub max_age: Option<Duration>,
     pub on_demand: bool,
+    pub never_block: bool,
 }

@@ -130,6 +130,8 @@ impl BridgeOptions {
             "transport/link/tx/queue/congestion_control/block/wait_before_close",
             SEND_TIMEOUT_US.into(),
         )?;
+        // With zenoh's default of two batches, the sender and zenoh's thread wake each other several times for one message.
+        set("transport/link/tx/queue/size/data", "8".into())?;
         Ok(config)
     }
 }

@@ -20,6 +20,9 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 const MAX_SENT_BACKLOG_BYTES: usize = 8 << 20;
 const MAX_RECEIVED_BACKLOG_BYTES: usize = 3 << 20;
 
+/// Every feed may have this much, however little memory is left.
+const MIN_BACKLOG_BYTES: usize = 64 << 10;
+
 /// How many times its limit a backlog may reach to get out of a deadlock.
 const MAX_OVERFILL: usize = 4;
 
@@ -59,9 +62,32 @@ pub fn trim(context: &Context) -> Result<(), Error> {
     outcome
 }
 
-/// Whether more may be appended to a feed. One in memory has no space while a RELIABLE consumer that is present lags too far.
+/// Whether more may be appended to a feed. There is no space while the log is full of what a RELIABLE consumer is waited for.
 pub fn make_space(context: &Context, feed: &Feed) -> bool {
-    let Log::Memory(log) = &feed.log else { return true };
+    match &feed.log {
+        Log::Memory(log) => make_space_in_memory(context, feed, log),
+        Log::Disk(log) => {
+            let active_start = log.end().1.map_or(0, |(active, _)| active.first);
+            let is_full = |folder| is_short_of_space(context, folder);
+            first_awaited(context, feed) >= active_start
+                || !context.store.folder.as_ref().is_some_and(is_full)
+        }
+    }
+}
+
+/// The first index of a log on disk that is never evicted, since a consumer is merely slow: writers wait for it instead.
+///
+/// The backlog of an outage does not count, or live samples would wait for it.
+fn first_awaited(context: &Context, feed: &Feed) -> u64 {
+    if !feed.is_reliable() || feed.is_live_only() || feed.rule.never_block {
+        return u64::MAX;
+    }
+    let position = context.positions.lock().get(&feed.key).cloned();
+    let working_outlet = position.filter(|position| position.trouble.lock().is_none());
+    working_outlet.map_or(u64::MAX, |position| position.index()).min(feed.first_unsent_live())
+}
+
+fn make_space_in_memory(context: &Context, feed: &Feed, log: &MemoryLog) -> bool {
     if log.backlog_bytes() > max_backlog_bytes(feed) {
         trim_memory(context, feed, log);
     }
@@ -85,7 +111,9 @@ pub fn count_remainder(context: &Context) {
 }
 
 fn max_backlog_bytes(feed: &Feed) -> usize {
-    if feed.is_sent { MAX_SENT_BACKLOG_BYTES } else { MAX_RECEIVED_BACKLOG_BYTES }
+    let limit = if feed.is_sent { MAX_SENT_BACKLOG_BYTES } else { MAX_RECEIVED_BACKLOG_BYTES };
+    // With many topics, the budget of the process is the lower limit.
+    limit.min(tidewire_memory::free().max(MIN_BACKLOG_BYTES))
 }
 
 fn trim_memory(context: &Context, feed: &Feed, log: &MemoryLog) {
@@ -130,6 +158,7 @@ fn evict_oldest_segment(context: &Context) -> Result<bool, Error> {
     // The backlog of uploads is small, and a chunk that is dropped here would never be read again.
     let evictable = feeds.iter().filter(|feed| !feed.is_upload());
     let oldest = evictable.filter_map(|feed| Some((feed, oldest_of(feed)?)));
+    let oldest = oldest.filter(|(feed, (_, indexes))| indexes.end <= first_awaited(context, feed));
     let oldest = oldest.min_by_key(|(feed, (begun, _))| (feed.rule.priority, *begun));
     let Some((feed, (begun, indexes))) = oldest else { return Ok(false) };
     let lost = most(&lacks(context, feed, indexes.clone()));

@@ -57,6 +57,9 @@ params::declare! {
         /// Topics not to backfill after an outage
         #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
         pub live_only: Vec<String> => optional(List(&Text)),
+        /// Topics whose KEEP_ALL writers are not slowed down when the bridge is behind: it drops and counts their samples instead
+        #[arg(long, num_args = 1.., value_name = "TOPIC", help_heading = TOPICS)]
+        pub never_block: Vec<String> => optional(List(&Text)),
         /// Bandwidth limit per site: 2Mbit or 250kB
         #[arg(long, value_name = "RATE")]
         pub bandwidth: Option<String> => optional(Text),
@@ -213,6 +216,7 @@ impl Forwarding {
         options.send = self.send.clone().unwrap_or_default();
         options.receive = self.receive.clone().unwrap_or_default();
         options.on_demand.clone_from(&self.on_demand);
+        options.never_block.clone_from(&self.never_block);
         options.namespaced.clone_from(&self.namespaced);
         Ok(options)
     }

@@ -104,7 +104,9 @@ impl Intake {
             };
             let writers: Vec<_> = topic.writers.iter().filter(is_local).collect();
             if !writers.is_empty() {
-                self.sources.entry(topic.name.clone()).or_insert_with(|| Source::new(&topic.name));
+                self.sources.entry(topic.name.clone()).or_insert_with(|| {
+                    Source::new(&topic.name, self.context.routes.own_rule(&topic.name).never_block)
+                });
                 listed.insert(&topic.name, writers);
             }
         }

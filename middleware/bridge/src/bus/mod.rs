@@ -75,6 +75,8 @@ impl Bus {
         let profile = profile.transpose()?;
         let failed = |source| BridgeError::Join { domain: options.domain, source };
         let participant = builder(options, profile.clone()).build().map_err(failed)?;
+        // What the proxies publish never leaves this site again.
+        participant.ignore_own_writers();
         let outwards = routes.outwards();
         let follower = participant.relay_topics(&outwards.allow, &outwards.deny).map_err(failed)?;
         Ok(Self {

@@ -6,13 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tidewire_bus::origin::Origin;
-use tidewire_bus::{BusError, now_ns};
-use tidewire_idl::{Guid, InstanceState, Sample, SampleInfo};
+use tidewire_bus::{BusError, WriteBatch, now_ns};
+use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 
 use super::Bus;
 use super::proxy::Proxy;
 use crate::context::Context;
 use crate::log::Cursor;
+use crate::log::entry::Stored;
 use crate::log::feed::Feed;
 use crate::log::position::Position;
 use crate::log::topic::WriterList;
@@ -20,6 +21,9 @@ use crate::loss::Loss;
 use crate::{Failure, Topic};
 
 const BATCH_BYTES: usize = 256 << 10;
+
+/// How many samples a bridge that is killed may publish twice, if the topic has readers on other hosts.
+const MAX_UNSAVED_SAMPLES: u64 = 1024;
 
 /// How long a proxy outlives its writer and its last sample, so that slow readers still learn whose that was.
 const PROXY_LINGER: Duration = Duration::from_secs(5);
@@ -117,30 +121,55 @@ impl Outlet {
         let until = self.feed.log.next();
         self.read_clock_offset();
         self.follow_writers()?;
-        let mut instances = HashSet::new();
-        for stored in self.cursor.read(&self.feed.log, until, BATCH_BYTES)? {
-            let sample = &stored.entry.sample;
-            // A KEEP_LAST writer would replace a sample that a remote reader still lacks.
-            let instance = (sample.info.writer, sample.info.key);
-            let may_replace = self.feed.has_history() && !self.topic.has_unknown_key(&sample.info);
-            if may_replace && !instances.insert(instance) {
-                self.proxies.get(&self.id_of(&sample.info)).inspect(|proxy| proxy.settle());
-                instances.retain(|other| other.0 != instance.0 || *other == instance);
-            }
-            match self.publish(sample)? {
-                Outcome::Published => _ = self.position.written.fetch_add(1, Ordering::Relaxed),
-                Outcome::Skipped => {}
-                Outcome::Dropped(loss) => self.feed.count_dropped(1, loss),
-            }
-            // It is saved after each one, so a bridge that is killed writes one sample twice at most.
-            self.position.reach(stored.index + 1)?;
-        }
+        let entries = self.cursor.read(&self.feed.log, until, BATCH_BYTES)?;
+        self.publish_all(&entries)?;
         self.feed.count_dropped(self.cursor.take_damaged(), Loss::Damaged);
         if self.position.index() < self.cursor.index() {
             self.position.reach(self.cursor.index())?;
         }
         self.retire_proxies();
         Ok(())
+    }
+
+    /// Publishes entries in as few datagrams as possible, and advances the position over those that have left.
+    fn publish_all(&mut self, entries: &[Stored]) -> Result<(), Failure> {
+        let batch = WriteBatch::begin();
+        let mut instances = HashSet::new();
+        for stored in entries {
+            let sample = &stored.entry.sample;
+            self.settle_repeated_instance(&sample.info, &mut instances);
+            match self.publish(sample) {
+                Ok(Outcome::Published) => _ = self.position.written.fetch_add(1, Ordering::Relaxed),
+                Ok(Outcome::Skipped) => {}
+                Ok(Outcome::Dropped(loss)) => self.feed.count_dropped(1, loss),
+                Err(error) => {
+                    batch.flush();
+                    self.position.reach(stored.index)?;
+                    return Err(error.into());
+                }
+            }
+            // IMPORTANT: the position never gets ahead of what has left, or a bridge that is killed would lose samples.
+            let next = stored.index + 1;
+            if !batch.has_unsent() || next - self.position.index() >= MAX_UNSAVED_SAMPLES {
+                batch.flush();
+                self.position.reach(next)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A KEEP_LAST writer would replace a sample that a remote reader still lacks. `unsettled` has the instances that were written.
+    fn settle_repeated_instance(
+        &self,
+        info: &SampleInfo,
+        unsettled: &mut HashSet<(Guid, KeyHash)>,
+    ) {
+        let instance = (info.writer, info.key);
+        let may_replace = self.feed.has_history() && !self.topic.has_unknown_key(info);
+        if may_replace && !unsettled.insert(instance) {
+            self.proxies.get(&self.id_of(info)).inspect(|proxy| proxy.settle());
+            unsettled.retain(|other| other.0 != info.writer || *other == instance);
+        }
     }
 
     /// In an ordered topic, the samples of writers that are gone go first.
@@ -294,8 +323,10 @@ impl Outlet {
             return Ok(Outcome::Dropped(Loss::Expired));
         }
         let id = self.id_of(info);
-        self.add_proxy(id.clone(), &info.point);
-        let Some(proxy) = self.proxies.get_mut(&id) else { return Ok(Outcome::Skipped) };
+        let Some(proxy) = self.proxies.get_mut(&id) else {
+            self.add_proxy(id, &info.point);
+            return self.publish(sample);
+        };
         let writer = proxy.writer_for(&self.bus, &self.topic, sample)?;
         // A new writer has waited for its readers.
         if has_expired() {

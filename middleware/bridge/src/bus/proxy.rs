@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use tidewire_bus::origin::Origin;
-use tidewire_bus::{BusError, RawTopic, RawWriter, WriteError, representation_of};
-use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_bus::{BusError, RawTopic, RawWriter, WriteBatch, WriteError, representation_of};
+use tidewire_idl::{Sample, TypeHandle};
 use tidewire_qos::names::is_ros;
 use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability, ResourceLimits};
 
@@ -27,7 +27,6 @@ pub struct Proxy {
 
 pub struct ProxyWriter {
     writer: RawWriter,
-    is_keyed: bool,
     is_followed: bool,
     _host: ProxyHost,
 }
@@ -55,6 +54,8 @@ impl Proxy {
             representation_of(&sample.payload).unwrap_or(DataRepresentation::Xcdr1);
         let writer = self.open(bus, topic, topic.depth_at(&sample.info), representation)?;
         if !std::mem::replace(&mut writer.is_followed, true) {
+            // Other writers' samples must not wait in this thread's batch meanwhile.
+            WriteBatch::begin().flush();
             writer.writer.wait_for_followers(FOLLOWER_TIMEOUT);
         }
         Ok(writer)
@@ -124,23 +125,13 @@ impl ProxyWriter {
                 })?
             }
         };
-        Ok(Self { writer, is_keyed: topic.keyed, is_followed: false, _host: host })
+        Ok(Self { writer, is_followed: false, _host: host })
     }
 
     /// Waits for RELIABLE readers as long as it takes.
-    pub fn write(
-        &self,
-        Sample { info, payload }: &Sample,
-        source_time: i64,
-    ) -> Result<(), WriteError> {
-        let key = self.is_keyed.then_some(info.key);
+    pub fn write(&self, sample: &Sample, source_time: i64) -> Result<(), WriteError> {
         loop {
-            let written = match info.state {
-                InstanceState::Alive => self.writer.write(payload, source_time, key),
-                InstanceState::Disposed => self.writer.dispose(payload, key, source_time),
-                InstanceState::Unregistered => self.writer.unregister(payload, key, source_time),
-            };
-            match written {
+            match self.writer.forward(sample, source_time) {
                 Err(WriteError::Timeout { .. }) => _ = self.writer.take_back(),
                 other => return other,
             }

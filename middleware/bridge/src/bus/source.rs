@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use tidewire_bus::qos_class::QosClass;
-use tidewire_bus::{EndpointInfo, RawReader, RawTopic, TopicInfo};
+use tidewire_bus::{EndpointInfo, RawReader, RawTopic, Spared, TopicInfo};
 use tidewire_idl::{Guid, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_qos::names::{is_ros, ros_topic};
@@ -65,6 +66,9 @@ pub struct Source {
     readers: Vec<ClassReader>,
     writers: HashMap<Guid, LocalWriter>,
     inlets: Vec<Inlet>,
+    /// Empty between turns, and kept for its capacity.
+    taken: Vec<Sample>,
+    spared: Spared,
     /// Whether some writer has no assignment, or an outdated one.
     has_unassigned: bool,
     /// Names of types that no endpoint has described.
@@ -81,12 +85,14 @@ pub fn is_forwardable(bus: &Bus, writer: &Guid, participant: &str) -> bool {
 }
 
 impl Source {
-    pub fn new(topic: &str) -> Self {
+    pub fn new(topic: &str, never_blocks: bool) -> Self {
         Self {
             topic: topic.to_owned(),
             readers: Vec::new(),
             writers: HashMap::new(),
             inlets: Vec::new(),
+            taken: Vec::new(),
+            spared: if never_blocks { Spared::All } else { Spared::KeepLast },
             has_unassigned: false,
             undescribed: HashSet::new(),
             is_blocked: false,
@@ -182,6 +188,7 @@ impl Source {
             Some(ty) => bus.participant.raw_reader_of(&key.raw, ty, &qos),
             None => bus.participant.raw_reader(&key.raw, &qos),
         };
+        let reader = reader.and_then(|reader| reader.spare(self.spared).map(|()| reader));
         let reader =
             reader.inspect_err(|error| tracing::warn!(topic, %error, "topic not bridged")).ok()?;
         self.readers.push(ClassReader {
@@ -245,28 +252,26 @@ impl Source {
 
     /// Takes one turn's worth of samples from a reader. Returns whether there may be more.
     fn read(&mut self, bus: &Bus, reader: usize) -> bool {
+        let mut taken = std::mem::take(&mut self.taken);
+        let count =
+            self.readers[reader].reader.take_batch(&mut taken, SAMPLES_PER_TURN, BYTES_PER_TURN);
         let mut bytes = 0;
-        let mut taken = Vec::with_capacity(1);
-        for _ in 0..SAMPLES_PER_TURN {
-            self.readers[reader].reader.take_into(&mut taken, 1);
-            let Some(sample) = taken.pop() else { return false };
+        for sample in taken.drain(..) {
             bytes += sample.payload.len();
             self.route(bus, reader, sample);
-            if bytes >= BYTES_PER_TURN {
-                break;
-            }
         }
-        true
+        self.taken = taken;
+        count == SAMPLES_PER_TURN || bytes >= BYTES_PER_TURN
     }
 
     fn route(&mut self, bus: &Bus, reader: usize, sample: Sample) {
         let guid = sample.info.writer;
         // DDS may list a writer before shared memory tells its origin, so its first sample is checked in any case.
-        let is_checked = self.writers.get(&guid).is_some_and(|writer| writer.has_delivered);
-        if !is_checked && !is_forwardable(bus, &guid, &sample.info.point) {
-            return;
-        }
-        let writer = self.writers.entry(guid).or_insert_with(LocalWriter::new);
+        let writer = match self.writers.get_mut(&guid) {
+            Some(writer) if writer.has_delivered => writer,
+            _ if !is_forwardable(bus, &guid, &sample.info.point) => return,
+            _ => self.writers.entry(guid).or_insert_with(LocalWriter::new),
+        };
         writer.has_delivered = true;
         if writer.assignment.is_some() {
             forward(&mut self.inlets, writer, reader, sample);
@@ -309,6 +314,7 @@ impl Source {
             let (example, ty) = self.readers[reader].example.clone();
             writer.endpoint =
                 Some(EndpointInfo { guid, participant_name: point.clone(), ..example });
+            writer.is_presumed = true;
             writer.reader = Some(reader);
             writer.ty = ty;
         }
@@ -390,7 +396,12 @@ fn forward(inlets: &mut [Inlet], writer: &mut LocalWriter, reader: usize, mut sa
     if let Some(node) = &writer.node {
         sample.info.point = node.clone();
     }
-    inlets[assignment.inlet].offer(sample);
+    let inlet = &mut inlets[assignment.inlet];
+    if inlet.feed.dir.is_none() && writer.may_share_memory() {
+        // A log in memory keeps the payload, and its writer needs that memory back.
+        sample.payload = Bytes::copy_from_slice(&sample.payload);
+    }
+    inlet.offer(sample);
 }
 
 /// The topic as one of its writers defines it.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tidewire_bus::{EndpointInfo, now_ns};
 use tidewire_idl::{KeyHash, Sample, TypeHandle};
+use tidewire_memory::Charge;
 use tidewire_qos::{Durability, History, Qos};
 use tidewire_ros::Graph;
 
@@ -27,6 +28,8 @@ const MAX_HELD_BYTES: usize = 64 << 20;
 pub struct LocalWriter {
     /// `None` until discovery has listed it.
     pub endpoint: Option<EndpointInfo>,
+    /// Whether `endpoint` is taken from another writer, since this one was never discovered.
+    pub is_presumed: bool,
     /// The index of the reader that requests what it offers.
     pub reader: Option<usize>,
     pub ty: Option<TypeHandle>,
@@ -45,6 +48,7 @@ pub struct LocalWriter {
     /// Samples with the index of the reader that has delivered them, and since when there are any.
     held: Vec<(usize, Sample)>,
     held_bytes: usize,
+    charge: Charge,
     held_since: Option<Instant>,
     /// Whether its own reader has delivered a sample.
     has_own_sample: bool,
@@ -65,6 +69,7 @@ impl LocalWriter {
     pub fn new() -> Self {
         Self {
             endpoint: None,
+            is_presumed: false,
             reader: None,
             ty: None,
             node: None,
@@ -76,6 +81,7 @@ impl LocalWriter {
             first_seen_ns: now_ns(),
             held: Vec::new(),
             held_bytes: 0,
+            charge: Charge::default(),
             held_since: None,
             has_own_sample: false,
             borrowed_until: 0,
@@ -105,6 +111,11 @@ impl LocalWriter {
         }
     }
 
+    /// Whether its samples may come through shared memory.
+    pub fn may_share_memory(&self) -> bool {
+        self.endpoint.as_ref().is_none_or(|endpoint| endpoint.local || self.is_presumed)
+    }
+
     /// Its collection point.
     pub fn point(&self) -> Option<&Arc<str>> {
         self.node.as_ref().or(self.endpoint.as_ref().map(|endpoint| &endpoint.participant_name))
@@ -114,6 +125,7 @@ impl LocalWriter {
         // The payload may lie in memory that its writer needs back.
         let payload = Bytes::copy_from_slice(&sample.payload);
         self.held_bytes += payload.len();
+        self.charge.set(self.held_bytes);
         self.held_since.get_or_insert_with(Instant::now);
         self.held.push((reader, Sample { payload, info: sample.info }));
     }
@@ -129,6 +141,7 @@ impl LocalWriter {
 
     pub fn take_held(&mut self) -> Vec<(usize, Sample)> {
         self.held_bytes = 0;
+        self.charge.set(0);
         self.held_since = None;
         std::mem::take(&mut self.held)
     }
@@ -141,7 +154,7 @@ impl LocalWriter {
 
     /// Whether enough is known to describe its feed, or waiting longer would do more harm.
     pub fn is_ready(&self) -> bool {
-        if self.held_bytes > MAX_HELD_BYTES {
+        if self.held_bytes > MAX_HELD_BYTES || !self.charge.has_room() {
             return true;
         }
         if self.endpoint.is_none() {

@@ -25,7 +25,8 @@ pub struct Batch {
 
 impl Batch {
     pub fn encode(&self, compress: bool) -> Bytes {
-        let mut plain = vec![0];
+        let mut plain = Vec::with_capacity(entry::capacity_for(&self.entries));
+        plain.push(0);
         if let Some(meta) = &self.meta {
             plain[0] |= DESCRIBED;
             put_json(&mut plain, meta);

@@ -14,6 +14,9 @@ use crate::log::peer::Subscription;
 /// The protocol version of this module and `batch`.
 pub const VERSION: u64 = 1;
 
+/// Smaller fragments are cheaper to copy than to refer to.
+const MIN_PIECE_BYTES: usize = 4096;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// From the sender of samples.
@@ -73,7 +76,8 @@ pub struct Fragment {
 }
 
 impl Message {
-    pub fn to_bytes(&self) -> Vec<u8> {
+    /// Its bytes, in pieces that refer to large fragments instead of copying them.
+    pub fn to_pieces(&self) -> Vec<Bytes> {
         let (kind, session) = match self {
             Self::Request(session, Request::Hello { .. }) => (1, session),
             Self::Request(session, Request::Data { .. }) => (2, session),
@@ -82,6 +86,7 @@ impl Message {
             Self::Response(session, Response::Refusal(_)) => (5, session),
             Self::Response(session, Response::Interests(_)) => (6, session),
         };
+        let mut pieces = Vec::new();
         let mut out = vec![kind];
         out.extend(session.to_le_bytes());
         match self {
@@ -94,11 +99,15 @@ impl Message {
                 }
             }
             Self::Request(_, Request::Data { number, behind, fragments }) => {
-                out.reserve(fragments.iter().map(|it| it.bytes.len() + 8).sum::<usize>() + 20);
                 [number, behind].into_iter().for_each(|it| put_varint(&mut out, *it));
                 for fragment in fragments {
                     put_varint(&mut out, fragment.lane << 1 | u64::from(fragment.is_last));
-                    put_bytes(&mut out, &fragment.bytes);
+                    if fragment.bytes.len() < MIN_PIECE_BYTES {
+                        put_bytes(&mut out, &fragment.bytes);
+                    } else {
+                        put_varint(&mut out, fragment.bytes.len() as u64);
+                        pieces.extend([std::mem::take(&mut out).into(), fragment.bytes.clone()]);
+                    }
                 }
             }
             Self::Response(_, Response::Welcome(subscription)) => {
@@ -116,7 +125,10 @@ impl Message {
             }
             Self::Response(_, Response::Refusal(why)) => out.extend(why.as_bytes()),
         }
-        out
+        if !out.is_empty() {
+            pieces.push(out.into());
+        }
+        pieces
     }
 
     /// `None` if the bytes are malformed.
@@ -192,8 +204,8 @@ mod tests {
             (ack(None), &[4, 7, 0, 0, 0, 1, 2, 3], ack(Some(4))),
         ] {
             assert_eq!(Message::parse(bytes.to_vec().into()), Some(old));
-            assert!(new.to_bytes().starts_with(bytes));
-            assert_eq!(Message::parse(new.to_bytes().into()), Some(new));
+            assert!(new.to_pieces().concat().starts_with(bytes));
+            assert_eq!(Message::parse(new.to_pieces().concat().into()), Some(new));
         }
     }
 }

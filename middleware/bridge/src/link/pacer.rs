@@ -23,6 +23,9 @@ const MAX_MESSAGE_BYTES: usize = 256 << 10;
 const INITIAL_RATE: f64 = 16_000.0;
 const MIN_RATE: f64 = 2_000.0;
 
+/// A link that acknowledges nothing for this long has an outage, although its connection may survive that.
+const STALL_S: f64 = 2.0;
+
 /// How long the shortest delay is remembered: clocks drift apart, and routes change.
 const MIN_WINDOW_S: f64 = 60.0;
 
@@ -84,6 +87,8 @@ pub struct Pacer {
     flights: VecDeque<Flight>,
     sent: f64,
     arrived: f64,
+    /// When the site last sent an acknowledgement, even a repeated one.
+    last_ack: f64,
     /// Without queueing delay.
     pub round_trip: f64,
     trips: WindowedMin,
@@ -103,6 +108,7 @@ impl Pacer {
             flights: VecDeque::new(),
             sent: 0.0,
             arrived: 0.0,
+            last_ack: now,
             round_trip: 0.0,
             trips: WindowedMin([f64::INFINITY; 2], now),
             delays: WindowedMin([f64::INFINITY; 2], now),
@@ -134,6 +140,15 @@ impl Pacer {
     /// When the oldest unacknowledged message was sent.
     pub fn waits_since(&self) -> Option<f64> {
         self.flights.front().map(|flight| flight.left)
+    }
+
+    /// Whether the oldest message in flight should have been acknowledged long ago.
+    pub fn is_stalled(&self, now: f64) -> bool {
+        self.flights.front().is_some_and(|oldest| {
+            let expected =
+                oldest.left.max(self.last_ack) + self.round_trip + oldest.size / self.rate;
+            now > expected + STALL_S
+        })
     }
 
     /// When a message was sent, unless it is acknowledged already.
@@ -186,6 +201,7 @@ impl Pacer {
 
     /// All messages up to one are acknowledged; that one arrived at `then` by the receiver's clock.
     pub fn arrived(&mut self, now: f64, number: u64, then: f64) {
+        self.last_ack = now;
         let count = self.flights.partition_point(|flight| flight.number <= number);
         let Some(flight) = self.flights.drain(..count).next_back() else { return };
         self.arrived = flight.total;

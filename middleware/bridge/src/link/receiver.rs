@@ -24,6 +24,8 @@ use crate::{Error, trim};
 const MAX_LANES: usize = 8192;
 const MAX_PARTIAL_BYTES: usize = 4 * MAX_BATCH_BYTES;
 
+const MIN_SHARED_FRAGMENT_BYTES: usize = 64 << 10;
+
 const MAX_HOPS: usize = 32;
 
 /// A bridge of release 0.1 cannot be paused. Its session is refused when a feed in memory has a backlog of this size.
@@ -34,6 +36,9 @@ const MAX_UNSTORED_CHUNKS: u64 = 16;
 
 /// How often the interests are sent again. A lost end of a pause would otherwise stop a feed for good.
 const INTERESTS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Creating hundreds of feeds on disk takes seconds. Acknowledgements at this interval tell the site that the link is well.
+const BUSY_ACK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the receiver waits for a message before it looks at paused feeds, at unsynced messages, or at anything else.
 const PAUSED_POLL: Duration = Duration::from_millis(2);
@@ -66,6 +71,8 @@ pub struct LinkReceiver {
     context: Arc<Context>,
     link: Arc<Link>,
     clock: Instant,
+    /// When it last acknowledged something, or had nothing to acknowledge.
+    last_ack: Instant,
     session: Option<Session>,
     /// A session between the site and another bridge that has this one's name. Any response would disturb it.
     foreign_session: Option<u32>,
@@ -108,7 +115,8 @@ struct TrackFeed {
 struct Lane {
     /// `None` until it is described, and where it is not wanted here.
     feed: Option<TrackFeed>,
-    part: Vec<u8>,
+    /// The fragments of an incomplete batch.
+    parts: Vec<Bytes>,
 }
 
 impl LinkReceiver {
@@ -117,6 +125,7 @@ impl LinkReceiver {
             context,
             link,
             clock: Instant::now(),
+            last_ack: Instant::now(),
             session: None,
             foreign_session: None,
             reported_run: None,
@@ -128,6 +137,7 @@ impl LinkReceiver {
         while !self.context.has_ended() {
             let timeout = self.session.as_ref().map_or(IDLE_POLL, Session::poll_interval);
             let first = requests.recv_timeout(timeout);
+            self.last_ack = Instant::now();
             // Bounded, since the site waits for an acknowledgement.
             for (id, request, received) in first.into_iter().chain(requests.try_iter().take(16)) {
                 if let Err(refusal) = self.take(id, request, received) {
@@ -165,6 +175,10 @@ impl LinkReceiver {
                 let session = self.session.as_mut().filter(|it| is_next(it)).ok_or(Refusal::Gap)?;
                 for fragment in fragments {
                     session.take(fragment, &self.context, &self.link.site)?;
+                    if self.last_ack.elapsed() > BUSY_ACK_INTERVAL {
+                        self.last_ack = Instant::now();
+                        self.link.send(&session.acknowledge());
+                    }
                 }
                 session.number = number;
                 session.micros = (received - self.clock).as_micros() as u64;
@@ -211,17 +225,21 @@ impl LinkReceiver {
         {
             session.synced = number;
         }
-        let Session { id, number, micros, synced, .. } = *session;
+        let Session { number, synced, .. } = *session;
         // While more is coming, the next acknowledgement will report what is on disk.
         if number > session.acked.0 || synced > session.acked.1 && session.unsynced.is_empty() {
-            session.acked = (number, synced);
-            let ack = Response::Ack { number, micros, synced, clock: Some(now_ns()) };
-            self.link.send(&Message::Response(id, ack));
+            self.link.send(&session.acknowledge());
         }
     }
 }
 
 impl Session {
+    fn acknowledge(&mut self) -> Message {
+        let Self { id, number, micros, synced, .. } = *self;
+        self.acked = (number, synced);
+        Message::Response(id, Response::Ack { number, micros, synced, clock: Some(now_ns()) })
+    }
+
     fn poll_interval(&self) -> Duration {
         if self.interests.iter().any(|(_, interest)| *interest == Interest::Paused) {
             PAUSED_POLL
@@ -292,14 +310,21 @@ impl Session {
         if self.lanes.len() > MAX_LANES || self.partial_bytes > MAX_PARTIAL_BYTES {
             return Err(Refusal::TooMuchInFlight);
         }
-        let part = &mut self.lanes.entry(lane).or_default().part;
-        if !is_last || !part.is_empty() {
-            part.extend_from_slice(&bytes);
-        }
+        let parts = &mut self.lanes.entry(lane).or_default().parts;
         if !is_last {
+            // A small fragment must not keep the whole message that it came in.
+            let is_small = bytes.len() < MIN_SHARED_FRAGMENT_BYTES;
+            parts.push(if is_small { Bytes::copy_from_slice(&bytes) } else { bytes });
+            self.partial_bytes += size_of::<Bytes>();
             return Ok(None);
         }
-        let whole = if part.is_empty() { bytes } else { Bytes::from(std::mem::take(part)) };
+        self.partial_bytes -= parts.len() * size_of::<Bytes>();
+        let whole = if parts.is_empty() {
+            bytes
+        } else {
+            parts.push(bytes);
+            std::mem::take(parts).concat().into()
+        };
         self.partial_bytes -= whole.len();
         Ok(Some(whole))
     }

@@ -218,8 +218,9 @@ impl Session {
             self.known += 1;
             self.add_track(context, site, feed);
         }
+        let is_link_stalled = self.pacer.is_stalled(now);
         for track in &mut self.tracks {
-            for skipped in track.review(now) {
+            for skipped in track.review(now, is_link_stalled) {
                 if let Some(peer) = context.store.peers.lock().get_mut(site) {
                     peer.of(&track.feed.key).add(skipped);
                 }
@@ -308,8 +309,10 @@ impl Session {
                 continue;
             }
             let (fragment, indexes) = track.fragment(class, own)?;
-            allowance.all -= fragment.bytes.len();
-            allowance.old -= if class == Class::Backlog { fragment.bytes.len() } else { 0 };
+            allowance.all = all.saturating_sub(fragment.bytes.len());
+            if class == Class::Backlog {
+                allowance.old = old.saturating_sub(fragment.bytes.len());
+            }
             track.served = number;
             self.unsynced.extend(indexes.map(|indexes| (number, at, indexes)));
             fragments.push(fragment);

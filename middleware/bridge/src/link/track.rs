@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use tidewire_bus::now_ns;
@@ -23,7 +23,7 @@ use crate::loss::Loss;
 /// The size that a batch has at least, if there is that much: smaller ones compress badly.
 const MIN_BATCH_BYTES: usize = 16 << 10;
 
-/// Seconds after which an unsent live sample joins the backlog.
+/// Seconds after which an unsent sample is no longer live.
 const MAX_LIVE_AGE_S: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +62,8 @@ pub struct Track {
     /// Whether samples may have been skipped for lack of a reader, so that the next one needs the history.
     owes_history: bool,
     live: Cursor,
+    /// The index of `live` as the feed knows it, so that it can slow down its writers.
+    live_position: Arc<AtomicU64>,
     old: Cursor,
     /// The backlog: unsent indexes before the live ones, oldest first.
     behind: VecDeque<Range<u64>>,
@@ -84,6 +86,7 @@ impl Track {
         let mut track = Self {
             behind: start.has.gaps(feed.log.indexes().start..live.index()).collect(),
             owes_history: feed.is_on_demand(),
+            live_position: feed.add_live_position(),
             feed,
             meta: start.meta,
             number: start.number,
@@ -140,13 +143,18 @@ impl Track {
         self.behind.iter().map(|range| range.end - range.start).sum()
     }
 
-    /// Moves live samples that waited too long to the backlog. Returns those that are not to be sent at all.
-    pub fn review(&mut self, now: f64) -> Vec<Range<u64>> {
+    /// Moves live samples to the backlog if a stalled link has made them wait too long. Returns those that are not to be sent at all.
+    pub fn review(&mut self, now: f64, is_link_stalled: bool) -> Vec<Range<u64>> {
         let is_unread = self.interest == Interest::NoReader;
+        // On a link that is merely slow, newer samples must not overtake them.
+        let is_overtaken =
+            self.is_live_overdue(now) && (is_link_stalled || self.feed.is_live_only());
         // Uploads are never urgent, so they go at the pace of a backlog.
-        if is_unread || self.feed.is_upload() || self.is_live_overdue(now) {
+        if is_unread || self.feed.is_upload() || is_overtaken {
             self.move_live_to_backlog();
         }
+        let awaited = if is_link_stalled { u64::MAX } else { self.live.index() };
+        self.live_position.store(awaited, Ordering::Relaxed);
         if self.behind.is_empty() {
             // An idle cursor would keep a removed segment's file open.
             self.old = Cursor::new(0);
@@ -224,7 +232,9 @@ impl Track {
             self.begin_batch(class, allowance.max(MIN_BATCH_BYTES))?;
         }
         let lane = &mut self.lanes[class as usize];
-        let bytes = lane.rest.split_to(allowance.min(lane.rest.len()));
+        // A batch ends with the sample that fills it. That little more is not worth a message of its own.
+        let fits = lane.rest.len() <= allowance + allowance / 2;
+        let bytes = lane.rest.split_to(if fits { lane.rest.len() } else { allowance });
         let is_last = lane.rest.is_empty();
         let fragment = Fragment { lane: self.number * 2 + class as u64, is_last, bytes };
         Ok((fragment, is_last.then(|| lane.indexes.clone())))

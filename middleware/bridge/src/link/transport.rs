@@ -15,6 +15,7 @@ use bytes::Bytes;
 use crossbeam_channel::{RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use zenoh::Wait;
+use zenoh::bytes::ZBytes;
 use zenoh::pubsub::Publisher;
 use zenoh::qos::CongestionControl;
 use zenoh::sample::{Locality, SampleKind};
@@ -61,7 +62,9 @@ pub struct Link {
 impl Link {
     /// Returns the message's size. If it cannot be sent, the other side notices the gap.
     pub fn send(&self, message: &Message) -> usize {
-        let bytes = message.to_bytes();
+        let mut writer = ZBytes::writer();
+        message.to_pieces().into_iter().for_each(|piece| writer.append(piece.into()));
+        let bytes = writer.finish();
         let size = bytes.len();
         if let Err(error) = self.publisher.put(bytes).wait() {
             tracing::debug!(site = self.site, %error, "a message could not be sent");

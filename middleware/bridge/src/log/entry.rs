@@ -91,6 +91,13 @@ fn zero_info() -> SampleInfo {
     }
 }
 
+/// The bytes that [`put`] rarely exceeds, with some to spare for a header.
+pub fn capacity_for(entries: &[Entry]) -> usize {
+    const SPARE_BYTES: usize = 128;
+    let size = |entry: &Entry| entry.size() + size_of::<KeyHash>() + 4;
+    entries.iter().map(size).sum::<usize>() + SPARE_BYTES
+}
+
 pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) {
     let first = zero_info();
     let (mut before, mut last) = (&first, [0; 4]);

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tidewire_bus::now_ns;
 use tidewire_idl::{Guid, Sample};
@@ -84,6 +83,8 @@ pub struct Feed {
     pub has_reader: AtomicBool,
     /// How many connected sites want it now.
     pub demand: AtomicUsize,
+    /// For each connected site, the index of the next live sample that it is sent.
+    live_positions: Mutex<Vec<Weak<AtomicU64>>>,
     /// Samples that the rate limit replaced by later ones.
     pub thinned: AtomicU64,
     /// Samples that were left out because a site had no reader.
@@ -133,6 +134,7 @@ impl Feed {
             has_unsaved_writers: AtomicBool::new(false),
             has_reader: AtomicBool::new(false),
             demand: AtomicUsize::new(0),
+            live_positions: Mutex::default(),
             thinned: AtomicU64::new(0),
             undemanded: AtomicU64::new(0),
             losses: Mutex::default(),
@@ -142,17 +144,11 @@ impl Feed {
     /// Numbers samples and moves them into the log. After an error the rest stay in `samples`.
     pub fn write(&self, samples: &mut Vec<Sample>) -> Result<(), Error> {
         let checkpoint = self.checkpoint.lock();
-        let mut entries = Vec::with_capacity(samples.len());
-        for (number, sample) in (checkpoint.next..).zip(&*samples) {
-            let payload = match self.log {
-                // The payload may lie in memory that its writer needs back.
-                Log::Memory(_) => Bytes::copy_from_slice(&sample.payload),
-                Log::Disk(_) => sample.payload.clone(),
-            };
-            entries.push(Entry { number, sample: Sample { info: sample.info.clone(), payload } });
-        }
-        let (taken, outcome) = self.append(checkpoint, &entries);
-        samples.drain(..taken);
+        let numbered = (checkpoint.next..).zip(samples.drain(..));
+        let mut entries: Vec<_> =
+            numbered.map(|(number, sample)| Entry { number, sample }).collect();
+        let outcome = self.append(checkpoint, &mut entries);
+        samples.extend(entries.into_iter().map(|entry| entry.sample));
         outcome
     }
 
@@ -170,7 +166,7 @@ impl Feed {
                 self.close_gaps(&mut checkpoint, &entries);
             }
         }
-        self.append(checkpoint, &entries).1
+        self.append(checkpoint, &mut entries)
     }
 
     /// Counts the numbers that a log in memory has skipped. It sends in order, so they will never come.
@@ -188,27 +184,37 @@ impl Feed {
         }
     }
 
-    /// Returns how many were appended, even after an error.
+    /// Moves entries into the log. After an error the rest stay in `entries`.
     fn append(
         &self,
         mut checkpoint: MutexGuard<'_, Checkpoint>,
-        entries: &[Entry],
-    ) -> (usize, Result<(), Error>) {
-        let mut taken = 0;
-        let mut outcome = Ok(());
-        while taken < entries.len() && outcome.is_ok() {
-            outcome = self.log.append(&entries[taken..]).map(|count| {
-                for entry in &entries[taken..taken + count] {
-                    note(&mut checkpoint, entry, &self.meta, self.is_own);
-                }
-                taken += count;
-            });
-        }
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), Error> {
+        let offered = entries.len();
+        let mut appended = |entry: &Entry| note(&mut checkpoint, entry, &self.meta, self.is_own);
+        let outcome = self.log.append(entries, &mut appended);
         drop(checkpoint);
-        if taken > 0 {
+        if entries.len() < offered {
             self.events.raise();
         }
-        (taken, outcome)
+        outcome
+    }
+
+    /// A place for the index of the next live sample that a site is sent. It counts until it is dropped.
+    pub fn add_live_position(&self) -> Arc<AtomicU64> {
+        let position = Arc::new(AtomicU64::new(u64::MAX));
+        let mut positions = self.live_positions.lock();
+        positions.retain(|known| known.strong_count() > 0);
+        positions.push(Arc::downgrade(&position));
+        position
+    }
+
+    /// The lowest of these positions, or `u64::MAX`.
+    pub fn first_unsent_live(&self) -> u64 {
+        let positions = self.live_positions.lock();
+        let indexes =
+            positions.iter().filter_map(Weak::upgrade).map(|it| it.load(Ordering::Relaxed));
+        indexes.min().unwrap_or(u64::MAX)
     }
 
     /// How far a local writer's samples have come into this feed.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tidewire_bus::now_ns;
+use tidewire_memory::Charge;
 
 use super::entry::{Entry, Stored};
 use super::history::History;
@@ -40,6 +41,8 @@ struct Entries {
     history: History,
     /// Its indexes have no gaps, and end at `next`.
     backlog: VecDeque<Stored>,
+    /// For the backlog. The history has a limit that the user sets.
+    charge: Charge,
 }
 
 impl MemoryLog {
@@ -79,18 +82,20 @@ impl MemoryLog {
         (self.entries.lock().history.bytes() + self.backlog_bytes()) as u64
     }
 
-    pub fn append(&self, new: &[Entry]) {
+    pub fn append(&self, new: impl ExactSizeIterator<Item = Entry>) {
         let at = now_ns();
         let mut entries = self.entries.lock();
         let first = self.next();
+        let count = new.len() as u64;
         let mut bytes = 0;
         for (index, entry) in (first..).zip(new) {
-            let stored = Stored { index, at, entry: entry.clone() };
+            let stored = Stored { index, at, entry };
             bytes += stored.weight();
             entries.backlog.push_back(stored);
         }
         self.backlog_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.next.store(first + new.len() as u64, Ordering::Release);
+        entries.charge.set(self.backlog_bytes());
+        self.next.store(first + count, Ordering::Release);
     }
 
     /// About `bytes` of the entries from `index` on and before `until`. Advances `index` over them, and over those that are gone.
@@ -139,7 +144,7 @@ impl MemoryLog {
         alive: &WriterList,
     ) -> u64 {
         let mut entries = self.entries.lock();
-        let Entries { history, backlog } = &mut *entries;
+        let Entries { history, backlog, charge } = &mut *entries;
         let count_before = history.len() + backlog.len();
         let history_bytes_before = history.bytes();
         let of_other_feeds = self.budget.used.load(Ordering::Relaxed) - history_bytes_before;
@@ -155,6 +160,7 @@ impl MemoryLog {
             history.add(stored, topic);
         }
         self.backlog_bytes.fetch_sub(trimmed_bytes, Ordering::Relaxed);
+        charge.set(self.backlog_bytes());
         let backlog_start = backlog.front().map_or(self.next(), |next| next.index);
         if backlog_start <= protected {
             history.prune(topic, alive);

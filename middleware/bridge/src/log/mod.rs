@@ -63,15 +63,25 @@ impl Log {
         }
     }
 
-    /// Appends some leading entries, and returns their number.
-    pub fn append(&self, entries: &[Entry]) -> Result<usize, Error> {
+    /// Moves entries into the log, and tells `appended` of each. After an error the rest stay in `entries`.
+    pub fn append(
+        &self,
+        entries: &mut Vec<Entry>,
+        appended: &mut impl FnMut(&Entry),
+    ) -> Result<(), Error> {
         match self {
             Self::Memory(log) => {
-                log.append(entries);
-                Ok(entries.len())
+                entries.iter().for_each(appended);
+                log.append(entries.drain(..));
             }
-            Self::Disk(log) => log.append(entries),
+            Self::Disk(log) => {
+                while !entries.is_empty() {
+                    let count = log.append(entries)?;
+                    entries.drain(..count).for_each(|entry| appended(&entry));
+                }
+            }
         }
+        Ok(())
     }
 
     pub fn sync(&self) -> Result<(), Error> {

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use tidewire_log::{Framing, PREFIX_BYTES};
 
-use super::segments::{DiskLog, LAYOUT, Segment};
+use super::frame::{self, LAYOUT};
+use super::segments::{DiskLog, Segment};
 use crate::Error;
-use crate::log::entry::{self, Stored};
+use crate::log::entry::Stored;
 
 const READ_BYTES: u64 = 128 << 10;
 
@@ -21,6 +22,8 @@ pub struct DiskCursor {
     ahead: VecDeque<Stored>,
     /// It has skipped damaged bytes, and returned no entry since.
     is_past_damage: bool,
+    /// Whether it has been at the end of the log. From then on it takes recent frames from memory.
+    has_caught_up: bool,
     /// Entries that it could not read.
     pub damaged: u64,
 }
@@ -31,6 +34,8 @@ struct Reader {
     /// Where the next frame begins, and the bytes from there on that were read.
     offset: u64,
     buffer: Bytes,
+    /// Whether the buffer has never left memory, so that its checksums need no checking.
+    is_trusted: bool,
 }
 
 enum Frame {
@@ -40,7 +45,14 @@ enum Frame {
 
 impl DiskCursor {
     pub fn new(index: u64) -> Self {
-        Self { index, reader: None, ahead: VecDeque::new(), is_past_damage: false, damaged: 0 }
+        Self {
+            index,
+            reader: None,
+            ahead: VecDeque::new(),
+            is_past_damage: false,
+            has_caught_up: false,
+            damaged: 0,
+        }
     }
 
     /// A cursor for the entries that are appended from now on.
@@ -50,7 +62,7 @@ impl DiskCursor {
             let (same, file) = log.segment_of(segment.first, None).ok()??;
             Arc::ptr_eq(&same, &segment).then(|| Reader::new(segment, file, offset))
         });
-        Self { reader, ..Self::new(index) }
+        Self { reader, has_caught_up: true, ..Self::new(index) }
     }
 
     pub fn index(&self) -> u64 {
@@ -74,7 +86,10 @@ impl DiskCursor {
 
     /// The next entries before the index `until`: about `bytes` of them, and at least one if there is one.
     pub fn read(&mut self, log: &DiskLog, until: u64, bytes: usize) -> Result<Vec<Stored>, Error> {
-        let (until, mut all, mut size) = (until.min(log.next()), Vec::new(), 0);
+        let end = log.next();
+        let until = until.min(end);
+        let mut all = Vec::new();
+        let mut size = 0;
         while self.index < until && size < bytes {
             match self.peek(log) {
                 // Returns what was read: the error will recur on the next call.
@@ -91,6 +106,7 @@ impl DiskCursor {
             (self.index, size) = (next.index + 1, size + next.entry.size());
             all.push(next);
         }
+        self.has_caught_up |= self.index >= end;
         Ok(all)
     }
 
@@ -110,6 +126,9 @@ impl DiskCursor {
             }
             if !self.ahead.is_empty() {
                 return Ok(self.ahead.front());
+            }
+            if self.has_caught_up {
+                self.reader.iter_mut().for_each(|reader| reader.take_recent(log));
             }
             match self.reader.as_mut().map(Reader::next).transpose()?.flatten() {
                 Some(Frame::Valid(entries)) => self.ahead = entries.into(),
@@ -145,7 +164,18 @@ impl DiskCursor {
 
 impl Reader {
     fn new(segment: Arc<Segment>, file: File, offset: u64) -> Self {
-        Self { segment, file, offset, buffer: Bytes::new() }
+        Self { segment, file, offset, buffer: Bytes::new(), is_trusted: false }
+    }
+
+    /// Continues with frames that are still in memory, if there are some.
+    fn take_recent(&mut self, log: &DiskLog) {
+        if !(self.is_trusted && self.buffer.has_remaining())
+            && let Some(frames) = log.recent_frames(&self.segment, self.offset)
+            && self.offset + frames.len() as u64 <= self.segment.size()
+        {
+            self.buffer = frames;
+            self.is_trusted = true;
+        }
     }
 
     /// `None` at the end of the segment.
@@ -175,6 +205,7 @@ impl Reader {
             let read = self.file.read_exact_at(&mut bytes, self.offset);
             read.map_err(Error::io("read", &self.segment.path))?;
             self.buffer = bytes.into();
+            self.is_trusted = false;
         }
         Ok(())
     }
@@ -189,8 +220,13 @@ impl Framing for Reader {
         let (first, at) = (header.try_get_u64_le().ok()?, header.try_get_i64_le().ok()?);
         // Cheap checks come before the checksum: this runs at each byte of a damaged batch.
         (first.wrapping_sub(self.segment.first) < 1 << 40 && at > 0).then_some(())?;
-        let body = LAYOUT.body(&self.buffer[offset..])?;
-        let entries = entry::take(self.buffer.slice_ref(&body[LAYOUT.uncounted..]))?;
+        let frame = &self.buffer[offset..];
+        let body = if self.is_trusted {
+            frame.get(PREFIX_BYTES..LAYOUT.frame_len(frame)?)?
+        } else {
+            LAYOUT.body(frame)?
+        };
+        let entries = frame::take_entries(self.buffer.slice_ref(&body[LAYOUT.uncounted..]))?;
         let stored = (first..).zip(entries).map(|(index, entry)| Stored { index, at, entry });
         Some((stored.collect(), offset + PREFIX_BYTES + body.len()))
     }

@@ -2,7 +2,9 @@
 
 pub mod cursor;
 pub mod folder;
+mod frame;
 pub mod segments;
+mod tail;
 
 use std::fs;
 use std::io::ErrorKind;

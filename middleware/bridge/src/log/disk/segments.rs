@@ -8,16 +8,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_bus::now_ns;
-use tidewire_log::{Layout, Segments};
+use tidewire_log::Segments;
 
 use super::cursor::DiskCursor;
+use super::frame::{self, Compressor};
+use super::tail::Tail;
 use crate::Error;
 use crate::log::entry::{self, Entry, Stored};
 
-/// A frame is a batch: the index of its first entry and the time, which its length leaves out, and then the entries.
-pub const LAYOUT: Layout = Layout { lengths: 1..=u32::MAX as usize, uncounted: 16 };
+/// Frames are compressed once this much waits for a sync, which comes ten times a second. At such rates the disk is the bottleneck,
+/// and at lower ones compression would only add latency.
+const BUSY_BYTES: usize = 4 << 20;
 
 /// Approximate bytes of entries in one frame.
 const FRAME_BYTES: usize = 64 << 10;
@@ -43,6 +47,8 @@ pub struct DiskLog {
     next: AtomicU64,
     synced: AtomicU64,
     state: Mutex<State>,
+    /// It has a lock of its own, since `state` is locked during a write.
+    tail: Mutex<Tail>,
     /// Why a sync has failed, if one ever has.
     failure: Mutex<Option<ErrorKind>>,
 }
@@ -54,7 +60,9 @@ struct State {
     open: Option<Arc<File>>,
     unsynced: Vec<Arc<File>>,
     has_new_files: bool,
-    buffer: Vec<u8>,
+    /// The bytes of the entries that were appended since the last sync, and between the two before it.
+    recent_bytes: [usize; 2],
+    compressor: Compressor,
 }
 
 impl DiskLog {
@@ -98,7 +106,15 @@ impl DiskLog {
         segments.retain(|segment| segment.size() > 0 || remove_file(&segment.path).is_err());
         let state = State { segments: segments.into(), has_new_files: true, ..State::default() };
         let (synced, failure) = (next.into(), Mutex::default());
-        Ok(Self { files, segment_bytes, next: next.into(), synced, failure, state: state.into() })
+        Ok(Self {
+            files,
+            segment_bytes,
+            next: next.into(),
+            synced,
+            failure,
+            state: state.into(),
+            tail: Mutex::default(),
+        })
     }
 
     pub fn next(&self) -> u64 {
@@ -139,22 +155,32 @@ impl DiskLog {
         // Space is freed by whole segments, so a burst must not make a large one.
         let space = self.segment_bytes.saturating_sub(segment.size()).max(1);
         let entries = &entries[..count_to_fill(entries, space.try_into().unwrap_or(usize::MAX))];
-        state.buffer.clear();
+        let is_busy = state.recent_bytes.iter().any(|bytes| *bytes > BUSY_BYTES);
+        let capacity = entry::capacity_for(entries);
+        state.recent_bytes[0] += capacity;
+        let mut frames = Vec::with_capacity(if is_busy { 0 } else { capacity });
         let mut done = 0;
         while done < entries.len() {
             let count = count_to_fill(&entries[done..], FRAME_BYTES);
-            put_frame(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
+            let first = next + done as u64;
+            let some = &entries[done..done + count];
+            if is_busy {
+                state.compressor.put(&mut frames, first, now, some);
+            } else {
+                frame::put(&mut frames, first, now, some);
+            }
             done += count;
         }
-        tidewire_log::append(&file, segment.size(), &state.buffer)
+        tidewire_log::append(&file, segment.size(), &frames)
             .map_err(Error::io("write", &segment.path))?;
-        segment.len.fetch_add(state.buffer.len() as u64, Ordering::Release);
+        let written = frames.len() as u64;
+        frames.shrink_to_fit();
+        self.tail.lock().push(segment.clone(), segment.size(), frames.into());
+        segment.len.fetch_add(written, Ordering::Release);
         self.next.store(next + entries.len() as u64, Ordering::Release);
         if !state.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             state.unsynced.push(file);
         }
-        state.buffer.clear();
-        state.buffer.shrink_to(4 * FRAME_BYTES);
         Ok(entries.len())
     }
 
@@ -165,7 +191,12 @@ impl DiskLog {
         let mut state = self.state.lock();
         let (next, files) = (self.next(), std::mem::take(&mut state.unsynced));
         let has_new_files = std::mem::take(&mut state.has_new_files);
+        state.recent_bytes = [0, state.recent_bytes[0]];
         drop(state);
+        if files.is_empty() {
+            // The log has been idle since the last sync.
+            *self.tail.lock() = Tail::default();
+        }
         let sync = || {
             files.iter().try_for_each(|file| file.sync_data())?;
             if has_new_files { self.files.sync() } else { Ok(()) }
@@ -175,6 +206,11 @@ impl DiskLog {
         failure.map_or(Ok(()), |kind| Err(Error::io("write", self.files.dir())(kind.into())))?;
         self.synced.store(next, Ordering::Release);
         Ok(())
+    }
+
+    /// The frames of a recent append that begins at this place. They need no checking.
+    pub fn recent_frames(&self, segment: &Arc<Segment>, offset: u64) -> Option<Bytes> {
+        self.tail.lock().frames_at(segment, offset)
     }
 
     /// The segment that has an index, else the first later one; but none up to `after`.
@@ -246,8 +282,9 @@ impl DiskLog {
     pub fn compact(&self, old: &[Arc<Segment>], left: &[Stored]) -> Result<(), Error> {
         let (Some(oldest), false) = (old.first(), left.is_empty()) else { return self.remove(old) };
         let mut bytes = Vec::new();
-        left.iter()
-            .for_each(|it| put_frame(&mut bytes, it.index, it.at, std::slice::from_ref(&it.entry)));
+        left.iter().for_each(|it| {
+            frame::put(&mut bytes, it.index, it.at, std::slice::from_ref(&it.entry))
+        });
         let temp = oldest.path.with_extension("new");
         super::replace(&temp, &bytes)?;
         let (path, len) = (oldest.path.clone(), (bytes.len() as u64).into());
@@ -282,12 +319,4 @@ fn count_to_fill(entries: &[Entry], bytes: usize) -> usize {
         size - entry.size() < bytes
     };
     entries.iter().take_while(fits).count()
-}
-
-fn put_frame(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
-    LAYOUT.put(out, |out| {
-        out.extend(first.to_le_bytes());
-        out.extend(at.to_le_bytes());
-        entry::put(out, entries);
-    });
 }
