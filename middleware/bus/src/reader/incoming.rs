@@ -47,6 +47,9 @@ pub(crate) struct Incoming {
     pub(super) knows_instances: bool,
     pub(super) arrivals: Mutex<Arrivals>,
     gauge: Arc<PressureGauge>,
+    /// Whether it has ever slowed down a writer, which is reported once.
+    has_pressed: AtomicBool,
+    topic: String,
     own_prefix: Prefix,
     has_shared_memory: bool,
     pub(super) waiting: AtomicUsize,
@@ -123,6 +126,8 @@ impl Incoming {
             knows_instances,
             arrivals: Mutex::new(arrivals),
             gauge,
+            has_pressed: AtomicBool::new(false),
+            topic: spec.topic.clone(),
             own_prefix: core.prefix,
             has_shared_memory: core.shm.is_some(),
             waiting: AtomicUsize::new(0),
@@ -511,8 +516,14 @@ impl Sink for Incoming {
         if self.gauge.get() == Pressure::Relaxed {
             return None;
         }
-        let (_arrivals, source) = self.lock_for(writer);
-        source.is_pressed.then_some(&self.gauge)
+        let is_pressed = self.lock_for(writer).1.is_pressed;
+        if is_pressed && !self.has_pressed.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                "topic {:?} is written faster than it is read here: RELIABLE writers with KEEP_ALL are slowed down",
+                self.topic
+            );
+        }
+        is_pressed.then_some(&self.gauge)
     }
 }
 

@@ -9,6 +9,9 @@ use super::core::ReaderCore;
 use super::raw::RawReader;
 use crate::error::BusError;
 
+/// It is several full queues. A writer that is faster still must not keep the application from its reader.
+const MAX_SAMPLES_PER_RELIEF: usize = 65_536;
+
 /// The RELIABLE writers that a reader never holds up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spared {
@@ -62,6 +65,3 @@ impl ReaderCore {
         true
     }
 }
-
-/// It is several full queues. A writer that is faster still must not keep the application from its reader.
-const MAX_SAMPLES_PER_RELIEF: usize = 65_536;
