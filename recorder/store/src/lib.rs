@@ -64,7 +64,9 @@ pub use reader::{
 pub use rollups::Rollup;
 pub use samples::block::header::{BlockHeader, Encoding, Stats};
 pub use store::write_hook::{Inspect, WriteHook};
-pub use store::{AppendedSamples, Feed, FeedEvent, Recovery, Store, StoreStats, TopicStats};
+pub use store::{
+    AppendedSamples, DeferredCompression, Feed, FeedEvent, Recovery, Store, StoreStats, TopicStats,
+};
 pub use tables::Tables;
 pub use tidewire_table::{
     Batch, Cells, DATABASE, Decimal, DecimalType, Field, Kind, Layer, POLICY, Piece, Rows, Series,

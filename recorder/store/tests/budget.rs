@@ -1,4 +1,4 @@
-//! The store's buffers count against the memory budget. It is per process, so this is a test program of its own.
+//! The store's buffers count against the memory budget. It is per process, and each test has a process of its own.
 
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta};

@@ -116,7 +116,7 @@ fn record_while_behind(dir: &Path) -> Vec<Sample> {
     let (store, topic) = open(dir, &Arc::default());
     let mut samples = Vec::new();
     // A block that an encoder takes before the first bypass is compressed at once.
-    while store.stats().deferred_bytes < 3 * PICTURE_BYTES as u64 {
+    while store.deferred_compression().waiting_bytes < 3 * PICTURE_BYTES as u64 {
         assert!(samples.len() < 200, "no compression is deferred");
         samples.push(picture(samples.len() as u64));
         commit_each(&store, topic, &samples[samples.len() - 1..]);
@@ -215,11 +215,12 @@ fn a_reopened_store_compresses_deferred_samples_by_itself_and_only_once() {
     let samples = record_while_behind(dir.path());
     let (store, _) = open(dir.path(), &Arc::default());
     let before = store.stats();
+    let deferred_bytes = store.deferred_compression().waiting_bytes;
     store.close().unwrap();
-    assert!(before.deferred_bytes >= 3 * PICTURE_BYTES as u64);
+    assert!(deferred_bytes >= 3 * PICTURE_BYTES as u64);
 
     let store = Store::open(dir.path(), lazy()).unwrap();
-    let is_done = || store.stats().compressed_later_bytes == before.deferred_bytes;
+    let is_done = || store.deferred_compression().done_bytes == deferred_bytes;
     for _ in 0..6000 {
         if !is_done() {
             std::thread::sleep(Duration::from_millis(10));
@@ -228,9 +229,11 @@ fn a_reopened_store_compresses_deferred_samples_by_itself_and_only_once() {
     assert!(is_done());
     store.close().unwrap();
 
-    let after = open(dir.path(), &Arc::default()).0.stats();
-    assert_eq!(after.deferred_bytes, 0);
-    assert!(after.bytes_on_disk + before.deferred_bytes / 3 < before.bytes_on_disk);
+    let (store, _) = open(dir.path(), &Arc::default());
+    let after = store.stats();
+    assert_eq!(store.deferred_compression().waiting_bytes, 0);
+    drop(store);
+    assert!(after.bytes_on_disk + deferred_bytes / 3 < before.bytes_on_disk);
     assert_recovers(dir.path(), &samples);
 }
 
@@ -245,7 +248,7 @@ fn a_reader_finds_the_samples_of_files_that_were_compressed_or_merged_meanwhile(
     samples.extend(later);
     let reader = StoreReader::open(dir.path()).unwrap();
     store.maintain().unwrap();
-    assert_eq!(store.stats().deferred_bytes, 0);
+    assert_eq!(store.deferred_compression().waiting_bytes, 0);
     assert!(scan_all(&reader, "camera") == samples);
     let chunks = reader.scan(&Scan::topic("camera")).unwrap();
     assert!(chunks.map(Result::unwrap).all(|chunk| chunk.writers().is_ok()));

@@ -117,12 +117,12 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
         one(
             "deferred_bytes",
             "Bytes of samples that are stored uncompressed and wait for compaction",
-            stats.deferred_bytes as f64,
+            shared.store.deferred_compression().waiting_bytes as f64,
         ),
         one(
             "compressed_later_bytes_total",
             "Bytes of such samples that compaction has compressed",
-            stats.compressed_later_bytes as f64,
+            shared.store.deferred_compression().done_bytes as f64,
         ),
         one(
             "damaged_files",

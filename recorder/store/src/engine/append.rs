@@ -18,6 +18,10 @@ use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_le
 /// A longer batch releases the lock in between, so that it delays no commit and meets backpressure.
 const MAX_RUN_BYTES: usize = 512 << 10;
 
+/// The store may use this fraction of the memory budget however full the readers' queues are. With less it would write tiny files, and
+/// fall further behind.
+const GUARANTEED_BUDGET_FRACTION: usize = 8;
+
 /// A sample of this size, which also fills a block, is shared between that block and the journal's queue.
 const MIN_SHARED_BYTES: usize = 64 << 10;
 
@@ -140,7 +144,9 @@ impl Shared {
             if let Some(refusal) = state.journal.refusal(is_committed) {
                 return Err(refusal.error(options.min_free_bytes));
             }
-            let is_over_budget = !state.charge.has_room();
+            let buffered = state.journal.backlog() + state.samples.bytes();
+            let is_over_budget = !state.charge.has_room()
+                && buffered > tidewire_memory::budget() / GUARANTEED_BUDGET_FRACTION;
             let behind = state.journal.is_backlogged(bytes, options.max_backlog_bytes)
                 || (is_over_budget && state.journal.backlog() > 0);
             let full = state.samples.bytes() > options.max_unsealed_bytes

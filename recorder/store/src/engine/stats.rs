@@ -5,6 +5,16 @@ use std::sync::atomic::Ordering;
 use super::shared::Shared;
 use crate::base::{StoreError, disk_bytes};
 
+/// Samples that were stored uncompressed while the store was behind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeferredCompression {
+    /// Bytes that wait for compaction.
+    pub waiting_bytes: u64,
+    /// Bytes that it has compressed since the store was opened.
+    pub done_bytes: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
     /// Samples appended since the store was opened.
@@ -16,10 +26,6 @@ pub struct StoreStats {
     pub lag: u64,
     /// Bytes of samples that are buffered until they are in a file.
     pub unsealed_bytes: u64,
-    /// Bytes of samples that were stored uncompressed while the store was behind, and that wait for compaction.
-    pub deferred_bytes: u64,
-    /// Bytes of such samples that compaction has compressed since the store was opened.
-    pub compressed_later_bytes: u64,
     /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
     pub rows: u64,
     /// Why appends are refused right now, if they are.
@@ -45,6 +51,14 @@ impl Shared {
         refusal.map(|refusal| refusal.error(self.options.min_free_bytes))
     }
 
+    pub fn deferred_compression(&self) -> DeferredCompression {
+        let deferred = &self.state.lock().deferred;
+        DeferredCompression {
+            waiting_bytes: deferred.bytes(),
+            done_bytes: deferred.compressed_bytes,
+        }
+    }
+
     pub fn stats(&self) -> StoreStats {
         let state = self.state.lock();
         let reserve = self.options.min_free_bytes;
@@ -63,8 +77,6 @@ impl Shared {
             bytes_on_disk: 0,
             lag: state.journal.last_seq().saturating_sub(acknowledged),
             unsealed_bytes: state.samples.bytes() as u64,
-            deferred_bytes: state.deferred.bytes(),
-            compressed_later_bytes: state.deferred.compressed_bytes,
             rows: state.tables.rows(),
             refusal: refusal.map(|r| r.error(reserve).to_string()),
             topics: topics.collect(),

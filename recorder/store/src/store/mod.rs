@@ -59,7 +59,7 @@ pub use crate::base::layout::{JOURNAL, disk_bytes};
 pub use crate::base::time::now_ns;
 pub use crate::engine::AppendedSamples;
 pub use crate::engine::feed::{Feed, FeedEvent};
-pub use crate::engine::stats::{StoreStats, TopicStats};
+pub use crate::engine::stats::{DeferredCompression, StoreStats, TopicStats};
 pub use crate::recovery::Recovery;
 pub use crate::v1::path::period_ns;
 
@@ -259,6 +259,11 @@ impl Store {
     /// for tests, and for readers that want an empty journal.
     pub fn seal(&self) -> Result<(), StoreError> {
         self.shared.seal_all()
+    }
+
+    /// How far compaction has caught up after an overload.
+    pub fn deferred_compression(&self) -> DeferredCompression {
+        self.shared.deferred_compression()
     }
 
     /// Counts since the store was opened.
