@@ -361,7 +361,26 @@ fn are_readers_matching(writer: &WriterCore, matched: &[Guid]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use tidewire_transport::dds::DdsOptions;
+
     use super::*;
+    use crate::backend::{Backend, DdsParticipant};
+
+    #[test]
+    fn the_readers_of_a_peer_that_responds_at_once_are_waited_for() {
+        let domain = crate::testing::free_domain();
+        let start = |name: &str| {
+            let backend = Backend::chosen().unwrap();
+            DdsParticipant::start(backend, DdsOptions::new(domain, name)).unwrap()
+        };
+        let peer = start("peer");
+        let dds = start("writer");
+        tidewire_skip::until("the peer is discovered", || {
+            dds.with_discovered(|known| known.participants.contains_key(&peer.prefix()))
+        });
+        let core = Core::start("writer".into(), domain, dds.prefix(), Some(dds), None, Vec::new());
+        assert!(core.followers.readers_due.lock().contains_key(&peer.prefix()));
+    }
 
     #[test]
     fn a_marker_says_which_topics_are_followed() {

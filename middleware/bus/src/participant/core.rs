@@ -9,7 +9,7 @@ use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use tidewire_idl::Guid;
 use tidewire_shm::ShmDomain;
-use tidewire_transport::dds::{DdsError, DdsEvent, DdsStatus};
+use tidewire_transport::dds::{DdsError, DdsEvent, DdsStatus, Discovered};
 use tidewire_transport::{EndpointSpec, Prefix, now_ns};
 use tokio::sync::Notify;
 
@@ -150,8 +150,19 @@ impl Core {
             dds.observe(move |event| {
                 thread_refs.with(&weak, |core| core.discovered(event));
             });
+            core.catch_up(dds.discovered());
         }
         core
+    }
+
+    /// Handles what DDS has discovered before it was observed. A peer on this host responds within a millisecond or two.
+    fn catch_up(&self, known: Discovered) {
+        let participants = known.participants.into_values().map(DdsEvent::ParticipantFound);
+        let writers = known.writers.into_values().map(DdsEvent::WriterFound);
+        let readers = known.readers.into_values().map(DdsEvent::ReaderFound);
+        for event in participants.chain(writers).chain(readers) {
+            self.discovered(&event);
+        }
     }
 
     /// Runs on the DDS receive thread.
