@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tidewire_bus::qos_class::QosClass;
-use tidewire_bus::{EndpointInfo, RawReader, RawTopic, Spared, TopicInfo};
+use tidewire_bus::{EndpointInfo, RawReader, RawTopic, Spared, TopicInfo, now_ns};
 use tidewire_idl::{Guid, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_qos::names::{is_ros, ros_topic};
@@ -25,7 +25,8 @@ use crate::{Error, Topic, trim};
 const SAMPLES_PER_TURN: usize = 1024;
 const BYTES_PER_TURN: usize = 1 << 20;
 
-/// How many turns a blocked topic gets at the end. They are bounded, since its writers may never cease.
+/// How many turns a topic gets at the end for samples that are received only then, as those in shared memory are. They are bounded,
+/// since its writers may never cease.
 const MAX_FINAL_TURNS: usize = 16;
 
 /// How long a new writer waits for the type that it announces.
@@ -234,7 +235,7 @@ impl Source {
         }
         let mut is_more = false;
         for reader in 0..self.readers.len() {
-            is_more |= self.read(bus, reader);
+            is_more |= self.read(bus, reader).is_some();
         }
         if self.has_unassigned && !only_holds {
             self.assign_writers(context, bus, LocalWriter::is_ready)?;
@@ -250,18 +251,31 @@ impl Source {
             && self.stall.needs_relief(context, &self.topic)
     }
 
-    /// Takes one turn's worth of samples from a reader. Returns whether there may be more.
-    fn read(&mut self, bus: &Bus, reader: usize) -> bool {
+    /// Takes one turn's worth of samples from a reader. If there may be more, returns when the last one was received.
+    fn read(&mut self, bus: &Bus, reader: usize) -> Option<i64> {
         let mut taken = std::mem::take(&mut self.taken);
         let count =
             self.readers[reader].reader.take_batch(&mut taken, SAMPLES_PER_TURN, BYTES_PER_TURN);
+        let last_received = taken.last().map(|sample| sample.info.reception_time);
         let mut bytes = 0;
         for sample in taken.drain(..) {
             bytes += sample.payload.len();
             self.route(bus, reader, sample);
         }
         self.taken = taken;
-        count == SAMPLES_PER_TURN || bytes >= BYTES_PER_TURN
+        let may_have_more = count == SAMPLES_PER_TURN || bytes >= BYTES_PER_TURN;
+        if may_have_more { last_received } else { None }
+    }
+
+    /// Takes all that a reader has received by now.
+    fn read_backlog(&mut self, bus: &Bus, reader: usize) {
+        let end = now_ns();
+        let mut late_turns = 0;
+        while late_turns < MAX_FINAL_TURNS
+            && let Some(last_received) = self.read(bus, reader)
+        {
+            late_turns += usize::from(last_received > end);
+        }
     }
 
     fn route(&mut self, bus: &Bus, reader: usize, sample: Sample) {
@@ -361,17 +375,14 @@ impl Source {
 
     /// Appends all that is held back, and counts what cannot be.
     pub fn end(&mut self, context: &Context, bus: &Bus) {
-        if self.is_blocked {
-            // A log in memory counts what it still has at the end, so the queued samples go there, too.
-            for reader in 0..self.readers.len() {
-                for _ in 0..MAX_FINAL_TURNS {
-                    self.read(bus, reader);
-                }
-            }
+        // The queued samples go to the log even if it is full. One on disk keeps them, and one in memory counts them.
+        for reader in 0..self.readers.len() {
+            self.read_backlog(bus, reader);
         }
         if let Err(error) = self.assign_writers(context, bus, LocalWriter::has_held) {
             tracing::warn!(topic = self.topic, %error, "the first samples of a writer are dropped");
         }
+        self.count_lost();
         for inlet in &mut self.inlets {
             if inlet.end(context).is_err() {
                 inlet.abandon();
