@@ -501,6 +501,7 @@ fn a_link_that_is_merely_slow_keeps_the_order_and_loses_nothing() {
         scope.spawn(|| write(&writer, 0..6000, 1000));
         assert!(numbers(&reader, 6000).into_iter().eq(0..6000));
     });
+    assert!(mine.flow("level")["dropped"][0].is_null(), "{}", mine.flow("level"));
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn first_awaited(context: &Context, feed: &Feed) -> u64 {
     }
     let position = context.positions.lock().get(&feed.key).cloned();
     let working_outlet = position.filter(|position| position.trouble.lock().is_none());
-    working_outlet.map_or(u64::MAX, |position| position.index()).min(feed.first_unsent_live())
+    working_outlet.map_or(u64::MAX, |position| position.index()).min(feed.first_unconfirmed_live())
 }
 
 fn make_space_in_memory(context: &Context, feed: &Feed, log: &MemoryLog) -> bool {

@@ -164,6 +164,7 @@ impl LinkSender {
         }
         let mut is_synced = false;
         while let Some((_, at, indexes)) = open.unsynced.pop_front_if(|it| it.0 <= synced) {
+            open.tracks[at].confirm(&indexes);
             peer.of(&open.tracks[at].feed.key).add(indexes);
             is_synced = true;
         }

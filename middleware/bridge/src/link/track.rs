@@ -62,7 +62,9 @@ pub struct Track {
     /// Whether samples may have been skipped for lack of a reader, so that the next one needs the history.
     owes_history: bool,
     live: Cursor,
-    /// The index of `live` as the feed knows it, so that it can slow down its writers.
+    /// The live batches that the site has not confirmed yet, oldest first.
+    unconfirmed: VecDeque<Range<u64>>,
+    /// Where the unconfirmed live samples begin, as the feed knows it, so that it can slow down its writers.
     live_position: Arc<AtomicU64>,
     old: Cursor,
     /// The backlog: unsent indexes before the live ones, oldest first.
@@ -93,6 +95,7 @@ impl Track {
             is_current_release: start.is_current_release,
             interest: Interest::NoReader,
             live,
+            unconfirmed: VecDeque::new(),
             old: Cursor::new(0),
             lanes: Default::default(),
             waiting: None,
@@ -153,7 +156,7 @@ impl Track {
         if is_unread || self.feed.is_upload() || is_overtaken {
             self.move_live_to_backlog();
         }
-        let awaited = if is_link_stalled { u64::MAX } else { self.live.index() };
+        let awaited = if is_link_stalled { u64::MAX } else { self.first_unconfirmed() };
         self.live_position.store(awaited, Ordering::Relaxed);
         if self.behind.is_empty() {
             // An idle cursor would keep a removed segment's file open.
@@ -168,6 +171,15 @@ impl Track {
             return Vec::new();
         }
         self.behind.drain(..).collect()
+    }
+
+    /// Notes that the site has the batch with these indexes.
+    pub fn confirm(&mut self, indexes: &Range<u64>) {
+        self.unconfirmed.pop_front_if(|oldest| oldest == indexes);
+    }
+
+    fn first_unconfirmed(&self) -> u64 {
+        self.unconfirmed.front().map_or(self.live.index(), |oldest| oldest.start)
     }
 
     fn is_live_overdue(&mut self, now: f64) -> bool {
@@ -268,6 +280,9 @@ impl Track {
         if let (Class::Backlog, Some(oldest)) = (class, self.behind.front_mut()) {
             oldest.start = indexes.end;
             self.behind.pop_front_if(|oldest| oldest.is_empty());
+        }
+        if class == Class::Live {
+            self.unconfirmed.push_back(indexes.clone());
         }
         self.drop_overage(&mut stored);
         // IMPORTANT: the writers are read after the entries, so that no sample arrives before its writer is listed.

@@ -83,7 +83,7 @@ pub struct Feed {
     pub has_reader: AtomicBool,
     /// How many connected sites want it now.
     pub demand: AtomicUsize,
-    /// For each connected site, the index of the next live sample that it is sent.
+    /// For each connected site, the index of the first live sample that it has not confirmed.
     live_positions: Mutex<Vec<Weak<AtomicU64>>>,
     /// Samples that the rate limit replaced by later ones.
     pub thinned: AtomicU64,
@@ -200,7 +200,7 @@ impl Feed {
         outcome
     }
 
-    /// A place for the index of the next live sample that a site is sent. It counts until it is dropped.
+    /// A place for the index of the first live sample that a site has not confirmed. It counts until it is dropped.
     pub fn add_live_position(&self) -> Arc<AtomicU64> {
         let position = Arc::new(AtomicU64::new(u64::MAX));
         let mut positions = self.live_positions.lock();
@@ -210,7 +210,7 @@ impl Feed {
     }
 
     /// The lowest of these positions, or `u64::MAX`.
-    pub fn first_unsent_live(&self) -> u64 {
+    pub fn first_unconfirmed_live(&self) -> u64 {
         let positions = self.live_positions.lock();
         let indexes =
             positions.iter().filter_map(Weak::upgrade).map(|it| it.load(Ordering::Relaxed));
