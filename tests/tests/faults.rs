@@ -210,6 +210,37 @@ fn a_recorder_that_ends_on_a_full_disk_keeps_what_it_acknowledged() {
 }
 
 #[test]
+fn a_recorder_that_ends_on_a_full_disk_counts_its_backlog_as_lost() {
+    let Some(disk) = SmallDisk::mount(160) else { return };
+    let (dir, domain) = (disk.path().join("recording"), free_domain());
+    let mut recorder = Logged::start(&["record", "-o", text(&dir), "--json"], domain);
+    let transports = Transports { dds: true, shm: false };
+    let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
+    let writer = bus.writer::<Temperature>("boiler", &Qos::reliable()).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let mut written = 0;
+    let mut write = || {
+        writer.write(&Temperature { point: "boiler".into(), celsius: 80.0 }).unwrap();
+        written += 1;
+    };
+    write();
+    await_samples(&dir, "boiler", 1);
+    let _ballast = disk.fill();
+    until("samples wait", || {
+        write();
+        recorder.log().contains("recording is blocked")
+    });
+    (0..5_000).for_each(|_| write());
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
+
+    assert_eq!(recorder.interrupt(), Some(1), "{}", recorder.log());
+    let summary: Value = serde_json::from_str(&recorder.child.rest(TIMEOUT).concat()).unwrap();
+    let count = |name: &str| summary["topics"]["boiler"][name].as_u64().unwrap();
+    assert!(count("lost") > 5_000, "{summary}");
+    assert_eq!(count("recorded") + count("lost"), written, "{summary}");
+}
+
+#[test]
 fn a_disk_that_is_too_small_from_the_start_is_reported_at_once() {
     let Some(disk) = SmallDisk::mount(24) else { return };
     let (dir, domain) = (disk.path().join("recording"), free_domain());

@@ -87,6 +87,8 @@ pub(crate) struct TopicRecorder {
     already_recorded: RecordedIds,
     /// Samples that neither this recorder nor another one of its cluster could keep.
     pub(crate) missed: u64,
+    /// Samples that had arrived and could not be written before the recording ended. No receipt covers them.
+    pub(crate) abandoned: u64,
     /// As registered in the store; `None` if its samples become rows.
     meta: Option<TopicMeta>,
     /// Whether its registration has been passed to the cluster.
@@ -170,6 +172,7 @@ impl TopicRecorder {
             batch: Vec::new(),
             already_recorded,
             missed: 0,
+            abandoned: 0,
             meta,
             is_announced: false,
             is_durable: false,
@@ -423,6 +426,18 @@ impl TopicRecorder {
         Ok(taken)
     }
 
+    /// Counts the samples that were received by `cutoff_ns` and will not be recorded any more.
+    pub(crate) fn abandon_backlog(&mut self, cutoff_ns: i64) {
+        loop {
+            let taken = self.take_from_readers(cutoff_ns);
+            let (waiting, _bytes) = std::mem::take(&mut self.waiting);
+            self.abandoned += waiting.len() as u64;
+            if taken == 0 {
+                return;
+            }
+        }
+    }
+
     /// Moves samples from the readers to those that wait. Returns how many were received by `cutoff_ns`.
     fn take_from_readers(&mut self, cutoff_ns: i64) -> usize {
         let mut taken = 0;
@@ -460,7 +475,8 @@ impl TopicRecorder {
         let mut rest = &samples[..];
         let mut last_seq = None;
         while !rest.is_empty() {
-            let (count, appended) = append(self.id, rest)?;
+            let outcome = append(self.id, rest);
+            let (count, appended) = outcome.inspect_err(|_| self.abandoned += rest.len() as u64)?;
             for sample in &rest[..count] {
                 self.count(sample, appended);
                 if let Some((durable, topic)) = durable
@@ -605,7 +621,7 @@ impl TopicRecorder {
         self.stats.filtered +=
             self.filtered + self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
         let lost: u64 = self.slots.iter().map(|slot| slot.reader.lost()).sum();
-        self.stats.lost = lost + self.missed;
+        self.stats.lost = lost + self.missed + self.abandoned;
         self.stats.latency = self.latency.summary();
     }
 }

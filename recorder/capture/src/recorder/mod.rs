@@ -29,7 +29,7 @@ use crate::types::Types;
 use crate::upload::importer::Importer;
 use worker::Worker;
 
-/// How long after the cutoff the recorder may still work on samples received before it.
+/// How long after the cutoff the recorder waits for a disk or a cluster that takes no samples.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A recording in progress.

@@ -82,6 +82,8 @@ impl Worker {
     pub fn run(mut self) -> Result<(), CaptureError> {
         let result = self.record();
         self.report_undescribed();
+        let cutoff_ns = self.shared.stop_request().map_or_else(now_ns, |it| it.cutoff_ns);
+        self.topics.iter_mut().for_each(|topic| topic.abandon_backlog(cutoff_ns));
         if let Some(left) =
             self.cluster_feed.as_ref().map(ClusterFeed::len).filter(|left| *left > 0)
         {
@@ -117,7 +119,8 @@ impl Worker {
             }
             // Read before the samples are: once it is set, none of them is held back.
             let stop_request = self.shared.stop_request();
-            let moved = self.drain()? | self.write_snapshot()?;
+            let has_taken = self.drain()?;
+            let moved = has_taken | self.replicate() | self.write_snapshot()?;
             let (acknowledged, at) = (self.store.acknowledged(), now_ns());
             self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
             self.send_receipts();
@@ -133,11 +136,13 @@ impl Worker {
                 busy = now;
             }
             let is_done = self.cluster_feed.as_ref().is_none_or(ClusterFeed::is_done);
-            if let Some(stop_request) = stop_request
-                && (stop_request.is_overdue(now)
-                    || (!moved && is_done && now >= stop_request.cutoff.min(busy + QUIET_PERIOD)))
-            {
-                return Ok(());
+            if let Some(stop_request) = stop_request {
+                let is_quiet = !moved && now >= stop_request.cutoff.min(busy + QUIET_PERIOD);
+                // A backlog is written to its end, however slow the disk is.
+                let is_stuck = !has_taken && stop_request.is_overdue(now);
+                if is_quiet && is_done || is_stuck {
+                    return Ok(());
+                }
             }
             if !moved {
                 let timeout =
@@ -381,7 +386,7 @@ impl Worker {
         if rows.time_left().is_some_and(|left| left.is_zero()) {
             self.write_rows()?;
         }
-        Ok(self.replicate() || moved > 0)
+        Ok(moved > 0)
     }
 
     /// Advances the current snapshot, and lists it when it starts and when it is written. Returns whether there was something to
@@ -480,7 +485,9 @@ impl Worker {
                 let mut note = |at, error| invalid.push((at, error));
                 taken = rows::fill(&mut batch, store, rest, |at| &topics[at].table, &mut note);
                 store.write(batch)
-            })?;
+            });
+            let written = written
+                .inspect_err(|_| rest.iter().for_each(|(at, _)| topics[*at].abandoned += 1))?;
             let (done, left) = rest.split_at(taken);
             let mut invalid = invalid.into_iter().peekable();
             for (at, (topic, sample)) in done.iter().enumerate() {
