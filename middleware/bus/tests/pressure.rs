@@ -146,6 +146,8 @@ mod over_dds {
         writer.write(&numbered(0), 1, None).unwrap();
         settle();
         let written = write_until_blocked(&writer, 10 * SAMPLES_PER_MIB) + 1;
+        until("the writer to owe samples", || reader.refused() > 0);
+        assert_eq!(reader.lost(), 0);
         drop(writer);
         until("the writer to leave", || reader.matched_writers() == 0);
         until("the count", || reader.lost() > 0);

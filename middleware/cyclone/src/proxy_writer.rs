@@ -77,7 +77,6 @@ struct ProxyWriter {
     last_sequence: u64,
     last_fragment: u32,
     nackfrag_count: u32,
-    /// The lower half of the number after the last one that was delivered.
     next_delivered: u32,
     flags: u32,
 }
@@ -104,23 +103,22 @@ struct ReaderMatch {
     flags: u32,
 }
 
-/// Applies a pressure to a remote writer. Returns how many of its samples are known and not delivered, or `None` if it is gone.
+/// Applies a pressure to a remote writer. Returns the last sequence number that it is known to have used, or `None` if it is gone.
 ///
 /// It must not be called from a callback, which may hold the writer's lock.
 ///
 /// # Safety
 /// The domain is alive.
-pub(crate) unsafe fn apply(domain: DomainState, writer: Guid, pressure: Pressure) -> Option<u32> {
+pub(crate) unsafe fn apply(domain: DomainState, writer: Guid, pressure: Pressure) -> Option<u64> {
     // SAFETY: the domain is alive, and Cyclone frees no entity while a thread is awake. The fields are used under their lock.
     unsafe {
         domain.awake(|| {
             let proxy = find(domain, writer)?;
             ddsrt_mutex_lock(&raw mut (*proxy).lock);
             apply_locked(proxy, pressure);
-            let next_written = ((*proxy).last_sequence as u32).wrapping_add(1);
-            let undelivered = next_written.wrapping_sub((*proxy).next_delivered);
+            let last_written = (*proxy).last_sequence;
             ddsrt_mutex_unlock(&raw mut (*proxy).lock);
-            Some(undelivered)
+            Some(last_written)
         })
     }
 }

@@ -37,8 +37,6 @@ enum Domain {
 #[derive(Default)]
 pub(crate) struct ThrottleReview {
     due: Option<Instant>,
-    /// How many samples of each writer were refused and not yet received again, when that was last looked at.
-    refused: HashMap<Guid, u32>,
 }
 
 impl Throttles {
@@ -99,22 +97,16 @@ impl ThrottleReview {
         for (writer, gauge) in throttles.fullest_readers() {
             let pressure = gauge.as_ref().map_or(Pressure::Relaxed, |gauge| gauge.get());
             // SAFETY: `leave` waits for the lock that is held here.
-            let undelivered = unsafe { proxy_writer::apply(state, writer, pressure) };
-            let refused_before = self.refused.remove(&writer);
+            let last_written = unsafe { proxy_writer::apply(state, writer, pressure) };
             let Some(gauge) = gauge else { continue };
-            match undelivered {
-                Some(undelivered) => {
-                    if pressure == Pressure::Refusing || refused_before.is_some() {
-                        self.refused.insert(writer, undelivered);
-                    }
-                    self.due = Some(Instant::now() + REVIEW_INTERVAL);
-                }
-                None => {
-                    // No later sample will show the gap.
-                    gauge.abandoned.add(refused_before.unwrap_or(0).into());
-                    throttles.writers.lock().remove(&writer);
-                }
+            let Some(last_written) = last_written else {
+                throttles.writers.lock().remove(&writer);
+                continue;
+            };
+            if pressure == Pressure::Refusing {
+                gauge.note_refused(writer, last_written);
             }
+            self.due = Some(Instant::now() + REVIEW_INTERVAL);
         }
     }
 }

@@ -426,8 +426,9 @@ impl TopicRecorder {
         Ok(taken)
     }
 
-    /// Counts the samples that were received by `cutoff_ns` and will not be recorded any more.
+    /// Counts the samples that were refused, or received by `cutoff_ns`, and will not be recorded any more.
     pub(crate) fn abandon_backlog(&mut self, cutoff_ns: i64) {
+        self.abandoned += self.slots.iter().map(|slot| slot.reader.refused()).sum::<u64>();
         loop {
             let taken = self.take_from_readers(cutoff_ns);
             let (waiting, _bytes) = std::mem::take(&mut self.waiting);

@@ -241,7 +241,7 @@ impl Source {
             self.assign_writers(context, bus, LocalWriter::is_ready)?;
         }
         self.inlets.iter_mut().for_each(Inlet::release_due);
-        self.count_lost();
+        self.count_lost(RawReader::lost);
         self.write(context)?;
         Ok(is_more)
     }
@@ -353,9 +353,9 @@ impl Source {
     }
 
     /// Counts each reader's losses for the feed of one of its writers.
-    fn count_lost(&mut self) {
+    fn count_lost(&mut self, lost_by: fn(&RawReader) -> u64) {
         for (at, reader) in self.readers.iter_mut().enumerate() {
-            let lost = reader.reader.lost();
+            let lost = lost_by(&reader.reader);
             if lost <= reader.lost {
                 continue;
             }
@@ -382,7 +382,7 @@ impl Source {
         if let Err(error) = self.assign_writers(context, bus, LocalWriter::has_held) {
             tracing::warn!(topic = self.topic, %error, "the first samples of a writer are dropped");
         }
-        self.count_lost();
+        self.count_lost(|reader| reader.lost() + reader.refused());
         for inlet in &mut self.inlets {
             if inlet.end(context).is_err() {
                 inlet.abandon();

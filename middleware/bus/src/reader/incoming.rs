@@ -46,7 +46,7 @@ pub(crate) struct Incoming {
     pub(super) depth_by_key: Option<usize>,
     pub(super) knows_instances: bool,
     pub(super) arrivals: Mutex<Arrivals>,
-    gauge: Arc<PressureGauge>,
+    pub(super) gauge: Arc<PressureGauge>,
     /// Whether it has ever slowed down a writer, which is reported once.
     has_pressed: AtomicBool,
     topic: String,
@@ -58,7 +58,7 @@ pub(crate) struct Incoming {
     blocked: RwLock<HashSet<Guid>>,
     /// Fast path: `blocked` is almost always empty.
     blocks: AtomicBool,
-    lost: Counter,
+    pub(super) lost: Counter,
     deadlines: Option<Mutex<Deadlines>>,
     tracker: Mutex<LivelinessTracker>,
     /// Whether the writers of shared-memory and of DDS samples are tracked for liveliness. An owner
@@ -79,7 +79,7 @@ pub(crate) struct Incoming {
 #[derive(Default)]
 pub(super) struct Arrivals {
     pub(super) queue: Queue,
-    gaps: SequenceGaps,
+    pub(super) gaps: SequenceGaps,
     prune: PruneThreshold,
     sources: HashMap<Guid, WriterInfo>,
     /// The writer of the last sample, because samples arrive in runs.
@@ -234,7 +234,8 @@ impl Incoming {
     }
 
     pub fn lost(&self) -> u64 {
-        self.lost.get() + self.gauge.abandoned.get()
+        self.settle_refused();
+        self.lost.get()
     }
 
     pub fn count_lost(&self) {
@@ -383,6 +384,7 @@ impl Incoming {
     /// Drops the sequence numbers of writers that discovery no longer knows.
     #[cold]
     fn forget(&self) {
+        self.settle_refused();
         let Some(core) = self.core() else { return };
         let Some(dds) = &core.dds else { return };
         let there: HashSet<Guid> =

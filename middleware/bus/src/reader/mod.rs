@@ -38,6 +38,7 @@ mod policy_filters;
 mod queue;
 mod queued;
 mod raw;
+mod refused;
 mod relief;
 mod shared_filters;
 mod status;

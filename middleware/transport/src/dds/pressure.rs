@@ -1,8 +1,10 @@
 //! How a reader that is behind slows down its RELIABLE writers (`docs/decisions/0033-back-pressure.md`).
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use crate::Counter;
+use parking_lot::Mutex;
+use tidewire_idl::Guid;
 
 /// What a backend does about the writers of a reader, from least to most.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,8 +22,8 @@ pub enum Pressure {
 #[derive(Debug, Default)]
 pub struct PressureGauge {
     level: AtomicU8,
-    /// Refused samples whose writer left before it could send them again.
-    pub abandoned: Counter,
+    /// For each writer whose samples were refused, the last sequence number that it had used by then.
+    refused: Mutex<HashMap<Guid, u64>>,
 }
 
 impl PressureGauge {
@@ -38,5 +40,21 @@ impl PressureGauge {
     /// Changes the pressure.
     pub fn set(&self, pressure: Pressure) {
         self.level.store(pressure as u8, Ordering::Relaxed);
+    }
+
+    /// Notes that a writer's samples were refused up to a sequence number.
+    pub fn note_refused(&self, writer: Guid, last_written: u64) {
+        self.refused.lock().insert(writer, last_written);
+    }
+
+    /// What [`Self::note_refused`] has noted.
+    pub fn refused(&self) -> Vec<(Guid, u64)> {
+        self.refused.lock().iter().map(|(writer, last_written)| (*writer, *last_written)).collect()
+    }
+
+    /// Removes a note. Returns false if another thread has changed or removed it meanwhile.
+    pub fn forget_refused(&self, writer: Guid, last_written: u64) -> bool {
+        let mut refused = self.refused.lock();
+        refused.get(&writer) == Some(&last_written) && refused.remove(&writer).is_some()
     }
 }
