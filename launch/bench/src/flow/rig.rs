@@ -53,6 +53,8 @@ impl Rig<'_> {
     pub fn tidewire(&self, subcommand: &str, domain: &Domain) -> Command {
         let mut command = self.command(self.programs.tidewire);
         command.args([subcommand, "--domain", &domain.id().to_string(), "--interface", "lo"]);
+        // The user's configuration could name other interfaces, or the same one again.
+        command.env_remove(CYCLONE_ON_LOOPBACK.0);
         command
     }
 

@@ -28,7 +28,7 @@ pub struct Args {
     /// Seconds that a writer writes in each run
     #[arg(long, value_name = "N", default_value_t = Options::default().seconds, value_parser = clap::value_parser!(u32).range(2..=3600))]
     pub seconds: u32,
-    /// Sample sizes for throughput
+    /// Sample sizes for throughput, separated by commas
     #[arg(long, value_name = "BYTES", value_delimiter = ',', default_values_t = Options::default().sizes)]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(16..=1 << 26))]
     pub sizes: Vec<usize>,
