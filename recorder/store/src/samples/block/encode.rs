@@ -64,6 +64,9 @@ fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
     for i in 0..n {
         let payload = rows.payload(i);
         if rows.state[i] == 0 && plan.split(payload, &mut columns) {
+            if i == 0 {
+                columns.reserve_texts(n, rows.payloads().len());
+            }
             kinds.push(SPLIT);
             heads.extend_from_slice(&head_of(payload));
             head_ends.push(heads.len() as u32);

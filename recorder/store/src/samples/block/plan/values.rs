@@ -26,6 +26,20 @@ pub struct Columns {
     pub(super) marks: Vec<(usize, usize)>,
 }
 
+impl Columns {
+    /// Makes room for `rows` rows with texts like those of the one row that it has, up to `max_bytes` in all. Growing would copy them.
+    pub fn reserve_texts(&mut self, rows: usize, max_bytes: usize) {
+        let mut left = max_bytes;
+        for column in &mut self.columns {
+            if let Column::Text(_, bytes) = column {
+                let expected = bytes.len().saturating_mul(rows).min(left);
+                bytes.reserve_exact(expected.saturating_sub(bytes.len()));
+                left -= expected;
+            }
+        }
+    }
+}
+
 /// Expands `$body` for each type of number.
 macro_rules! each_number {
     ($column:expr, $values:ident => $body:expr, text($ends:ident, $bytes:ident) => $text:expr,
