@@ -1,21 +1,63 @@
 //! Commits that bypass the journal.
 //!
-//! A sample is normally written twice: to the journal, and later to a sample file. If the journal falls behind, the commit thread has
-//! its batch flushed instead, and acknowledges it once the file is listed. That halves the disk's work or better, when it matters.
-//! Nothing else is journalled meanwhile, so a crash still loses only the newest samples.
+//! A sample is normally written twice: to the journal, and later to a sample file. If the journal falls behind, or under a flood of
+//! long samples, the commit thread has its batch flushed instead, and acknowledges it once the file is listed. That halves the disk's work
+//! or better, when it matters. Nothing else is journalled meanwhile, so a crash still loses only the newest samples.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::State;
 use crate::base::StoreOptions;
+use crate::journal::queue::CommitQueue;
 
 /// The journal is behind if one batch has this fraction of the largest backlog.
 const BEHIND_FRACTION: usize = 4;
 
 /// A file costs several syncs. So after a bypass, the next batch may collect for this long, unless a thread waits for it.
 const BYPASS_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A flood brings this many bytes per second, for at least this time. A single large sample is none.
+const FLOOD_BYTES_PER_S: f64 = 100e6;
+const FLOOD_WINDOW: Duration = Duration::from_millis(250);
+
+/// With shorter records, the journal is a small part of the work.
+const FLOOD_RECORD_BYTES: u64 = 512;
+
+/// Notices a flood of long samples. Journalling it would take a good part of the disk and of a core, even where both keep up.
+#[derive(Debug)]
+pub struct FloodWatch {
+    window_start: Instant,
+    /// The journal's totals at that time.
+    bytes_before: u64,
+    seq_before: u64,
+    /// The verdict on the window before.
+    is_flooded: bool,
+}
+
+impl FloodWatch {
+    pub fn new(journal: &CommitQueue, now: Instant) -> Self {
+        Self {
+            window_start: now,
+            bytes_before: journal.total_bytes(),
+            seq_before: journal.last_seq(),
+            is_flooded: false,
+        }
+    }
+
+    fn is_flooded(&mut self, journal: &CommitQueue, now: Instant) -> bool {
+        let elapsed = now - self.window_start;
+        if elapsed >= FLOOD_WINDOW {
+            let bytes = journal.total_bytes() - self.bytes_before;
+            let records = journal.last_seq().saturating_sub(self.seq_before);
+            let is_fast = bytes as f64 >= FLOOD_BYTES_PER_S * elapsed.as_secs_f64();
+            let are_long = bytes / FLOOD_RECORD_BYTES >= records;
+            *self = Self { is_flooded: is_fast && are_long, ..Self::new(journal, now) };
+        }
+        self.is_flooded
+    }
+}
 
 /// How long the first record of a batch waits for others.
 pub fn batch_interval(shared: &Shared, state: &State) -> Duration {
@@ -29,8 +71,11 @@ pub fn full_batch_bytes(options: &StoreOptions, state: &State) -> usize {
 }
 
 /// Decides whether the batch that is about to be taken bypasses the journal. If so, it ends the current flush with that batch.
-pub fn begin(shared: &Shared, state: &mut State) -> bool {
-    let bypasses = is_journal_behind(shared, state) && may_bypass(shared, state);
+pub fn begin(shared: &Shared, state: &mut State, flood: &mut FloodWatch) -> bool {
+    let is_flooded = flood.is_flooded(&state.journal, Instant::now());
+    // For a client that waits, the journal is the quicker way as long as it keeps up.
+    let saves_work = is_flooded && !state.journal.is_empty() && !state.journal.is_urgent();
+    let bypasses = (saves_work || is_journal_behind(shared, state)) && may_bypass(shared, state);
     if bypasses != state.journal.is_bypassed() {
         tracing::debug!(
             bypasses,
@@ -78,4 +123,29 @@ pub fn await_flush(shared: &Shared, seq: u64) -> bool {
         shared.progress.wait(&mut state);
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether 40 MB in records of this size are a flood if they take this long.
+    fn is_flood(record_bytes: usize, millis: u64) -> bool {
+        let mut journal = CommitQueue::default();
+        let start = Instant::now();
+        let mut watch = FloodWatch::new(&journal, start);
+        for _ in 0..40_000_000 / record_bytes {
+            let seq = journal.assign_seqs(1);
+            journal.push(seq, usize::MAX, |batch| batch.resize(batch.len() + record_bytes, 0));
+        }
+        watch.is_flooded(&journal, start + Duration::from_millis(millis))
+    }
+
+    #[test]
+    fn a_flood_is_fast_and_lasting_and_has_long_records() {
+        assert!(is_flood(1000, 300));
+        assert!(!is_flood(1000, 500), "too slow");
+        assert!(!is_flood(1000, 10), "a burst");
+        assert!(!is_flood(200, 300), "short records");
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::bypass::{self, batch_interval, full_batch_bytes};
+use super::bypass::{self, FloodWatch, batch_interval, full_batch_bytes};
 use super::shared::Shared;
 use super::state::State;
 use crate::base::{JOURNAL, Refusal, StoreOptions};
@@ -31,6 +31,7 @@ pub struct Committer {
     catalog: Option<Box<dyn LogFile>>,
     free_checked: Option<Instant>,
     spare: SpareBuffer,
+    flood: FloodWatch,
     /// The last seq in the journal on disk. Right after opening, `acknowledged` is higher: it is at the end of a reservation.
     durable: u64,
     /// The catalog on disk is damaged, or unknown after a failed write, so it has to be rewritten.
@@ -54,8 +55,18 @@ impl Committer {
         let StoreOptions { files, fsync, segment_bytes, .. } = shared.options.clone();
         let dir = shared.dir.join(JOURNAL);
         let journal = JournalWriter::new(files, dir, fsync, segment_bytes, segments);
-        let (catalog, free_checked, spare) = Default::default();
-        Self { shared, journal, damaged, catalog, free_checked, spare, durable, rewrite_catalog }
+        let flood = FloodWatch::new(&shared.state.lock().journal, Instant::now());
+        Self {
+            shared,
+            journal,
+            damaged,
+            catalog: None,
+            free_checked: None,
+            spare: SpareBuffer::default(),
+            flood,
+            durable,
+            rewrite_catalog,
+        }
     }
 
     pub fn run(mut self) {
@@ -128,7 +139,7 @@ impl Committer {
 
     fn take(&mut self, state: &mut State) -> Work {
         Work {
-            bypasses: bypass::begin(&self.shared, state),
+            bypasses: bypass::begin(&self.shared, state, &mut self.flood),
             batch: state.journal.take(self.spare.take()),
             last_seq: state.journal.last_seq(),
             catalog: state.topics.take_pending(),
