@@ -1,6 +1,7 @@
 //! The recorder's thread: watches discovery, drains readers, appends to the store and updates the counters.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -41,6 +42,9 @@ const ACK_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The pause before retrying an append that the store has rejected temporarily.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// A poll that takes this many samples has found a fast writer that packs them into datagrams, and no backlog.
+const DATAGRAM_SAMPLES: Range<usize> = 8..256;
 
 /// How much of a snapshot is written before the bus is polled again.
 const SNAPSHOT_SAMPLES_PER_POLL: usize = 4096;
@@ -119,7 +123,12 @@ impl Worker {
             }
             // Read before the samples are: once it is set, none of them is held back.
             let stop_request = self.shared.stop_request();
-            let has_taken = self.drain()?;
+            let taken = self.drain()?;
+            if DATAGRAM_SAMPLES.contains(&taken) {
+                // The next datagram is near. If the receive thread waits for this core, it goes first, and need not wake this one.
+                std::thread::yield_now();
+            }
+            let has_taken = taken > 0;
             let moved = has_taken | self.replicate() | self.write_snapshot()?;
             let (acknowledged, at) = (self.store.acknowledged(), now_ns());
             self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
@@ -347,8 +356,8 @@ impl Worker {
         }
     }
 
-    /// Polls every topic once. Returns whether any sample arrived that is to be recorded.
-    fn drain(&mut self) -> Result<bool, CaptureError> {
+    /// Polls every topic once. Returns how many samples arrived that are to be recorded.
+    fn drain(&mut self) -> Result<usize, CaptureError> {
         let Self {
             topics, store, shared, durable, rows, cluster_feed, snapshot_buffer, ros, ..
         } = self;
@@ -386,7 +395,7 @@ impl Worker {
         if rows.time_left().is_some_and(|left| left.is_zero()) {
             self.write_rows()?;
         }
-        Ok(moved > 0)
+        Ok(moved)
     }
 
     /// Advances the current snapshot, and lists it when it starts and when it is written. Returns whether there was something to
