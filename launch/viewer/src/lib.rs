@@ -31,6 +31,7 @@ mod scene;
 mod sender;
 mod series;
 pub mod sink;
+mod thinning;
 
 pub use error::ViewError;
 pub use options::{SiteSource, Target, ViewOptions};

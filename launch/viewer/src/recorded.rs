@@ -15,8 +15,9 @@ use tidewire_stream::RecordedPoints;
 use crate::curve::Curve;
 use crate::plots::plots;
 use crate::renderer::Renderer;
-use crate::robot::{LOCAL_ROBOT, is_fleet, robot_of_point};
+use crate::robot::{LOCAL_ROBOT, Skeletons, VideoFrame, is_fleet, robot_of_point};
 use crate::scene::{Scene, field_path};
+use crate::thinning::Thinning;
 use crate::{ViewError, sink};
 
 /// Samples and bytes between two flushes.
@@ -120,11 +121,7 @@ impl<'a> Recorded<'a> {
         let (first, last) =
             (topic.first.max(Some(*self.times.start())), topic.last.min(Some(*self.times.end())));
         let span = last.zip(first).map_or(0, |(last, first)| last.saturating_sub(first));
-        if self.max_points.is_finite() {
-            (span as f64 * bytes as f64 / MAX_TOPIC_BYTES) as i64
-        } else {
-            0
-        }
+        (span as f64 * bytes as f64 / MAX_TOPIC_BYTES) as i64
     }
 
     fn check_cancelled(&self, sent: usize) -> Result<(), ViewError> {
@@ -168,6 +165,7 @@ impl<'a> Recorded<'a> {
             );
         }
         let mut fleet = RecordedFleet::new(recording, &topics);
+        let mut skeletons = Skeletons::default();
         let mut unknown = 0;
         let mut bytes = 0;
         for (count, sample) in held.into_iter().chain(samples).enumerate() {
@@ -180,17 +178,22 @@ impl<'a> Recorded<'a> {
             };
             let point = sample.info.point.clone();
             let robot = fleet.robot_of(&point);
-            if sample.payload.len() >= LARGE_BYTES {
-                let pause = self.pause_after(&topics[topic], sample.payload.len());
-                if !fleet.is_due(topic, robot, recording.order().time(&sample.info), pause) {
-                    continue;
+            if self.max_points.is_finite() {
+                let frame = pictures[topic].as_ref().and_then(|it| it.video_frame(&sample));
+                if frame.is_some() || sample.payload.len() >= LARGE_BYTES {
+                    let time = recording.order().time(&sample.info);
+                    let pause = self.pause_after(&topics[topic], sample.payload.len());
+                    if !fleet.is_due(topic, robot, time, pause, frame) {
+                        continue;
+                    }
                 }
             }
             fleet.points[topic].restore(&mut sample);
             bytes += sample.payload.len();
             if sample.info.state == InstanceState::Alive {
-                let shown =
-                    pictures[topic].as_mut().map(|renderer| renderer.show(&sample, robot, out));
+                let shown = pictures[topic]
+                    .as_mut()
+                    .map(|renderer| renderer.show(&sample, robot, &mut skeletons, out));
                 unknown += u64::from(!shown.transpose()?.unwrap_or(false));
             }
             if count % FLUSH_SAMPLES == FLUSH_SAMPLES - 1 || bytes >= FLUSH_BYTES {
@@ -276,8 +279,8 @@ struct RecordedFleet {
     is_fleet: bool,
     points: Vec<RecordedPoints>,
     robot_counts: Vec<usize>,
-    /// By topic and robot, the time from which the next large sample is shown.
-    due: HashMap<(usize, String), i64>,
+    /// By topic and robot.
+    thinnings: HashMap<(usize, String), Thinning>,
 }
 
 impl RecordedFleet {
@@ -286,7 +289,7 @@ impl RecordedFleet {
             is_fleet: is_fleet(topics),
             points: Vec::new(),
             robot_counts: Vec::new(),
-            due: HashMap::new(),
+            thinnings: HashMap::new(),
         };
         for topic in topics {
             let types = recording.types(&topic.meta.name);
@@ -305,13 +308,16 @@ impl RecordedFleet {
 
     /// Whether a large sample is shown. The robots share the bytes that a topic may have, so each
     /// pauses longer than one alone would.
-    fn is_due(&mut self, topic: usize, robot: &str, time: i64, pause: i64) -> bool {
-        let due = self.due.entry((topic, robot.to_owned())).or_insert(i64::MIN);
-        if time < *due {
-            return false;
-        }
-        *due = time.saturating_add(pause.saturating_mul(self.robot_counts[topic] as i64));
-        true
+    fn is_due(
+        &mut self,
+        topic: usize,
+        robot: &str,
+        time: i64,
+        pause: i64,
+        frame: Option<VideoFrame>,
+    ) -> bool {
+        let pause = pause.saturating_mul(self.robot_counts[topic] as i64);
+        self.thinnings.entry((topic, robot.to_owned())).or_default().shows(time, pause, frame)
     }
 }
 

@@ -8,7 +8,7 @@ use tidewire_types::sensor::JointState;
 
 use crate::ViewError;
 use crate::arm::Arms;
-use crate::robot::Fleet;
+use crate::robot::{Fleet, Skeletons, VideoFrame};
 use crate::scene::{Scene, TIMELINE, topic_path};
 use crate::series::TopicCurves;
 
@@ -56,12 +56,13 @@ impl Renderer {
         &mut self,
         sample: &Sample,
         robot: &str,
+        skeletons: &mut Skeletons,
         out: &RecordingStream,
     ) -> Result<bool, ViewError> {
         let payload = &sample.payload;
         let point = |key_point: &str| point_of_key(&sample.info.point, key_point).into_owned();
         match self {
-            Self::Robot(fleet) => fleet.show(sample, robot, out),
+            Self::Robot(fleet) => fleet.show(sample, robot, skeletons, out),
             Self::Curves(curves, arms) => {
                 arms.iter_mut().try_for_each(|arms| arms.show(sample, out))?;
                 Ok(curves.push(&sample.info.point, sample.info.source_time, payload).is_ok())
@@ -88,6 +89,11 @@ impl Renderer {
                 Err(_) => Ok(false),
             },
         }
+    }
+
+    /// Returns `None` if the sample is no frame of a video.
+    pub fn video_frame(&self, sample: &Sample) -> Option<VideoFrame> {
+        if let Self::Robot(fleet) = self { fleet.video_frame(sample) } else { None }
     }
 
     /// How many points of curves were sent.

@@ -11,7 +11,7 @@ use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros};
 use tidewire_qos::{Durability, History, Profile, Qos};
 
 use crate::renderer::Renderer;
-use crate::robot::{LOCAL_ROBOT, robot_of_point};
+use crate::robot::{LOCAL_ROBOT, Skeletons, robot_of_point};
 use crate::scene::Scene;
 use crate::{SiteSource, ViewError, ViewOptions, sink};
 
@@ -128,6 +128,7 @@ struct Site {
     name: String,
     participant: Participant,
     topics: HashMap<String, Option<Feed>>,
+    skeletons: Skeletons,
     exclude: Vec<String>,
     profile: Option<Profile>,
     max_hz: f64,
@@ -166,6 +167,7 @@ impl Site {
             name: site.name.clone(),
             participant,
             topics: HashMap::new(),
+            skeletons: Skeletons::default(),
             exclude: options.exclude.clone(),
             profile,
             max_hz: options.max_hz,
@@ -263,7 +265,7 @@ impl Site {
                         None
                     };
                     let robot = origin.as_deref().map_or(LOCAL_ROBOT, robot_of_origin);
-                    if !feed.renderer.show(sample, robot, out)? {
+                    if !feed.renderer.show(sample, robot, &mut self.skeletons, out)? {
                         stats.undecoded.fetch_add(1, Ordering::Relaxed);
                     } else if matches!(feed.renderer, Renderer::Anomalies(_)) {
                         stats.anomalies.fetch_add(1, Ordering::Relaxed);

@@ -6,6 +6,7 @@ import struct
 import zlib
 
 import numpy
+from diagnostic_msgs.msg import DiagnosticArray, DiagnosticStatus, KeyValue
 from geometry_msgs.msg import (
     Point,
     Pose,
@@ -27,14 +28,22 @@ from sensor_msgs.msg import (
     PointCloud2,
     PointField,
 )
-from std_msgs.msg import ColorRGBA, Header
+from std_msgs.msg import ColorRGBA, Header, String
 from tf2_msgs.msg import TFMessage
 from visualization_msgs.msg import Marker
 
-LATCHED = ("/tf_static", "/map")
+LATCHED = ("/tf_static", "/map", "/robot_description")
 WIDTH, HEIGHT, FOCAL = 160, 120, 110.0
 # From the middle of the room to its walls, in m.
 ROOM = 4.0
+# No transform is published for the wheel, so the joint states turn it.
+URDF = """<robot name="rover">
+  <link name="base"><visual><geometry><box size="0.5 0.25 0.25"/></geometry></visual></link>
+  <link name="wheel"><visual><geometry><sphere radius="0.125"/></geometry></visual></link>
+  <joint name="right_wheel" type="continuous">
+    <parent link="base"/><child link="wheel"/><origin xyz="0 -0.25 0"/><axis xyz="0 1 0"/>
+  </joint>
+</robot>"""
 
 
 def place(step):
@@ -107,7 +116,11 @@ def messages(step, stamp):
     odometry.pose.pose, odometry.twist.twist.linear.x = here, 2.0
     # Some drivers leave the default, STATUS_UNKNOWN.
     status = NavSatStatus() if step % 2 else NavSatStatus(status=NavSatStatus.STATUS_FIX)
+    charge = KeyValue(key="percent", value=str(20 - step / 4))
+    battery = DiagnosticStatus(level=DiagnosticStatus.WARN, name="battery", message="low", values=[charge])
     return {
+        "/robot_description": String(data=URDF),
+        "/diagnostics": DiagnosticArray(header=header(""), status=[battery]),
         "/tf_static": TFMessage(transforms=mounts),
         "/tf": TFMessage(transforms=[transform("map", "base", here.position, here.orientation)]),
         "/map": OccupancyGrid(header=header("map"), info=grid, data=array.array("b", cells.tobytes())),
@@ -165,5 +178,9 @@ def shapes(sent):
         "fix GeoPoints:positions": [[sent["/fix"].latitude, sent["/fix"].longitude]],
         "obstacle/boxes/7 Boxes3D:half_sizes": [[0.5, 0.25, 0.25]],
         "joint_states/position/right_wheel Scalars:scalars": [sent["/joint_states"].position[1]],
+        "robot_description/base/0 Boxes3D:half_sizes": [[0.25, 0.125, 0.125]],
+        "tf/wheel Transform3D:translation": [[0.0, -0.25, 0.0]],
+        "diagnostics/battery StateChange:state": ["WARN"],
+        "diagnostics/battery/percent Scalars:scalars": [float(sent["/diagnostics"].status[0].values[0].value)],
         "rosout TextLog:text": ["[rover] the battery is low"],
     }

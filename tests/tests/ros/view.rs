@@ -1,7 +1,7 @@
 //! What Rerun gets of a robot, read with its Python package.
 
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, CommandOutput, Peer, cli, text};
+use tidewire_tests::{Child, CommandOutput, Peer, cli, text, tidewire};
 
 use super::{on, request, stop};
 
@@ -33,4 +33,18 @@ fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str)
     let ours = cli(&["compact", &dir, "--json"]).succeeds().json()["bytes_after"].as_u64().unwrap();
     let theirs = std::fs::metadata(&bag).unwrap().len();
     assert!(ours < theirs * 13 / 10, "{ours} bytes, and {theirs} as MCAP with zstd");
+}
+
+#[test]
+fn rerun_has_the_model_diagnostics_depth_and_video_of_a_bag() {
+    let scratch = tempfile::tempdir().unwrap();
+    let folder = text(scratch.path());
+    let [bag, install, file] = ["bag", "install", "arm.rrd"].map(|name| format!("{folder}/{name}"));
+    Peer::run_python("robot_bag.py", &["write", folder]);
+
+    let mut export = tidewire(&["export", "-d", &bag, "-o", &file]);
+    export.env("AMENT_PREFIX_PATH", install).env("XDG_CACHE_HOME", folder);
+    let warning = ["2 of 6 visuals", "the package \"absent\" is not in AMENT_PREFIX_PATH"];
+    CommandOutput::of(&mut export).succeeds().stderr_contains(&warning);
+    Peer::run_python("robot_bag.py", &["check", folder, &file]);
 }

@@ -27,6 +27,10 @@ pub fn frame_name(text: &str) -> &str {
     text.trim_start_matches('/')
 }
 
+pub fn finite_number(text: &str) -> Option<f64> {
+    text.parse().ok().filter(|number: &f64| number.is_finite())
+}
+
 impl Fields for Value {
     fn number(&self, path: &str) -> Option<f64> {
         self.get(path)?.as_f64()

@@ -7,7 +7,7 @@ use tidewire_bus::origin::Origin;
 use tidewire_idl::{Sample, TypeHandle};
 use tidewire_store::TopicSummary;
 
-use super::{Robot, RobotName};
+use super::{Robot, RobotName, Skeletons, VideoFrame};
 use crate::ViewError;
 use crate::scene::Scene;
 
@@ -41,18 +41,25 @@ impl Fleet {
         &mut self,
         sample: &Sample,
         robot: &str,
+        skeletons: &mut Skeletons,
         out: &RecordingStream,
     ) -> Result<bool, ViewError> {
+        let skeleton = skeletons.of(robot);
         if robot == LOCAL_ROBOT {
-            return self.local.show(sample, out);
+            return self.local.show(sample, skeleton, out);
         }
         if let Some(known) = self.remote.get_mut(robot) {
-            return known.show(sample, out);
+            return known.show(sample, skeleton, out);
         }
         let name = RobotName { site: self.local.name.site.clone(), robot: robot.to_owned() };
         let Some(mut new) = Robot::new(name, &self.topic, &self.ty) else { return Ok(false) };
         new.frame_prefix = format!("{}{robot}/", self.local.frame_prefix);
-        self.remote.entry(robot.to_owned()).or_insert(new).show(sample, out)
+        self.remote.entry(robot.to_owned()).or_insert(new).show(sample, skeleton, out)
+    }
+
+    /// Returns `None` if the sample is no frame of a video.
+    pub fn video_frame(&self, sample: &Sample) -> Option<VideoFrame> {
+        self.local.video_frame(sample)
     }
 
     /// The data sent so far, as a number of curve points.

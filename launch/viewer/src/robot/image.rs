@@ -3,7 +3,7 @@
 use rerun::archetypes::GridMap;
 use rerun::components::{Colormap, ImageFormat};
 use rerun::datatypes::{ChannelDatatype as Type, ColorModel, PixelFormat};
-use rerun::{CoordinateFrame, DepthImage, EncodedImage, Image, Pinhole};
+use rerun::{CoordinateFrame, DepthImage, Image, Pinhole};
 use tidewire_idl::Value;
 
 use super::Canvas;
@@ -14,11 +14,11 @@ fn plane(frame: &str) -> String {
     format!("{frame}_image_plane")
 }
 
-fn place(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let frame = canvas.frame(message.frame()?);
+/// Gives the topic a view, and puts it on the image plane of the camera in `frame`.
+pub(super) fn place(canvas: &mut Canvas<'_>, frame: &str) {
+    let frame = canvas.frame(frame);
     canvas.log(&CoordinateFrame::new(plane(&frame)));
     canvas.topic.layout.images.insert(canvas.topic.path.clone(), frame);
-    Some(())
 }
 
 /// The channels of an encoding of `sensor_msgs/image_encodings.hpp`. A Bayer pattern is shown as it is.
@@ -89,14 +89,8 @@ pub(super) fn raw(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
             }
         }
     }
-    place(canvas, message)
-}
-
-pub(super) fn compressed(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
-    let data = message.bytes("data")?;
-    let is_known = data.starts_with(b"\xff\xd8\xff") || data.starts_with(b"\x89PNG");
-    canvas.log(&EncodedImage::from_file_contents(is_known.then(|| data.to_vec())?));
-    place(canvas, message)
+    place(canvas, message.frame()?);
+    Some(())
 }
 
 pub(super) fn camera(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {

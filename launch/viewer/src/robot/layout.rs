@@ -1,10 +1,11 @@
-//! The views of a robot: one in 3D, one for each camera, a map, and plots.
+//! The views of a robot: one in 3D, one for each camera, a map, plots and diagnostics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rerun::EntityPath;
 use rerun::blueprint::{
-    ContainerLike, Grid, Horizontal, MapView, Spatial2DView, Spatial3DView, Tabs, TimeSeriesView,
+    ContainerLike, Grid, Horizontal, MapView, Spatial2DView, Spatial3DView, StateTimelineView,
+    Tabs, TimeSeriesView,
 };
 
 use super::RobotName;
@@ -22,6 +23,8 @@ pub struct Layout {
     pub(super) parents: BTreeMap<String, String>,
     pub(super) fixes: BTreeSet<EntityPath>,
     pub(super) plots: BTreeSet<EntityPath>,
+    /// The components that report diagnostics. Those with numbers are in `plots` too.
+    pub(super) statuses: BTreeSet<EntityPath>,
     pub(super) has_log: bool,
 }
 
@@ -41,6 +44,7 @@ impl Layout {
                 it.cameras.len(),
                 it.fixes.len(),
                 it.plots.len(),
+                it.statuses.len(),
                 it.has_log.into(),
             ]
         };
@@ -51,6 +55,7 @@ impl Layout {
         self.parents.extend(new.parents);
         self.fixes.extend(new.fixes);
         self.plots.extend(new.plots);
+        self.statuses.extend(new.statuses);
         self.has_log |= new.has_log;
         size(self) != before
     }
@@ -95,10 +100,17 @@ impl Layout {
                 .with_contents([format!("{path}/**")])
                 .into()
         };
-        if !self.plots.is_empty() {
-            beside.push(
-                Tabs::new(self.plots.iter().map(plot).collect::<Vec<ContainerLike>>()).into(),
-            );
+        let plots: Vec<ContainerLike> = self.plots.difference(&self.statuses).map(plot).collect();
+        if !plots.is_empty() {
+            beside.push(Tabs::new(plots).into());
+        }
+        if !self.statuses.is_empty() {
+            let levels = StateTimelineView::new("diagnostics")
+                .with_origin(origin.clone())
+                .with_contents(self.statuses.iter().map(EntityPath::to_string));
+            let mut tabs: Vec<ContainerLike> = vec![levels.into()];
+            tabs.extend(self.plots.intersection(&self.statuses).map(plot));
+            beside.push(Tabs::new(tabs).into());
         }
         let beside = (!beside.is_empty()).then(|| ContainerLike::from(Grid::new(beside)));
         let images = self

@@ -1,17 +1,21 @@
-//! Renders ROS 2 messages as images, point clouds, frames, maps, markers and log lines.
+//! Renders ROS 2 messages as images, point clouds, frames, models, maps, markers and log lines.
 //!
 //! Archetypes and the names of frames are those of Rerun's own MCAP importer, so that layouts made for it fit
 //! (`docs/decisions/0022-ros-in-rerun.md`).
 
 mod cloud;
+mod compressed;
+mod depth;
+mod diagnostics;
 mod fields;
 mod fleet;
 mod geometry;
 mod image;
 mod layout;
 mod marker;
+mod model;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rerun::{
     AsComponents, CoordinateFrame, EntityPath, GeoPoints, RecordingStream, Scalars, TextLog,
@@ -23,9 +27,12 @@ use tidewire_qos::names::{ros_topic, ros_type};
 
 use crate::ViewError;
 use crate::scene::{Scene, TIMELINE};
+pub use compressed::VideoFrame;
 use fields::Fields;
 pub use fleet::{Fleet, LOCAL_ROBOT, is_fleet, robot_of_point};
 pub use layout::Layout;
+pub use model::Skeletons;
+use model::{ShownModel, Skeleton};
 
 /// Bytes of a message that count as one point of a curve.
 const POINT_BYTES: usize = 50;
@@ -33,11 +40,12 @@ const POINT_BYTES: usize = 50;
 /// `None` if the message lacks something, or contradicts itself.
 type Draw = fn(&mut Canvas<'_>, &Value) -> Option<()>;
 
-/// How a type is drawn, by its name.
-fn draw_of(type_name: &str) -> Option<Draw> {
-    Some(match &*ros_type(type_name)? {
+/// How a type is drawn, by its name in ROS 2.
+fn draw_of(type_name: &str, topic: &str) -> Option<Draw> {
+    Some(match type_name {
+        name if compressed::TYPES.contains(&name) => compressed::draw,
+        "std_msgs/msg/String" if topic.ends_with("robot_description") => model::description,
         "sensor_msgs/msg/Image" => image::raw,
-        "sensor_msgs/msg/CompressedImage" => image::compressed,
         "sensor_msgs/msg/CameraInfo" => image::camera,
         "nav_msgs/msg/OccupancyGrid" => image::grid,
         "sensor_msgs/msg/PointCloud2" => cloud::points,
@@ -59,6 +67,8 @@ fn draw_of(type_name: &str) -> Option<Draw> {
         "sensor_msgs/msg/NavSatFix" => fix,
         "sensor_msgs/msg/JointState" => joints,
         "rcl_interfaces/msg/Log" => log_line,
+        "diagnostic_msgs/msg/DiagnosticArray" => diagnostics::many,
+        "diagnostic_msgs/msg/DiagnosticStatus" => diagnostics::one,
         _ => return None,
     })
 }
@@ -91,18 +101,23 @@ struct Robot {
     /// Comes before the name of each frame. It is empty if there can be only one robot.
     frame_prefix: String,
     is_static: bool,
+    may_be_video: bool,
     codec: Codec,
     draw: Draw,
     /// Layout changes that the scene has not received yet.
     layout: Layout,
     /// The markers that are shown.
     markers: BTreeSet<EntityPath>,
+    /// The level and message that each diagnostic status had last.
+    summaries: BTreeMap<EntityPath, String>,
+    model: ShownModel,
     bytes: usize,
 }
 
 /// Where one message is drawn.
 struct Canvas<'a> {
     topic: &'a mut Robot,
+    skeleton: &'a mut Skeleton,
     out: &'a RecordingStream,
     /// Rerun's first error.
     result: Result<(), ViewError>,
@@ -116,8 +131,9 @@ impl Robot {
         let short = if is_local { None } else { out_of_namespace(&name.robot, topic) };
         let topic = short.as_deref().unwrap_or(topic);
         let parts = ros_topic(topic).unwrap_or(topic).split('/');
+        let type_name = ros_type(&ty.name)?;
         Some(Self {
-            draw: draw_of(&ty.name)?,
+            draw: draw_of(&type_name, topic)?,
             codec: Codec::new(ty).ok()?,
             path: parts
                 .filter(|part| !part.is_empty())
@@ -125,22 +141,37 @@ impl Robot {
             name,
             frame_prefix: String::new(),
             is_static: topic.ends_with("tf_static"),
+            may_be_video: compressed::TYPES.contains(&type_name.as_str()),
             layout: Layout::default(),
             markers: BTreeSet::new(),
+            summaries: BTreeMap::new(),
+            model: ShownModel::default(),
             bytes: 0,
         })
     }
 
     /// Returns whether the sample could be shown.
-    fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
+    fn show(
+        &mut self,
+        sample: &Sample,
+        skeleton: &mut Skeleton,
+        out: &RecordingStream,
+    ) -> Result<bool, ViewError> {
         let (Ok(message), draw) = (self.codec.decode(&sample.payload), self.draw) else {
             return Ok(false);
         };
         self.bytes += sample.payload.len();
         out.set_timestamp_nanos_since_epoch(TIMELINE, sample.info.source_time);
-        let mut canvas = Canvas { topic: self, out, result: Ok(()) };
+        let mut canvas = Canvas { topic: self, skeleton, out, result: Ok(()) };
         let drawn = draw(&mut canvas, &message);
         canvas.result.map(|()| drawn.is_some())
+    }
+
+    fn video_frame(&self, sample: &Sample) -> Option<VideoFrame> {
+        if !self.may_be_video {
+            return None;
+        }
+        compressed::video_frame(&self.codec.decode(&sample.payload).ok()?)
     }
 
     /// The data sent so far, as a number of curve points.
@@ -159,13 +190,19 @@ fn child(path: &EntityPath, name: &str) -> EntityPath {
 }
 
 impl Canvas<'_> {
-    fn log_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
+    fn write(&mut self, path: &EntityPath, is_static: bool, what: &dyn AsComponents) {
         if self.result.is_ok() {
-            self.result = self
-                .out
-                .log_with_static(path.clone(), self.topic.is_static, what)
-                .map_err(Into::into);
+            self.result =
+                self.out.log_with_static(path.clone(), is_static, what).map_err(Into::into);
         }
+    }
+
+    fn log_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
+        self.write(path, self.topic.is_static, what);
+    }
+
+    fn log_static_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
+        self.write(path, true, what);
     }
 
     fn log(&mut self, what: &dyn AsComponents) {
@@ -191,9 +228,12 @@ impl Canvas<'_> {
 
     /// One value of a curve in a plot.
     fn plot(&mut self, plot: &str, curve: &str, value: f64) {
-        let plot = child(&self.topic.path, plot);
-        self.log_at(&child(&plot, curve), &Scalars::single(value));
-        self.topic.layout.plots.insert(plot);
+        self.plot_at(&child(&self.topic.path, plot), curve, value);
+    }
+
+    fn plot_at(&mut self, plot: &EntityPath, curve: &str, value: f64) {
+        self.log_at(&child(plot, curve), &Scalars::single(value));
+        self.topic.layout.plots.insert(plot.clone());
     }
 }
 
@@ -218,7 +258,7 @@ fn joints(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
             canvas.plot(quantity, name.as_str()?, value.as_f64()?);
         }
     }
-    Some(())
+    model::move_joints(canvas, message)
 }
 
 fn log_line(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
