@@ -1,7 +1,7 @@
 """A bag of an arm with its model, diagnostics, depth images and video, and what Rerun must have of it.
 
 write FOLDER        writes FOLDER/bag, and installs the package of the meshes in FOLDER/install
-check FOLDER FILE   reads the .rrd file with Rerun's package; Rerun's URDF loader says where the joints must be
+check FOLDER FILE   reads the .rrd file with Rerun's package; Rerun's URDF loader says where turning joints must be
 """
 
 import io
@@ -178,8 +178,10 @@ def check_joints(shown, folder):
     check("tf_static", "mount", [0])
     check("tf_static", "shoulder", [0])
     check("tf", "shoulder", [step["shoulder"] for step in steps])
-    check("tf", "slide", [step["slide"] for step in steps])
     check("tf", "grip", [-2 * step["shoulder"] + 0.1 for step in steps])
+    # ROS slides along the axis in the joint's frame. Rerun's loader does not turn that axis with the origin.
+    slid = [[0.1 + step["slide"] * np.sin(0.5), 0, 0.2 + step["slide"] * np.cos(0.5)] for step in steps]
+    np.testing.assert_allclose(shown["tf/hand Transform3D:translation"], slid, atol=1e-6)
     assert shown["tf/lower Transform3D:translation"] == [[0, 0, 0.25]] * STEPS, "tf alone moves the elbow"
 
 
