@@ -110,7 +110,7 @@ impl TypeDescriptor {
                     self.member(own.trim_start_matches('_'), member, next, &mut types, &mut body);
                     next = member.id + 1;
                 }
-                let base = base.as_ref().map(|base| format!(" : {}", scoped(base)));
+                let base = base.as_ref().map(|base| format!(" : {}", self.reference(base)));
                 let base = base.unwrap_or_default();
                 write!(
                     out,
@@ -122,7 +122,7 @@ impl TypeDescriptor {
                 let (mut body, mut types) = (String::new(), String::new());
                 for (at, Case { labels, is_default, member }) in cases.iter().enumerate() {
                     for label in labels {
-                        let _ = write!(body, "case {}: ", self.label(discriminator, *label));
+                        let _ = write!(body, "case {}: ", self.label(name, discriminator, *label));
                     }
                     if *is_default {
                         body.push_str("default: ");
@@ -131,7 +131,7 @@ impl TypeDescriptor {
                     self.member(&own, member, at as u32 + 1, &mut types, &mut body);
                 }
                 let key = if *discriminator_is_key { "@key " } else { "" };
-                let by = spell(discriminator, &own, &mut String::new());
+                let by = self.spell(discriminator, &own, &mut String::new());
                 let how = word_of(*extensibility);
                 write!(out, "{types}{how}\nunion {own} switch ({key}{by}) {{\n{body}}};\n")
             }
@@ -186,7 +186,7 @@ impl TypeDescriptor {
             ty => (ty, &[][..]),
         };
         let place = format!("{of}_{name}");
-        let _ = write!(out, "{} {}", spell(element, &place, types), word(name));
+        let _ = write!(out, "{} {}", self.spell(element, &place, types), word(name));
         dims.iter().for_each(|dim| write!(out, "[{dim}]").unwrap_or(()));
         out.push_str(";\n");
     }
@@ -199,10 +199,7 @@ impl TypeDescriptor {
             (TypeRef::Named(name), Value::String(number)) if FixedType::named(name).is_some() => {
                 Some(format!("{number}d"))
             }
-            (TypeRef::Named(name), Value::String(literal)) => {
-                let scope = name.rsplit_once("::").map_or("", |(scope, _)| scope);
-                Some(scoped(&format!("{scope}::{literal}")))
-            }
+            (TypeRef::Named(name), Value::String(literal)) => Some(self.literal(name, literal)),
             (TypeRef::Primitive(Primitive::F32 | Primitive::F64), Value::Number(number)) => {
                 number.as_f64().map(|number| format!("{number:?}"))
             }
@@ -213,19 +210,19 @@ impl TypeDescriptor {
     }
 
     /// What a union's case is called.
-    fn label(&self, discriminator: &TypeRef, value: i64) -> String {
+    fn label(&self, union: &str, discriminator: &TypeRef, value: i64) -> String {
         match discriminator {
             TypeRef::Named(name) => {
                 let literals = match self.get(name) {
                     Some(Definition::Enum { literals, .. }) => &literals[..],
                     _ => &[],
                 };
-                let literal = literals.iter().find(|(_, own)| i64::from(*own) == value);
-                let scope = name.rsplit_once("::").map_or("", |(scope, _)| scope);
-                literal.map_or_else(
-                    || value.to_string(),
-                    |(literal, _)| scoped(&format!("{scope}::{literal}")),
-                )
+                match literals.iter().find(|(_, own)| i64::from(*own) == value) {
+                    // Foxglove's parser finds a literal only by its bare name.
+                    Some((literal, _)) if module_of(name) == module_of(union) => word(literal),
+                    Some((literal, _)) => self.literal(name, literal),
+                    None => value.to_string(),
+                }
             }
             TypeRef::Primitive(Primitive::Bool) => {
                 if value == 0 { "FALSE" } else { "TRUE" }.to_owned()
@@ -237,38 +234,63 @@ impl TypeDescriptor {
             _ => value.to_string(),
         }
     }
-}
 
-/// A type where it is used. An array inside a sequence needs a name of its own, which goes to `types`.
-fn spell(ty: &TypeRef, place: &str, types: &mut String) -> String {
-    let bounded = |name: &str, bound: &Option<u32>| match bound {
-        Some(bound) => format!("{name}<{bound}>"),
-        None => name.to_owned(),
-    };
-    match ty {
-        TypeRef::Primitive(primitive) => primitive.idl().to_owned(),
-        TypeRef::String { bound } => bounded("string", bound),
-        TypeRef::WString { bound } => bounded("wstring", bound),
-        TypeRef::Sequence { element, bound } => {
-            let element = spell(element, &format!("{place}_item"), types);
-            let bound = bound.map(|bound| format!(", {bound}")).unwrap_or_default();
-            format!("sequence<{element}{bound}>")
+    /// A type where it is used. An array inside a sequence needs a name of its own, which goes to `types`.
+    fn spell(&self, ty: &TypeRef, place: &str, types: &mut String) -> String {
+        let bounded = |name: &str, bound: &Option<u32>| match bound {
+            Some(bound) => format!("{name}<{bound}>"),
+            None => name.to_owned(),
+        };
+        match ty {
+            TypeRef::Primitive(primitive) => primitive.idl().to_owned(),
+            TypeRef::String { bound } => bounded("string", bound),
+            TypeRef::WString { bound } => bounded("wstring", bound),
+            TypeRef::Sequence { element, bound } => {
+                let element = self.spell(element, &format!("{place}_item"), types);
+                let bound = bound.map(|bound| format!(", {bound}")).unwrap_or_default();
+                format!("sequence<{element}{bound}>")
+            }
+            TypeRef::Array { element, dims } => {
+                let element = self.spell(element, &format!("{place}_item"), types);
+                let _ = write!(types, "typedef {element} {place}");
+                dims.iter().for_each(|dim| write!(types, "[{dim}]").unwrap_or(()));
+                types.push_str(";\n");
+                place.to_owned()
+            }
+            TypeRef::Named(name) if FixedType::named(name).is_some() => name.clone(),
+            TypeRef::Named(name) => self.reference(name),
         }
-        TypeRef::Array { element, dims } => {
-            let element = spell(element, &format!("{place}_item"), types);
-            let _ = write!(types, "typedef {element} {place}");
-            dims.iter().for_each(|dim| write!(types, "[{dim}]").unwrap_or(()));
-            types.push_str(";\n");
-            place.to_owned()
+    }
+
+    /// A literal of an enumeration where it is used. It is declared in the enumeration's module.
+    fn literal(&self, enumeration: &str, literal: &str) -> String {
+        self.reference(&format!("{}::{literal}", module_of(enumeration)))
+    }
+
+    /// A scoped name where it is used. Foxglove's parser refuses a leading `::`, so that is written only where the name needs it.
+    fn reference(&self, name: &str) -> String {
+        let parts: Vec<&str> = name.split("::").filter(|part| !part.is_empty()).collect();
+        let relative = parts.iter().copied().map(word).collect::<Vec<_>>().join("::");
+        if parts.first().is_some_and(|first| self.is_declared_in_a_module(first)) {
+            format!("::{relative}")
+        } else {
+            relative
         }
-        TypeRef::Named(name) if FixedType::named(name).is_some() => name.clone(),
-        TypeRef::Named(name) => scoped(name),
+    }
+
+    /// Whether a module, type or literal in any module has this name, and may therefore hide a global one.
+    fn is_declared_in_a_module(&self, identifier: &str) -> bool {
+        self.types.iter().any(|(name, definition)| {
+            let Some((_, inner)) = name.split_once("::") else { return false };
+            let is_literal = matches!(definition, Definition::Enum { literals, .. }
+                if literals.iter().any(|(literal, _)| literal == identifier));
+            is_literal || inner.split("::").any(|part| part == identifier)
+        })
     }
 }
 
-fn scoped(name: &str) -> String {
-    let parts = name.split("::").filter(|part| !part.is_empty());
-    parts.fold(String::new(), |all, part| format!("{all}::{}", word(part)))
+fn module_of(name: &str) -> &str {
+    name.rsplit_once("::").map_or("", |(module, _)| module)
 }
 
 /// A name, escaped where it means something in IDL (4.2, 7.2.3.2).

@@ -44,6 +44,17 @@ fn every_idl_construct_round_trips() {
 }
 
 #[test]
+fn a_name_is_absolute_where_another_would_hide_it() {
+    let mut types = TypeRegistry::new();
+    let text = "struct Head { long global; };
+        module a { struct Part { long outer; }; };
+        module m { struct Head { double own; }; module a { struct Part { double inner; }; };
+          struct All { ::Head one; Head two; ::a::Part three; a::Part four; }; };";
+    types.add_str("hidden.idl", text).unwrap_or_else(|error| panic!("{error}"));
+    assert_comes_back(&types.get("m::All").unwrap());
+}
+
+#[test]
 fn ros_messages_round_trip_through_msg_files() {
     let types = tidewire_types::registry();
     let dir = tempfile::tempdir().unwrap();
