@@ -57,7 +57,7 @@ pub use deprecated::*;
 pub use draft::Draft;
 pub use error::ImportError;
 pub use import::{Import, Imported, LeftOut, TopicCount, import, import_as, import_with};
-pub use messages::{Export, Exported, export, export_bag, is_bag};
+pub use messages::{EarlierDefinition, Export, Exported, export, export_bag, is_bag};
 pub use panic::catch_panic;
 
 use std::path::{Path, PathBuf};
@@ -93,5 +93,9 @@ pub enum FilesError {
 impl FilesError {
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         move |source| Self::Io { doing, path: path.to_owned(), source }
+    }
+
+    pub(crate) fn write(path: &Path) -> impl FnOnce(mcap::McapError) -> Self {
+        move |source| Self::Write { path: path.to_owned(), source }
     }
 }

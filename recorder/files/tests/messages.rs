@@ -7,8 +7,8 @@ use std::path::Path;
 
 use mcap::records::MessageHeader;
 use mcap::{Attachment, MessageStream, WriteOptions, Writer};
-use tidewire_files::{Export, export, import};
-use tidewire_idl::{Sample, SampleInfo};
+use tidewire_files::{Export, Exported, export, import};
+use tidewire_idl::{Codec, Encoding, Sample, SampleInfo};
 use tidewire_qos::{History, Qos, policy::Durability};
 use tidewire_store::{Store, StoreReader, TopicMeta};
 
@@ -81,14 +81,65 @@ fn what_is_not_imported_is_reported() {
         assert_eq!(taken.messages, 9);
         taken.left_out.into_iter().map(|left| left.why).collect::<Vec<_>>()
     };
-    let whole = taken("whole");
-    assert!(matches!(&whole[..], [one] if one.contains("calibration.yaml")), "{whole:?}");
+    assert_eq!(taken("whole"), [""; 0]);
     let mut bytes = std::fs::read(&path).unwrap();
     let at = bytes.windows(10).position(|text| text == b"high water").unwrap();
     bytes[at] = b'H';
+    let at = bytes.windows(4).position(|text| text == b"a: 1").unwrap();
+    bytes[at] = b'b';
     std::fs::write(&path, bytes).unwrap();
     let changed = taken("changed");
     assert!(changed.iter().any(|why| why.contains("checksum is wrong: of 9")), "{changed:?}");
+    assert!(changed.iter().any(|why| why.contains("attachment is not imported")), "{changed:?}");
+}
+
+/// Records payloads of a built-in type with one writer, and returns what an export says and writes.
+fn exported(type_name: &str, payloads: &[Vec<u8>]) -> (Exported, Vec<u8>) {
+    let dir = tempfile::tempdir().unwrap();
+    let ty = tidewire_types::registry().get(type_name).unwrap();
+    let meta = TopicMeta { descriptor: Some((*ty).clone()), ..TopicMeta::raw("rt/t", &*ty.name) };
+    let store = Store::open(dir.path().join("run"), Default::default()).unwrap();
+    let topic = store.register_topic(&meta).unwrap();
+    for (time, payload) in (1..).zip(payloads) {
+        let info = SampleInfo {
+            source_time: time,
+            reception_time: time,
+            writer: Default::default(),
+            sequence: time as u64,
+            key: Default::default(),
+            state: Default::default(),
+            point: "robot".into(),
+        };
+        store.append(topic, &Sample { info, payload: payload.clone().into() }).unwrap();
+    }
+    store.close().unwrap();
+    let file = dir.path().join("out.mcap");
+    let reader = StoreReader::open(dir.path().join("run")).unwrap();
+    let report = export(&reader, &file, &Export::default(), &mut |_| {}).unwrap();
+    (report, std::fs::read(&file).unwrap())
+}
+
+#[test]
+fn messages_of_two_releases_in_one_topic_get_a_definition_each() {
+    let range = tidewire_types::registry().get("sensor_msgs/msg/Range").unwrap();
+    let codec = Codec::new(&range).unwrap();
+    let jazzy = codec.encode(&codec.default_value().unwrap(), Encoding::XCDR1).unwrap();
+    let humble = jazzy[..jazzy.len() - 4].to_vec();
+    let (report, file) = exported(&range.name, &[humble.clone(), jazzy, humble]);
+    assert_eq!(report.left_out, []);
+    let mut has_variance = Vec::new();
+    for message in MessageStream::new(&file).unwrap() {
+        let schema = message.unwrap().channel.schema.clone().unwrap();
+        has_variance.push(String::from_utf8_lossy(&schema.data).contains("variance"));
+    }
+    assert_eq!(has_variance, [false, true, false]);
+}
+
+#[test]
+fn a_definition_that_does_not_fit_is_reported() {
+    let (report, _) = exported("geometry_msgs/msg/Point", &[vec![0, 1, 0, 0, 1, 2, 3, 4]]);
+    assert_eq!(report.messages, 1);
+    assert!(report.left_out[0].why.starts_with("rt/t: a message does not fit"), "{report:?}");
 }
 
 #[test]

@@ -50,8 +50,16 @@ pub struct Remainder {
     pub offset: u64,
     /// A synthetic file beginning with all schemas and channels so far.
     pub before: Vec<u8>,
-    /// Other records so far, such as attachments.
-    pub beside: Vec<String>,
+    /// The attachments and metadata so far.
+    pub extras: Vec<RecordPlace>,
+}
+
+/// A record that was not read, since it may be large.
+pub struct RecordPlace {
+    pub opcode: u8,
+    /// The offset of its body.
+    pub start: u64,
+    pub length: u64,
 }
 
 /// One record of the file.
@@ -59,8 +67,8 @@ enum Item {
     /// A schema or a channel.
     Record(u8, Vec<u8>),
     Chunk(Receiver<Option<RawChunk>>),
-    /// A record that a recording cannot hold.
-    Unsupported(String),
+    /// An attachment or metadata.
+    Extra(RecordPlace),
     /// Anything else: the fallback reader continues from here.
     Other,
 }
@@ -96,12 +104,12 @@ pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Res
         scope.spawn(move || walk(file, &tasks, &items));
         let (channels, seen) = (ChannelAccumulator::default(), HashSet::new());
         let mut known = Definitions { channels, before: MAGIC.to_vec(), seen };
-        let (mut last, mut beside) = (MAGIC.len() as u64, Vec::new());
+        let (mut last, mut extras) = (MAGIC.len() as u64, Vec::new());
         for (offset, item) in order {
             last = offset;
             let chunk = match item {
-                Item::Unsupported(what) => {
-                    beside.push(what);
+                Item::Extra(place) => {
+                    extras.push(place);
                     continue;
                 }
                 Item::Record(op, body) if known.add(op, &body).is_some() => continue,
@@ -113,7 +121,7 @@ pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Res
             };
             take(chunk)?;
         }
-        Ok(Remainder { offset: last, before: known.before, beside })
+        Ok(Remainder { offset: last, before: known.before, extras })
     })
 }
 
@@ -150,15 +158,7 @@ fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u
     let item = match op {
         op::MESSAGE | op::DATA_END | op::FOOTER => Item::Other,
         op::SCHEMA | op::CHANNEL => Item::Record(op, body()?),
-        // Attachments may be large: their names come first, after two times.
-        op::ATTACHMENT => named(file, start + 16)?.map_or(Item::Record(op, Vec::new()), |name| {
-            Item::Unsupported(format!("the attachment `{name}`"))
-        }),
-        op::METADATA => match named(file, start)? {
-            // rosbag2's metadata only repeats what the messages say.
-            Some(name) if name != "rosbag2" => Item::Unsupported(format!("the metadata `{name}`")),
-            _ => Item::Record(op, Vec::new()),
-        },
+        op::ATTACHMENT | op::METADATA => Item::Extra(RecordPlace { opcode: op, start, length }),
         op::CHUNK => {
             let (done, compressed) = bounded(1);
             // If the workers are gone, reading has stopped.
@@ -168,15 +168,6 @@ fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u
         _ => Item::Record(op, Vec::new()),
     };
     Ok((item, next))
-}
-
-/// The string at an offset, if it is valid.
-fn named(file: &File, offset: u64) -> io::Result<Option<String>> {
-    let mut length = [0; 4];
-    file.read_exact_at(&mut length, offset)?;
-    let mut text = vec![0; u32::from_le_bytes(length).min(256) as usize];
-    file.read_exact_at(&mut text, offset + 4)?;
-    Ok(String::from_utf8(text).ok())
 }
 
 /// `None` if the chunk is irregular, or its compression is unknown.

@@ -8,9 +8,11 @@ use tidewire_idl::{
     CdrErrorKind, Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor,
     TypeHandle, TypeRef, TypeRegistry,
 };
+use tidewire_store::TopicMeta;
 use tidewire_types::ros::type_hash;
 
-use super::export::HASH;
+use super::channel::HASH;
+use super::earlier::EarlierDefinition;
 use super::importer::ChannelInfo;
 use super::protobuf::Translator;
 use super::{ZSTD, json, schema};
@@ -74,6 +76,11 @@ impl Conversion {
             };
             return ChannelType { conversion: Self::Cdr, type_name, ty, opaque, lacks };
         }
+        Self::find_other(about, &type_name)
+    }
+
+    /// The same for messages that are not CDR.
+    fn find_other(about: &ChannelInfo<'_>, type_name: &str) -> ChannelType {
         let made = match (about.encoding, about.schema) {
             ("protobuf", Some(schema)) if schema.encoding == "protobuf" => Translator::new(schema)
                 .map(|(made, lacks)| {
@@ -103,7 +110,7 @@ impl Conversion {
             encoding => format!("its messages are `{encoding}`{why}"),
         };
         let opaque = Some(format!("{opaque}: `data` has their bytes"));
-        let ty = bytes_type(if type_name.is_empty() { about.encoding } else { &type_name });
+        let ty = bytes_type(if type_name.is_empty() { about.encoding } else { type_name });
         let type_name = ty.name.clone();
         ChannelType { conversion: Self::Bytes, type_name, ty: Some(ty), opaque, lacks: Vec::new() }
     }
@@ -123,6 +130,45 @@ impl Conversion {
     }
 }
 
+/// Where payloads hold the messages that they were converted from.
+#[derive(Clone, Copy)]
+pub enum Original {
+    Bytes,
+    Json,
+}
+
+impl Original {
+    /// `None` unless the messages of a channel can be restored from payloads of this topic.
+    pub fn find(about: &ChannelInfo<'_>, meta: &TopicMeta) -> Option<Self> {
+        if about.encoding.eq_ignore_ascii_case("cdr") {
+            return None;
+        }
+        let found = Conversion::find_other(about, &meta.type_name);
+        // Another release may have converted them in another way.
+        if !found.ty?.is_same(meta.descriptor.as_ref()?) {
+            return None;
+        }
+        match found.conversion {
+            Conversion::Bytes => Some(Self::Bytes),
+            Conversion::Json(_) => Some(Self::Json),
+            Conversion::Cdr | Conversion::Protobuf(_) => None,
+        }
+    }
+
+    pub fn bytes(self, payload: &[u8]) -> Option<&[u8]> {
+        match self {
+            // They follow the encapsulation header and their length.
+            Self::Bytes => payload.get(8..),
+            Self::Json => json::original_text(payload),
+        }
+    }
+}
+
+/// Whether a topic has the type that messages of an unknown encoding get.
+pub fn has_only_bytes(meta: &TopicMeta) -> bool {
+    meta.descriptor.as_ref().is_some_and(|ty| ty.is_same(&bytes_type(&meta.type_name)))
+}
+
 /// Decompresses a message if necessary. ROS 2 can compress single messages; a plain payload begins with 0.
 fn plain(data: Bytes) -> Result<Bytes, String> {
     if !data.starts_with(&ZSTD) {
@@ -138,8 +184,12 @@ fn plain(data: Bytes) -> Result<Bytes, String> {
 /// The known type of this name, if a message decodes as it: other types may have the same name.
 fn known(types: &TypeRegistry, type_name: &str, first: &Bytes) -> Option<TypeHandle> {
     let ty = types.get(type_name)?;
-    Codec::new(&ty).ok()?.decode(&plain(first.clone()).ok()?).ok()?;
-    check_coverage(ty, first).ok()
+    let payload = plain(first.clone()).ok()?;
+    if Codec::new(&ty).ok()?.decode(&payload).is_ok() {
+        return check_coverage(ty, first).ok();
+    }
+    let earlier = EarlierDefinition::of(&ty).filter(|earlier| earlier.describes(&payload))?;
+    Some(Arc::new(earlier.descriptor().clone()))
 }
 
 /// The type of a ROS 2 message without fields. Its schema is empty, but so is that of a type that the file's writer did not know.

@@ -1,40 +1,20 @@
 //! Exports topics of a recording to an MCAP file.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
-use std::fs::File;
+use std::collections::BTreeMap;
 use std::io::BufWriter;
 use std::path::Path;
 use std::sync::Arc;
 
-use mcap::records::MessageHeader;
-use mcap::{McapError, WriteOptions, Writer};
-use tidewire_idl::{InstanceState, Sample};
+use mcap::WriteOptions;
+use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::names::{self, ROS_GRAPH};
-use tidewire_qos::{Qos, ros};
 use tidewire_store::{Offers, StoreReader, TopicMeta};
-use tidewire_types::ros::type_hash;
 
+use super::conversion::has_only_bytes;
+use super::exporter::Exporter;
+use super::extras;
 use super::metadata::Metadata;
 use crate::{Draft, FilesError, LeftOut, PROGRESS_INTERVAL};
-
-/// Keys of channel metadata: the recording's topic, type and collection point.
-pub const TOPIC: &str = "dds_topic";
-pub const TYPE: &str = "dds_type";
-pub const POINT: &str = "point";
-
-/// The metadata key, and the column of a ROS 2 bag, for the QoS of a topic's publishers.
-pub const QOS: &str = "offered_qos_profiles";
-
-/// The metadata key for the QoS of a channel's own publishers, if its topic has others. Readers of bags pair a channel with
-/// its topic by [`QOS`], so that is the same in all of them.
-pub const CHANNEL_QOS: &str = "channel_qos_profile";
-
-/// The metadata key of a topic that was recorded from another site. A replay keeps such a topic from bridges.
-pub const BRIDGED: &str = "bridged";
-
-/// The hash of a ROS 2 type.
-pub const HASH: &str = "topic_type_hash";
 
 /// What to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,12 +33,12 @@ pub struct Export {
 pub struct Exported {
     /// Messages in the file.
     pub messages: u64,
-    /// What the file cannot hold.
+    /// What the file cannot hold, and what it holds in another form.
     pub left_out: Vec<LeftOut>,
 }
 
-/// Writes topics of a recording in time order. The file gets its name when it is complete. `progress` periodically receives
-/// the number of messages written.
+/// Writes topics of a recording in time order, with the attachments and metadata of the files that their messages were imported
+/// from. The file gets its name when it is complete. `progress` periodically receives the number of messages written.
 ///
 /// # Errors
 /// A topic does not exist, the recording cannot be read, or writing fails.
@@ -131,30 +111,20 @@ fn write(
     let metas = topics.iter().map(|name| all.iter().find(|topic| topic.meta.name == *name));
     let metas: Vec<Option<Arc<TopicMeta>>> =
         metas.map(|topic| topic.map(|topic| topic.meta.clone())).collect();
-    let is_ros = |meta: &Option<Arc<TopicMeta>>| meta.as_ref().is_some_and(|meta| meta.is_ros());
     let offers: Vec<Offers> =
         metas.iter().map(|meta| meta.as_ref().map(|it| it.offers()).unwrap_or_default()).collect();
-    let mut metadata = Metadata::default();
-    let profile = if !metas.is_empty() && metas.iter().all(is_ros) { "ros2" } else { "" };
     let draft = Draft::new(path).map_err(FilesError::io("write", path))?;
-    let failed = |source: McapError| FilesError::Write { path: path.to_owned(), source };
-    let options = WriteOptions::new().profile(profile);
     let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
-    let mut writer = options.create(BufWriter::with_capacity(1 << 20, out)).map_err(failed)?;
-    let mut channels: HashMap<(*const TopicMeta, Arc<str>, usize), (u16, usize)> = HashMap::new();
+    let options = WriteOptions::new().profile(profile(&metas, reader.dir()));
+    let writer = options.create(BufWriter::with_capacity(1 << 20, out));
+    let mut exporter = Exporter::new(writer.map_err(FilesError::write(path))?, reader.dir());
     let mut written = Exported::default();
     let mut left: BTreeMap<(String, &str), u64> = BTreeMap::new();
     let mut merged = reader.merged_at(topics, None, what.start, what.end)?;
     let mut latched = latched(reader, &metas, what.start)?.into_iter();
     while let Some(item) = latched.next().map(Ok).or_else(|| merged.next()) {
         let (at, sample) = item?;
-        let times = [sample.info.reception_time, sample.info.source_time].map(u64::try_from);
-        let why = match (sample.info.state, &times) {
-            (InstanceState::Alive, [Ok(_), Ok(_)]) => None,
-            (InstanceState::Alive, _) => Some("MCAP has no times before 1970"),
-            _ => Some("MCAP cannot represent the end of an instance"),
-        };
-        if let Some(why) = why {
+        if let Some(why) = why_left_out(&sample.info) {
             *left.entry((topics[at].clone(), why)).or_default() += 1;
             continue;
         }
@@ -164,32 +134,39 @@ fn write(
         let is_newest = recorded.type_name == newest.type_name
             && (recorded.descriptor.is_none() || Arc::ptr_eq(recorded, newest));
         let meta = if is_newest { newest } else { recorded };
-        let (point, offer) = (&sample.info.point, offers[at].index_of(&sample.info.writer));
-        let (channel, entry) = match channels.entry((Arc::as_ptr(meta), point.clone(), offer)) {
-            Entry::Occupied(channel) => *channel.get(),
-            Entry::Vacant(place) => *place.insert((
-                add(&mut writer, meta, point, offers[at].all(), offer).map_err(failed)?,
-                metadata.entry(meta, offers[at].all()),
-            )),
-        };
-        let [log_time, publish_time] = times.map(Result::unwrap_or_default);
-        let sequence = sample.info.sequence as u32;
-        let head = MessageHeader { channel_id: channel, sequence, log_time, publish_time };
-        writer.write_to_known_channel(&head, &sample.payload).map_err(failed)?;
-        metadata.count(entry, log_time);
+        exporter.write(meta, &offers[at], &sample).map_err(FilesError::write(path))?;
         written.messages += 1;
         if written.messages % PROGRESS_INTERVAL == 0 {
             progress(written.messages);
         }
     }
-    writer.finish().map_err(failed)?;
-    drop(writer);
+    let (metadata, notes) = exporter.finish().map_err(FilesError::write(path))?;
     draft.finish().map_err(FilesError::io("write", path))?;
-    let left = left.into_iter();
-    written.left_out =
-        left.map(|((topic, why), messages)| LeftOut { topic, messages, why: why.into() }).collect();
+    for ((topic, why), messages) in left {
+        written.left_out.push(LeftOut { topic, messages, why: why.into() });
+    }
+    for why in notes {
+        written.left_out.push(LeftOut { topic: String::new(), messages: 0, why });
+    }
     progress(written.messages);
     Ok((written, metadata))
+}
+
+/// The profile `ros2` promises that all channels are ROS 2 messages in CDR.
+fn profile(metas: &[Option<Arc<TopicMeta>>], recording: &Path) -> &'static str {
+    let is_ros = metas.iter().all(|meta| meta.as_ref().is_some_and(|meta| meta.is_ros()));
+    // Imported messages of ROS 1 have the same kind of names, and get their own encoding back.
+    let may_be_other =
+        metas.iter().flatten().any(|meta| has_only_bytes(meta)) && extras::exist_in(recording);
+    if is_ros && !metas.is_empty() && !may_be_other { "ros2" } else { "" }
+}
+
+fn why_left_out(info: &SampleInfo) -> Option<&'static str> {
+    if info.state != InstanceState::Alive {
+        return Some("MCAP cannot represent the end of an instance");
+    }
+    let is_too_early = info.reception_time < 0 || info.source_time < 0;
+    is_too_early.then_some("MCAP has no times before 1970")
 }
 
 /// The state of the latched ROS 2 topics at the start, as if it was received then.
@@ -209,43 +186,4 @@ fn latched(
         }
     }
     Ok(all)
-}
-
-/// The hash of a ROS 2 type: as its writers announced it, or else of its definition.
-pub fn hash_of(meta: &TopicMeta) -> Option<String> {
-    let announced =
-        meta.offers().all().iter().find_map(|qos| qos.ros_type_hash().map(str::to_owned));
-    announced.or_else(|| type_hash(meta.descriptor.as_ref()?))
-}
-
-/// The value of [`QOS`].
-pub fn profiles(offers: &[Qos]) -> String {
-    offers.iter().map(ros::profiles).collect::<Vec<_>>().join("\n")
-}
-
-/// A channel for what a topic has from one point, with one of its offers of QoS.
-fn add(
-    writer: &mut Writer<BufWriter<File>>,
-    meta: &TopicMeta,
-    point: &str,
-    offers: &[Qos],
-    offer: usize,
-) -> Result<u16, McapError> {
-    let schema = meta.schema();
-    // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
-    let id = writer.add_schema(&schema.name, schema.encoding, schema.text.as_bytes())?;
-    let declared = [(TOPIC, &*meta.name), (TYPE, &*meta.type_name), (POINT, point)];
-    let mut declared: BTreeMap<String, String> =
-        declared.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    if !offers.is_empty() {
-        declared.insert(QOS.to_owned(), profiles(offers));
-    }
-    if offers.len() > 1 {
-        declared.insert(CHANNEL_QOS.to_owned(), ros::profiles(&offers[offer]));
-    }
-    if meta.is_bridged() {
-        declared.insert(BRIDGED.to_owned(), "true".to_owned());
-    }
-    declared.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
-    writer.add_channel(id, &schema.topic, "cdr", &declared)
 }

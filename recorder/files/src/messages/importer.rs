@@ -11,9 +11,9 @@ use tidewire_qos::{Durability, History, names, ros};
 use tidewire_store::{Load, Store, TopicId, TopicMeta};
 
 use super::bag;
+use super::channel::{BRIDGED, HASH, POINT, TOPIC, TYPE};
 use super::conversion::Conversion;
 use super::existing::{ExistingSamples, SequenceRuns};
-use super::export::{BRIDGED, HASH, POINT, TOPIC, TYPE};
 use super::schema::Schema;
 use crate::{Access, FilesError, Import, Imported, LeftOut, PROGRESS_INTERVAL, TopicCount};
 

@@ -1,4 +1,7 @@
 //! JSON messages as payloads of the type that their schema describes.
+//!
+//! A schema need not name all properties, and columns keep neither their order nor the digits of numbers. So a payload ends with the
+//! message's text and the length of that. The type is appendable, which makes every reader skip both as members that it does not know.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::Value as Json;
 use tidewire_idl::{
-    Codec, Definition, Encoding, Member, Primitive, TypeDescriptor, TypeHandle, TypeRef, Value,
+    Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor, TypeHandle,
+    TypeRef, Value,
 };
 
 use super::conversion::scoped;
@@ -16,6 +20,9 @@ use super::schema::Schema;
 
 /// Objects that are nested deeper become strings.
 const MAX_DEPTH: usize = 24;
+
+/// The position in a payload of the length of the rest, which follows the encapsulation header.
+const DELIMITER: std::ops::Range<usize> = 4..8;
 
 /// Transcodes messages of one type.
 pub struct Reader {
@@ -47,6 +54,9 @@ impl Reader {
         let Shape::Object(_) = shape else {
             return Err("its schema names no properties".to_owned());
         };
+        if let Some(Definition::Struct { extensibility, .. }) = types.get_mut(&name) {
+            *extensibility = Extensibility::Appendable;
+        }
         let ty = TypeDescriptor { name, types, inexact: BTreeSet::new() };
         let codec = Codec::new(&ty).map_err(|error| error.to_string())?;
         Ok(Self { ty: Arc::new(ty), codec, shape })
@@ -56,8 +66,25 @@ impl Reader {
         let json: Json = serde_json::from_slice(data).map_err(|_| "it is not JSON".to_owned())?;
         let value = value(&self.shape, &json).ok_or("it does not fit its schema")?;
         let payload = self.codec.encode(&value, Encoding::XCDR2);
-        payload.map(Into::into).map_err(|error| error.to_string())
+        let mut payload = payload.map_err(|error| error.to_string())?;
+        append_text(&mut payload, data).ok_or("it is too large")?;
+        Ok(payload.into())
     }
+}
+
+fn append_text(payload: &mut Vec<u8>, text: &[u8]) -> Option<()> {
+    payload.extend_from_slice(text);
+    payload.extend_from_slice(&u32::try_from(text.len()).ok()?.to_le_bytes());
+    let body_bytes = u32::try_from(payload.len() - DELIMITER.end).ok()?;
+    payload[DELIMITER].copy_from_slice(&body_bytes.to_le_bytes());
+    Some(())
+}
+
+/// The message that [`Reader::payload`] was given.
+pub fn original_text(payload: &[u8]) -> Option<&[u8]> {
+    let (rest, length) = payload.split_last_chunk()?;
+    let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize)?;
+    Some(&rest[start..])
 }
 
 /// The type that a schema describes; an object gets its own name.

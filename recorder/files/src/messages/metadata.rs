@@ -3,11 +3,10 @@
 use std::collections::HashMap;
 use std::fmt::Write;
 
+use mcap::Channel;
 use serde_json::json;
-use tidewire_qos::Qos;
-use tidewire_store::TopicMeta;
 
-use super::export::{hash_of, profiles};
+use super::channel::{HASH, QOS};
 
 /// The keys and values of a `topic_metadata`.
 type Topic = [(&'static str, String); 5];
@@ -24,14 +23,14 @@ pub struct Metadata {
 
 impl Metadata {
     /// The entry of a channel. A topic has one for each of its types, since `rosbags` skips a channel that matches none.
-    pub fn entry(&mut self, meta: &TopicMeta, offers: &[Qos]) -> usize {
-        let schema = meta.schema();
+    pub fn entry(&mut self, channel: &Channel<'_>) -> usize {
+        let type_name = channel.schema.as_ref().map(|schema| schema.name.clone());
         let topic = [
-            ("name", schema.topic),
-            ("type", schema.name),
-            ("serialization_format", "cdr".to_owned()),
-            ("offered_qos_profiles", profiles(offers)),
-            ("type_description_hash", hash_of(meta).unwrap_or_default()),
+            ("name", channel.topic.clone()),
+            ("type", type_name.unwrap_or_default()),
+            ("serialization_format", channel.message_encoding.clone()),
+            ("offered_qos_profiles", channel.metadata.get(QOS).cloned().unwrap_or_default()),
+            ("type_description_hash", channel.metadata.get(HASH).cloned().unwrap_or_default()),
         ];
         *self.positions.entry(topic).or_insert_with_key(|topic| {
             self.entries.push((topic.clone(), 0));

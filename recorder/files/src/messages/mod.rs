@@ -1,20 +1,25 @@
 //! Messages: MCAP, the container of ROS 2, Foxglove and Rerun, and ROS 2's bags in SQLite files.
 //!
 //! [`import`] adds them to a recording. `bag` finds the files, `mcap` and `sqlite` read them (`chunks` is the fast path
-//! for MCAP), and `importer` writes their messages: `schema` finds the type, and `conversion` makes the payloads. [`export`]
-//! writes topics as MCAP, and `metadata` makes a bag of that.
+//! for MCAP), and `importer` writes their messages: `schema` finds the type, and `conversion` makes the payloads. `extras`
+//! keeps the rest of an MCAP file. [`export`] selects samples, `exporter` writes them as MCAP, and `metadata` makes a bag of that.
 
 mod bag;
+mod channel;
 mod chunks;
 mod conversion;
+mod earlier;
 mod existing;
 mod export;
+mod exporter;
+mod extras;
 mod identity;
 mod importer;
 mod json;
 mod mcap;
 mod metadata;
 mod protobuf;
+mod records;
 mod schema;
 mod sqlite;
 
@@ -26,6 +31,7 @@ use tidewire_store::Store;
 use tidewire_text::{is_packed, unpack};
 
 pub use bag::is_bag;
+pub use earlier::EarlierDefinition;
 pub use export::{Export, Exported, export, export_bag};
 pub use sqlite::MAGIC as SQLITE_MAGIC;
 

@@ -10,6 +10,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension, Row};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
+use super::channel::QOS;
 use super::existing::short;
 use super::importer::{ChannelInfo, Importer};
 use super::schema::Schema;
@@ -96,11 +97,7 @@ fn message(row: &Row<'_>) -> rusqlite::Result<(i64, i64, Vec<u8>)> {
 }
 
 fn topics(db: &Connection) -> rusqlite::Result<HashMap<i64, Topic>> {
-    let qos = if db.column_exists(None, "topics", super::export::QOS)? {
-        super::export::QOS
-    } else {
-        "''"
-    };
+    let qos = if db.column_exists(None, "topics", QOS)? { QOS } else { "''" };
     let query =
         format!("SELECT id, name, type, serialization_format, {qos} FROM topics ORDER BY id");
     let mut query = db.prepare(&query)?;

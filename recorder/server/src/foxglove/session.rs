@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::extract::ws::Message as Frame;
 use serde_json::json;
+use tidewire_files::EarlierDefinition;
 use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
@@ -55,6 +56,7 @@ pub(super) struct Session {
 struct Channel {
     id: u32,
     meta: Arc<TopicMeta>,
+    earlier: Option<EarlierDefinition>,
     subscription: Option<u32>,
 }
 
@@ -113,7 +115,8 @@ impl Session {
                     "id": id, "topic": schema.topic, "encoding": "cdr",
                     "schemaName": schema.name, "schemaEncoding": schema.encoding, "schema": schema.text,
                 }));
-                let channel = Channel { id, meta: meta.clone(), subscription: None };
+                let earlier = meta.descriptor.as_ref().and_then(EarlierDefinition::of);
+                let channel = Channel { id, meta: meta.clone(), earlier, subscription: None };
                 if let Some(old) = self.channels.insert(meta.name.clone(), channel) {
                     self.send(protocol::text(
                         &json!({"op": "unadvertise", "channelIds": [old.id]}),
@@ -138,12 +141,15 @@ impl Session {
 
     /// Sends a sample, if the client has subscribed to its topic.
     pub fn deliver(&self, topic: &str, time: i64, sample: &Sample) -> Result<(), End> {
-        match self.channels.get(topic).and_then(|channel| channel.subscription) {
-            Some(id) if sample.info.state == InstanceState::Alive => {
-                self.send(protocol::message(id, time, &sample.payload))
-            }
-            _ => Ok(()),
+        let Some(Channel { subscription: Some(id), earlier, .. }) = self.channels.get(topic) else {
+            return Ok(());
+        };
+        if sample.info.state != InstanceState::Alive {
+            return Ok(());
         }
+        // A topic's one schema is advertised before its first sample, so here the bytes have to follow the definition.
+        let upgraded = earlier.as_ref().and_then(|earlier| earlier.upgrade(&sample.payload));
+        self.send(protocol::message(*id, time, upgraded.as_deref().unwrap_or(&sample.payload)))
     }
 
     /// Sends the last samples of some topics before `end`: of latched ones however old they are, of others from `recent` on.

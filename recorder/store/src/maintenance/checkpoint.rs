@@ -25,14 +25,15 @@ use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, Problem, StoreError};
 use crate::catalog::{self, Catalog};
 use crate::files::OsFiles;
 use crate::index::lmdb::DATA;
-use crate::index::{Entry, Index, Listing, Volume, Volumes, volumes};
+use crate::index::{Entry, Index, Listing, Volume, Volumes, late_rows, volumes};
 use crate::journal::segment;
 
 /// Retries when the index changes meanwhile.
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
-const METADATA: [&str; 8] = [
+const METADATA: [&str; 9] = [
+    late_rows::FILE,
     volumes::FILE,
     "rollups.json",
     "shards.json",
@@ -42,6 +43,10 @@ const METADATA: [&str; 8] = [
     "unfinished.txt",
     "snapshots.jsonl",
 ];
+
+/// Folders whose files are only ever replaced as a whole, with the ending of their names: the shards of format 1, and the attachments
+/// and metadata of imported files.
+const REPLACED_FILES: [(&str, &str); 2] = [("shards", DATA), ("extras", ".mcap")];
 
 /// A data file that the index lists.
 #[derive(Clone, Debug)]
@@ -115,9 +120,11 @@ impl Checkpoint {
                 }
             }
             let mut files = Vec::new();
-            for name in
-                METADATA.into_iter().map(str::to_owned).chain(shards(dir, Path::new("shards"))?)
-            {
+            let mut names = METADATA.map(str::to_owned).to_vec();
+            for (folder, ending) in REPLACED_FILES {
+                names.extend(files_below(dir, Path::new(folder), ending)?);
+            }
+            for name in names {
                 files.extend(open(dir, &name)?);
             }
             files.extend(journal(dir)?);
@@ -177,8 +184,8 @@ fn journal(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
     Ok(files)
 }
 
-/// The shard files of format 1 below a folder. They are only ever replaced as a whole.
-fn shards(dir: &Path, folder: &Path) -> Result<Vec<String>, StoreError> {
+/// The files below a folder whose names have this ending.
+fn files_below(dir: &Path, folder: &Path, ending: &str) -> Result<Vec<String>, StoreError> {
     let (path, mut names) = (dir.join(folder), Vec::new());
     let entries = match fs::read_dir(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
@@ -187,8 +194,8 @@ fn shards(dir: &Path, folder: &Path) -> Result<Vec<String>, StoreError> {
     for entry in entries {
         let name: PathBuf = folder.join(entry.map_err(StoreError::io(&path, "list"))?.file_name());
         if dir.join(&name).is_dir() {
-            names.extend(shards(dir, &name)?);
-        } else if name.ends_with(DATA) {
+            names.extend(files_below(dir, &name, ending)?);
+        } else if name.to_string_lossy().ends_with(ending) {
             names.push(name.to_string_lossy().into_owned());
         }
     }
