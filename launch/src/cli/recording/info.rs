@@ -5,14 +5,15 @@ use serde_json::json;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
 
 use super::tables::{self, TableSummary};
-use super::{snapshot, tier};
+use super::{import_cache, snapshot, tier};
 use crate::base::output::{self, bytes, count};
 use crate::cli::folder::Folder;
 use crate::kinds::shared::snapshots;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire info -d run1\n  tidewire info -d run1 --json\n\nWorks while the recording grows, too."
+    after_help = "Examples:\n  tidewire info -d run1\n  tidewire info -d run1 --json\n  tidewire info -d drive.mcap\n\nWorks while the recording grows, too.",
+    mut_arg("dir", |dir| dir.help("Folder of the recording, or a file that can be imported"))
 )]
 pub struct Args {
     #[command(flatten)]
@@ -21,9 +22,10 @@ pub struct Args {
 
 /// Prints topics, tables and snapshots with their counts and times.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let dir = args.folder.path();
+    let given = args.folder.path();
+    let dir = &import_cache::folder(given, json)?;
     let reader =
-        StoreReader::open(dir).with_context(|| format!("cannot read {}", dir.display()))?;
+        StoreReader::open(dir).with_context(|| format!("cannot read {}", given.display()))?;
     crate::base::shards::warn_if_share(dir);
     let topics = reader.topics();
     let (tables, unread) = tables::list(&reader);
@@ -48,14 +50,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             .collect();
         let taken: Vec<_> = taken.iter().map(|it| snapshots::object(it, dir)).collect();
         output::json(&json!({
-            "dir": dir, "topics": list, "tables": tables, "moved": moved, "snapshots": taken,
+            "dir": given, "topics": list, "tables": tables, "moved": moved, "snapshots": taken,
         }))?;
         return damage(&reader, unread);
     }
     let first = topics.iter().map(|t| t.first).chain(tables.iter().map(|t| t.first));
     let last = topics.iter().map(|t| t.last).chain(tables.iter().map(|t| t.last));
     let (first, last) = (first.flatten().min(), last.flatten().max());
-    output::say(&format!("recording: {}", dir.display()));
+    output::say(&format!("recording: {}", given.display()));
     if let Some((first, last)) = first.zip(last) {
         let seconds = last.saturating_sub(first) as f64 / 1e9;
         output::say(&format!(

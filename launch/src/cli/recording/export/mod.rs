@@ -2,6 +2,7 @@
 
 mod encode;
 mod lines;
+mod patterns;
 mod rows;
 
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ use anyhow::Context;
 use parking_lot::Mutex;
 use serde_json::json;
 use tidewire_files::Export;
-use tidewire_qos::names::is_called;
+use tidewire_qos::names::matches;
 use tidewire_store::StoreReader;
 use tidewire_viewer::Recorded;
 
@@ -23,7 +24,7 @@ use encode::Format;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire export -d run1 -o run1.mcap\n  \
-                  tidewire export -d run1 -o arm.mcap --topic imu --topic joint_states\n  \
+                  tidewire export -d run1 -o arm.mcap --topic imu --topic '/arm/*'\n  \
                   tidewire export -d run1 -o incident --bag --from 2026-11-22T10:00:00Z --to 2026-11-22T10:05:00Z\n  \
                   tidewire export -d run1 -o tank.parquet --table tank\n  \
                   tidewire export -d run1 -o all --format parquet\n  \
@@ -36,7 +37,7 @@ pub struct Args {
     /// The file to write. Its extension selects the format: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
-    /// Only this topic or table (repeatable)
+    /// Only this topic or table, or those that match a pattern such as '/arm/*' (repeatable)
     #[arg(long, visible_alias = "table", value_name = "TOPIC")]
     pub topic: Vec<String>,
     /// Write the result of this SQL query
@@ -134,7 +135,7 @@ fn open(args: &Args) -> anyhow::Result<StoreReader> {
 }
 
 fn is_selected(args: &Args, topic: &str) -> bool {
-    args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name))
+    args.topic.is_empty() || args.topic.iter().any(|name| matches(name, topic))
 }
 
 fn warn_of_missing_schemas(args: &Args, reader: &StoreReader) {
@@ -153,7 +154,10 @@ fn warn_of_missing_schemas(args: &Args, reader: &StoreReader) {
 
 fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
     let (Args { dir, output: file, topic, .. }, (start, end)) = (args, args.period.range.times()?);
-    let (reader, what) = (open(args)?, Export { topics: topic.clone(), start, end });
+    let reader = open(args)?;
+    let recorded = reader.topics();
+    let names: Vec<&str> = recorded.iter().map(|topic| &*topic.meta.name).collect();
+    let what = Export { topics: patterns::expand(topic, &names)?, start, end };
     let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
     let mut progress = Progress::new(json);
     let written = export(&reader, file, &what, &mut |written| {

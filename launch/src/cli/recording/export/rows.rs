@@ -12,8 +12,8 @@ use tidewire_query::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use tidewire_query::{Engine, ReadScope, TableHandle};
 use tidewire_store::Order;
 
-use super::Args;
 use super::encode::{Format, Writer};
+use super::{Args, patterns};
 use crate::base::output::{self, count};
 use crate::base::{Progress, error};
 
@@ -76,11 +76,14 @@ pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     print_summary(&all, &args.dir, json)
 }
 
-/// The tables and topics of these names; all if there are none.
+/// The tables and topics of these names or patterns; all if there are none.
 pub fn chosen(engine: &Engine, names: &[String]) -> anyhow::Result<Vec<TableHandle>> {
+    let mut all = engine.tables()?;
+    let written = all.iter().filter(|table| table.was_written());
+    let written: Vec<&str> = written.map(TableHandle::name).collect();
+    let names = patterns::expand(names, &written)?;
     let names = names.iter().map(|name| Ok(engine.table(name)?.name().to_owned()));
     let names = names.collect::<anyhow::Result<Vec<_>>>()?;
-    let mut all = engine.tables()?;
     all.retain(|table| match names.is_empty() {
         true => table.was_written(),
         false => names.iter().any(|name| name == table.name()),
