@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash, TypeDescriptor};
 use tidewire_transport::dds::{
-    DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, Sink, Waiters,
+    DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, DiscoveryRange, Sink, Waiters,
 };
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -106,12 +106,18 @@ pub(crate) enum DdsParticipant {
 }
 
 impl DdsParticipant {
-    pub fn start(backend: Backend, options: DdsOptions) -> Result<Self, BusError> {
+    /// RustDDS has no range: its interfaces limit it.
+    #[cfg_attr(not(feature = "cyclone"), allow(unused_variables))]
+    pub fn start(
+        backend: Backend,
+        options: DdsOptions,
+        range: Option<DiscoveryRange>,
+    ) -> Result<Self, BusError> {
         match backend {
             Backend::RustDds => Ok(Self::RustDds(tidewire_dds::DdsParticipant::start(options)?)),
             #[cfg(feature = "cyclone")]
             Backend::Cyclone => {
-                Ok(Self::Cyclone(tidewire_cyclone::DdsParticipant::start(options)?))
+                Ok(Self::Cyclone(tidewire_cyclone::DdsParticipant::start_in(options, range)?))
             }
             #[cfg(not(feature = "cyclone"))]
             Backend::Cyclone => Err(BusError::NotBuiltIn(backend)),
@@ -214,6 +220,16 @@ impl DdsParticipant {
             Self::RustDds(_) => false,
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => true,
+        }
+    }
+
+    /// Whether a reader is known to refuse a writer's type. RustDDS reads no types.
+    #[cfg_attr(not(feature = "cyclone"), allow(unused_variables))]
+    pub fn refuses_type(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> bool {
+        match self {
+            Self::RustDds(_) => false,
+            #[cfg(feature = "cyclone")]
+            Self::Cyclone(dds) => dds.refuses_type(writer, reader, timeout) == Some(true),
         }
     }
 

@@ -37,6 +37,8 @@ pub mod qos_class;
 mod reader;
 #[doc(hidden)]
 pub mod receipts;
+#[doc(hidden)]
+pub mod scope;
 pub mod select;
 mod status;
 mod stream;

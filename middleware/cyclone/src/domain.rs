@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use cyclors::{
     DDS_LC_ERROR, DDS_LC_FATAL, DDS_RETCODE_PRECONDITION_NOT_MET, dds_entity_t, dds_log_data_t,
 };
-use tidewire_transport::dds::{DdsError, DdsOptions};
+use tidewire_transport::dds::{DdsError, DdsOptions, DiscoveryRange};
 
 use crate::security::{self, Fault};
 use crate::sys::reason;
@@ -57,17 +57,21 @@ impl Domain {
     ///
     /// Permissions are checked against the internal id, so a secured domain must use the one on the
     /// wire. A process can therefore have only one secured participant per domain.
-    pub fn new(options: &DdsOptions) -> Result<Self, DdsError> {
+    pub fn new(options: &DdsOptions, range: Option<DiscoveryRange>) -> Result<Self, DdsError> {
         static LOGGING: Once = Once::new();
         LOGGING.call_once(|| {
             // SAFETY: a static function that needs no argument.
             unsafe { cyclors::dds_set_log_sink(Some(log), std::ptr::null_mut()) }
         });
-        let theirs = std::env::var("CYCLONEDDS_URI").unwrap_or_default();
+        let mut theirs = std::env::var("CYCLONEDDS_URI").unwrap_or_default();
         if let Some(fault) = security::elsewhere(&theirs) {
             return Err(fault.in_domain(options.domain));
         }
-        let text = CString::new(config(options, &theirs))
+        // IMPORTANT: Cyclone DDS adds its peers and interfaces to ours, so they would lead out of a local range.
+        if is_local(range) {
+            theirs.clear();
+        }
+        let text = CString::new(config(options, range, &theirs))
             .map_err(|error| joining(options, error.to_string()))?;
         let id = match options.security {
             Some(_) => u32::from(options.domain),
@@ -97,9 +101,13 @@ impl Drop for Domain {
     }
 }
 
+fn is_local(range: Option<DiscoveryRange>) -> bool {
+    matches!(range, Some(DiscoveryRange::Loopback | DiscoveryRange::Localhost))
+}
+
 /// Cyclone's XML configuration. Each domain has a unique internal id, and announces the real one.
 /// `theirs`, the value of `CYCLONEDDS_URI`, applies where we set nothing.
-fn config(options: &DdsOptions, theirs: &str) -> String {
+fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> String {
     let mut general = String::new();
     if !options.interfaces.is_empty() {
         general.push_str("<Interfaces>");
@@ -113,7 +121,12 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
         general.push_str("</Interfaces>");
     }
     let mut discovery = format!("<ExternalDomainId>{}</ExternalDomainId>", options.domain);
-    if !options.peers.is_empty() {
+    if is_local(range) {
+        // A node that only multicasts is found at our next announcement. Fast DDS has the same period.
+        discovery.push_str("<SPDPInterval>3 s</SPDPInterval>");
+    }
+    let peers_replace_multicast = range.is_none() && !options.peers.is_empty();
+    if is_local(range) || peers_replace_multicast {
         general.push_str("<AllowMulticast>false</AllowMulticast>");
         let _ = write!(
             discovery,
@@ -126,7 +139,10 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
     if loopback.is_some() || !options.peers.is_empty() {
         discovery.push_str("<Peers>");
         for address in options.peers.iter().chain(loopback) {
-            let _ = write!(discovery, "<Peer Address=\"{address}\"/>");
+            // By default Cyclone DDS gives up on a peer after 30 s, and would miss a robot that boots later.
+            let must_keep_asking = is_local(range) || options.peers.contains(address);
+            let pruning = if must_keep_asking { " PruneDelay=\"inf\"" } else { "" };
+            let _ = write!(discovery, "<Peer Address=\"{address}\"{pruning}/>");
         }
         discovery.push_str("</Peers>");
     }
@@ -168,14 +184,14 @@ mod tests {
     #[test]
     fn peers_switch_multicast_off_and_interfaces_are_named() {
         let mut options = DdsOptions::new(42, "a");
-        assert!(!config(&options, "").contains("AllowMulticast"));
+        assert!(!config(&options, None, "").contains("AllowMulticast"));
         options.peers = vec!["10.0.0.7".parse().unwrap()];
         options.interfaces = vec!["127.0.0.1".parse().unwrap()];
-        let text = config(&options, "");
+        let text = config(&options, None, "");
         for part in [
             "<ExternalDomainId>42</ExternalDomainId>",
             "<AllowMulticast>false</AllowMulticast>",
-            "<Peer Address=\"10.0.0.7\"/>",
+            "<Peer Address=\"10.0.0.7\" PruneDelay=\"inf\"/>",
             "<Peer Address=\"127.0.0.1\"/>",
             "<NetworkInterface address=\"127.0.0.1\" priority=\"-1\"/>",
         ] {

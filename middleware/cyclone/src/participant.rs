@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cyclors::dds_entity_t;
 use tidewire_idl::{Guid, TypeDescriptor};
-use tidewire_transport::dds::{DdsError, DdsEvent, DdsOptions, Discovered, Sink};
+use tidewire_transport::dds::{DdsError, DdsEvent, DdsOptions, Discovered, DiscoveryRange, Sink};
 use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::callback;
@@ -53,6 +53,11 @@ pub struct DdsParticipant {
 impl DdsParticipant {
     /// Joins the domain and starts receiving.
     pub fn start(options: DdsOptions) -> Result<Self, DdsError> {
+        Self::start_in(options, None)
+    }
+
+    /// As [`start`](Self::start). With a range, that decides about multicast, and the peers add to it.
+    pub fn start_in(options: DdsOptions, range: Option<DiscoveryRange>) -> Result<Self, DdsError> {
         if options.domain > 232 {
             return Err(DdsError::Domain(options.domain));
         }
@@ -61,7 +66,7 @@ impl DdsParticipant {
         if let Some(security) = &options.security {
             qos = security::apply(qos, security).map_err(|f| f.in_domain(options.domain))?;
         }
-        let domain = Domain::new(&options)?;
+        let domain = Domain::new(&options, range)?;
         let entity = security::capturing(|| {
             // SAFETY: the policies are valid; there is no listener.
             check(unsafe {
@@ -142,5 +147,13 @@ impl DdsParticipant {
     /// [`DdsError::Type`] if it announced none, does not respond, or has a type that Tidewire cannot describe.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         types::of_endpoint(&self.owner, endpoint, timeout)
+    }
+
+    /// Whether a reader refuses a writer's type. Either may belong to any participant. `None` if one of them is unknown, or if their
+    /// types do not arrive within `timeout`.
+    #[doc(hidden)]
+    pub fn refuses_type(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> Option<bool> {
+        // SAFETY: the participant keeps its domain alive.
+        unsafe { self.owner.shared.type_matching.refuses(writer, reader, timeout) }
     }
 }

@@ -1,16 +1,17 @@
 //! Participant configuration.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use tidewire_qos::{Profile, Security};
 use tidewire_shm::{ShmDomain, ShmOptions};
-use tidewire_transport::dds::DdsOptions;
+use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 
 use super::core::Core;
 use super::{Participant, dispose, interfaces};
 use crate::backend::{Backend, DdsParticipant};
 use crate::error::BusError;
+use crate::scope::Scope;
 use crate::support;
 
 /// The transports that a participant uses.
@@ -115,14 +116,15 @@ impl Builder {
     /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
     /// warning is logged and DDS carries everything.
     pub fn build(self) -> Result<Participant, BusError> {
-        let name: Arc<str> = self.name.unwrap_or_else(default_name).into();
+        let name: Arc<str> = self.name.clone().unwrap_or_else(default_name).into();
         if let Some(profile) = &self.profile {
             support::check_participant(&name, &profile.participant_qos())?;
         }
-        let security = match (self.security, &self.profile) {
+        let security = match (self.security.clone(), &self.profile) {
             (None, Some(profile)) => profile.security()?,
             (security, _) => security,
         };
+        let security = security.or_else(|| Scope::imposed()?.security.clone());
         let usual = Transports { dds: true, shm: security.is_none() };
         let transports = self.transports.unwrap_or(usual);
         if !transports.dds && !transports.shm {
@@ -131,29 +133,11 @@ impl Builder {
         if security.is_some() && transports.shm {
             return Err(BusError::SecureShm(name.to_string()));
         }
-        let mut chosen = Vec::new();
-        let dds = if transports.dds {
-            let backend = self.backend.map_or_else(Backend::chosen, Ok)?;
-            let mut options = DdsOptions::new(self.domain, &*name);
-            options.security = security;
-            for interface in &self.interfaces {
-                options.interfaces.extend(interfaces::resolve(interface)?);
-            }
-            for peer in &self.peers {
-                let address: IpAddr = peer.parse().map_err(|_| BusError::Peer(peer.clone()))?;
-                if !address.is_loopback() || backend == Backend::Cyclone {
-                    options.peers.push(address);
-                }
-            }
-            chosen.clone_from(&options.interfaces);
-            // Cyclone's own configuration may name interfaces too.
-            let is_configured = std::env::var_os("CYCLONEDDS_URI").is_some_and(|it| !it.is_empty());
-            if backend == Backend::Cyclone && chosen.is_empty() && !is_configured {
-                options.interfaces = interfaces::default_for_cyclone();
-            }
-            Some(DdsParticipant::start(backend, options)?)
+        let (dds, chosen) = if transports.dds {
+            let (dds, chosen) = self.start_dds(&name, security)?;
+            (Some(dds), chosen)
         } else {
-            None
+            (None, Vec::new())
         };
         let prefix = match &dds {
             Some(dds) => dds.prefix(),
@@ -181,6 +165,41 @@ impl Builder {
             None
         };
         Ok(Participant::new(Core::start(name, self.domain, prefix, dds, shm, chosen)))
+    }
+
+    /// Also returns the interfaces on which the bus itself may multicast; none stands for all.
+    fn start_dds(
+        &self,
+        name: &str,
+        security: Option<Security>,
+    ) -> Result<(DdsParticipant, Vec<IpAddr>), BusError> {
+        let backend = self.backend.map_or_else(Backend::chosen, Ok)?;
+        let mut options = DdsOptions::new(self.domain, name);
+        options.security = security;
+        for interface in &self.interfaces {
+            options.interfaces.extend(interfaces::resolve(interface)?);
+        }
+        for peer in &self.peers {
+            let address: IpAddr = peer.parse().map_err(|_| BusError::Peer(peer.clone()))?;
+            if !address.is_loopback() || backend == Backend::Cyclone {
+                options.peers.push(address);
+            }
+        }
+        let range = match Scope::imposed() {
+            // Named peers replace the scope's, and turn multicast off. RustDDS has none, so it stays in the range.
+            Some(scope) if options.peers.is_empty() => scope.complete(&mut options, backend),
+            _ => None,
+        };
+        let is_local = range.is_some_and(|range| range != DiscoveryRange::Subnet);
+        let multicast_interfaces =
+            if is_local { vec![Ipv4Addr::LOCALHOST.into()] } else { options.interfaces.clone() };
+        // Cyclone's own configuration may name interfaces too, but a local range does not apply it.
+        let is_configured =
+            !is_local && std::env::var_os("CYCLONEDDS_URI").is_some_and(|it| !it.is_empty());
+        if backend == Backend::Cyclone && options.interfaces.is_empty() && !is_configured {
+            options.interfaces = interfaces::default_for_cyclone();
+        }
+        Ok((DdsParticipant::start(backend, options, range)?, multicast_interfaces))
     }
 }
 

@@ -20,10 +20,10 @@ mod sample;
 
 pub use discovery::{DdsEvent, DdsStatus, Discovered, RemoteEndpoint, RemoteParticipant};
 pub use error::{DdsError, DdsWriteError};
-pub use options::DdsOptions;
+pub use options::{DdsOptions, DiscoveryRange};
 pub use pressure::{Pressure, PressureGauge};
 pub use sample::{
-    DdsSample, HEADER, Sink, Waiters, check_payload, encoding_for, representation_of,
+    DdsSample, HEADER, RequestId, Sink, Waiters, check_payload, encoding_for, representation_of,
 };
 
 #[doc(hidden)]

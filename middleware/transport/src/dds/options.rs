@@ -4,6 +4,18 @@ use std::net::IpAddr;
 
 use tidewire_qos::Security;
 
+/// How far a participant looks for others, besides its peers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiscoveryRange {
+    /// It uses only the loopback interface.
+    Loopback,
+    /// It looks on this host, but answers other hosts that have it as a peer.
+    Localhost,
+    /// It looks by multicast, even if it has peers.
+    #[default]
+    Subnet,
+}
+
 /// How to join a domain.
 #[derive(Clone, Debug)]
 pub struct DdsOptions {
