@@ -38,7 +38,11 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     crate::base::memory::share();
     process::set_self_command(host.again);
     crate::kinds::python::set_interpreter(host.python);
-    let cli = match cli::grammar::parse(&cli::bus::ros::with_environment(args)) {
+    let args = match cli::bus::ros::with_environment(args) {
+        Ok(args) => args,
+        Err(wrong) => return error::report(&wrong.into()),
+    };
+    let cli = match cli::grammar::parse(&args) {
         Ok(cli) => cli,
         Err(wrong) => return error::report(&wrong.into()),
     };

@@ -3,13 +3,15 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
+use clap::ArgMatches;
+use clap::parser::ValueSource;
 use serde::{Deserialize, Serialize};
 use tidewire_bus::{Builder, Participant, Transports};
 use tidewire_idl::{Encoding, TypeRegistry};
 use tidewire_qos::{Profile, Qos};
 
 use super::error::Remedy;
-use super::output;
+use super::{output, ros};
 
 /// The domain, types and QoS of a command.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -18,6 +20,9 @@ pub struct Bus {
     /// DDS domain, 0 to 232
     #[arg(long, value_name = "N", default_value_t = 0, env = "TIDEWIRE_DOMAIN", value_parser = clap::value_parser!(u16).range(0..=232))]
     pub domain: u16,
+
+    #[command(flatten)]
+    pub domain_source: DomainSource,
 
     /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types (repeatable)
     #[arg(long, value_name = "DIR")]
@@ -33,6 +38,34 @@ pub struct Bus {
     /// Name of this participant on the bus
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
+}
+
+/// Tells `--domain 0` from the default. It adds no option.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DomainSource {
+    /// Whether `--domain` or its variable is set.
+    pub is_named: bool,
+}
+
+impl clap::FromArgMatches for DomainSource {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self { is_named: matches.value_source("domain") != Some(ValueSource::DefaultValue) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl clap::Args for DomainSource {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
 }
 
 /// Discovery settings of a participant.
@@ -94,6 +127,7 @@ pub fn build(
     network: &Network,
     qos: Option<&str>,
 ) -> anyhow::Result<Participant> {
+    ros::impose(network, qos)?;
     let builder = builder.domain(domain).name(name);
     let builder = builder.profile(profile(qos)?).peers(network.peers.clone());
     let interfaces = network.interfaces.iter();

@@ -9,6 +9,7 @@ pub mod neighbour;
 pub mod output;
 pub mod process;
 pub mod progress;
+pub mod ros;
 pub mod screen;
 pub mod shards;
 pub mod spec;

@@ -63,7 +63,7 @@ params::declare! {
         #[arg(long, value_name = "DIR")]
         pub state: Option<PathBuf> => optional(Path)
             .help("Folder that keeps incidents, their verdicts and what was learned [default: in the run's folder]"),
-        /// Publish anomalies on /diagnostics too; use ROS 2 names, ROS_DOMAIN_ID and AMENT_PREFIX_PATH
+        /// Publish anomalies on /diagnostics too; use ROS 2 names, and its variables for domain, discovery, security and types
         #[arg(long)]
         pub ros: bool => optional(Bool)
             .help("Also publish anomalies as ROS 2 diagnostics, and use ROS 2 names of topics and nodes"),

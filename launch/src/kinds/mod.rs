@@ -61,9 +61,18 @@ pub fn find(name: &str) -> Option<&'static Kind> {
     ALL.iter().copied().find(|kind| kind.name == name)
 }
 
+/// Whether nodes of this kind have a participant.
+pub fn joins_bus(kind: &str) -> bool {
+    kind != serve::KIND.name
+}
+
 /// Runs a node until it ends or `stop` is set.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     crate::base::memory::manage_queues(spec.resources.memory);
+    // Bridges and viewers build their participants themselves.
+    if joins_bus(&spec.kind) {
+        crate::base::ros::impose(&spec.network, spec.qos.as_deref())?;
+    }
     match find(&spec.kind) {
         Some(kind) => match (kind.run)(spec, stop, counts) {
             Err(error) if error.is::<InvalidParams>() => Err(error).remedy(kind.help_hint()),

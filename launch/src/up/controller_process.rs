@@ -10,7 +10,7 @@ use tidewire_qos::{Durability, History, Qos};
 use tidewire_resources::{Controller, Reading, Step};
 use tidewire_types::event;
 
-use crate::base::{BusSpec, bus, control};
+use crate::base::{BusSpec, bus, control, ros};
 
 /// From a host supervisor to its controller, which replies to a reading with a [`Decision`](tidewire_resources::Decision) or `null`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,6 +23,7 @@ pub enum ToController {
 
 /// Works until its standard input ends.
 pub fn run(host: &str) -> anyhow::Result<()> {
+    ros::obey();
     let (pass, messages) = unbounded();
     std::thread::scope(|scope| {
         // Joining a bus takes a while, and decisions do not wait for it.

@@ -5,7 +5,7 @@ use std::path::Path;
 use tidewire_graph::{Command, Deployment, Graph, GraphError, LOCAL, Options, Problem, Reach};
 use tidewire_resources::host::{Abilities, Finding};
 
-use super::{demand, host_supervisor, plan};
+use super::{demand, host_supervisor, plan, ros};
 use crate::base::output::number;
 use crate::kinds;
 use crate::kinds::kind::Launch;
@@ -14,7 +14,10 @@ use crate::kinds::kind::Launch;
 pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
     let check_qos = |spec: &str| tidewire_qos::load(spec).map(drop).map_err(|e| e.to_string());
     let options = Options { kinds: &kinds::SCHEMAS, args, check_qos: Some(&check_qos) };
-    let all = Deployment::load(file, &options)?;
+    let mut all = Deployment::load(file, &options)?;
+    if let Some(domain) = ros::default_domain(&all.graph) {
+        all = Deployment::load_in_domain(file, &options, domain)?;
+    }
     let (graph, mut problems) = (&all.graph, Vec::new());
     for host in &all.hosts {
         if let Reach::Agent { key, .. } = &host.reach

@@ -15,6 +15,7 @@ pub mod load;
 pub mod node_process;
 pub mod plan;
 pub mod protocol;
+pub mod ros;
 pub mod run;
 mod status_table;
 mod summary;

@@ -3,7 +3,8 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition of a type, [`Descriptions`] does so
-//! in the background, and [`Node`] makes our own writers a node. Names are in `tidewire_qos::names`.
+//! in the background, and [`Node`] makes our own endpoints nodes. [`rosbag2`] offers the services of a recorder and a player.
+//! [`settings`] reads the variables of ROS 2. Names are in `tidewire_qos::names`.
 //!
 //! ```
 //! use tidewire_bus::{Participant, testing};
@@ -20,8 +21,14 @@ mod descriptions;
 mod entities;
 mod graph;
 mod node;
+pub mod rosbag2;
+mod service;
+pub mod settings;
+mod type_patterns;
 
 pub use description::describe;
 pub use descriptions::{Described, Descriptions};
+pub use entities::NodeEntry;
 pub use graph::Graph;
 pub use node::Node;
+pub use type_patterns::names_type;

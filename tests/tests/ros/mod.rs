@@ -28,11 +28,13 @@ macro_rules! on_both_releases {
 
 mod bags;
 mod bridge;
+mod control;
 mod diagnostics;
 mod fleet;
 mod foxglove;
 mod record;
 mod replay;
+mod settings;
 mod view;
 
 on_both_releases!(

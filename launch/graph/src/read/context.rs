@@ -12,6 +12,8 @@ use crate::graph::{Arg, Node, Site};
 pub(super) struct Context<'a> {
     pub options: Options<'a>,
     pub problems: Problems,
+    /// The domain of nodes that have neither a site nor a domain.
+    pub default_domain: u16,
     pub sites: Vec<(Site, Span)>,
     pub hosts: Vec<Host>,
     /// Names of hosts whose errors have been reported.
@@ -75,9 +77,10 @@ pub(super) struct ArgText {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(options: Options<'a>) -> Self {
+    pub(super) fn new(options: Options<'a>, default_domain: u16) -> Self {
         Self {
             options,
+            default_domain,
             problems: Problems::default(),
             sites: Vec::new(),
             hosts: Vec::new(),

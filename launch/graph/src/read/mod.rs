@@ -60,12 +60,24 @@ impl Deployment {
     /// # Errors
     /// As [`load`].
     pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Self, GraphError> {
+        Self::load_in_domain(path, options, 0)
+    }
+
+    /// As [`load`](Self::load), with `domain` for the nodes for which the file names none.
+    ///
+    /// # Errors
+    /// As [`load`].
+    pub fn load_in_domain(
+        path: impl AsRef<Path>,
+        options: &Options,
+        domain: u16,
+    ) -> Result<Self, GraphError> {
         let path = path.as_ref();
         let source = Source::read(path).map_err(|error| match error {
             Unreadable::System(source) => GraphError::Read { path: path.to_owned(), source },
             Unreadable::Text(problem) => GraphError::Invalid { problems: vec![*problem] },
         })?;
-        read(path, &source, options)
+        read(path, &source, options, domain)
     }
 
     /// As [`parse`], with hosts and resources.
@@ -73,12 +85,17 @@ impl Deployment {
     /// # Errors
     /// As [`parse`].
     pub fn parse(name: &str, text: &str, options: &Options) -> Result<Self, GraphError> {
-        read(Path::new(name), &Source::new(name, text), options)
+        read(Path::new(name), &Source::new(name, text), options, 0)
     }
 }
 
-fn read(path: &Path, source: &Arc<Source>, options: &Options) -> Result<Deployment, GraphError> {
-    let mut context = Context::new(*options);
+fn read(
+    path: &Path,
+    source: &Arc<Source>,
+    options: &Options,
+    default_domain: u16,
+) -> Result<Deployment, GraphError> {
+    let mut context = Context::new(*options, default_domain);
     let given = context.command_line();
     context.file(path, source, given, Scope::default(), None);
     context.finish()

@@ -121,7 +121,7 @@ impl Context<'_> {
             node: Node {
                 name: full_name,
                 site: None,
-                domain: 0,
+                domain: self.default_domain,
                 namespace: String::new(),
                 interfaces: Vec::new(),
                 peers: Vec::new(),

@@ -10,7 +10,7 @@ use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 use super::ros::Names;
 use super::topic::discovery;
 use crate::base::output::{self, paint, plain, plain_lines};
-use crate::base::{AlreadyReported, Bus, Stop, time};
+use crate::base::{AlreadyReported, Bus, Stop, ros, time};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -42,14 +42,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         if let Some(other) = lookalikes.first() {
             advice = format!("but there is `{}`: names must match exactly", other.name);
         }
+        let settings = ros::explanation(&args.bus).map(|it| format!("\n{it}")).unwrap_or_default();
         bail!(
-            "no writer or reader for topic `{name}` in domain {}; {advice}{}",
+            "no writer or reader for topic `{name}` in domain {}; {advice}{}{settings}",
             args.bus.domain,
             silent(&participant, &topics)
         );
     };
-    let pairs = why::pairs(topic);
+    let pairs = why::pairs_with_types(&participant, topic, args.timeout);
     let missing = missing(topic, &lookalikes);
+    let settings = if missing.is_some() { ros::explanation(&args.bus) } else { None };
     let fine = missing.is_none() && pairs.iter().all(Pair::matches);
     if json {
         output::json(&json!({
@@ -59,12 +61,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "readers": topic.readers.len(),
             "pairs": pairs.iter().map(pair_json).collect::<Vec<_>>(),
             "missing": missing,
+            "ros_settings": settings,
             "other_users": tidewire_bus::other_users(),
             "unserved": why::unserved(&participant, topic),
             "lookalikes": lookalikes.iter().map(|t| &t.name).collect::<Vec<_>>(),
         }))?;
     } else {
         print_report(topic, &pairs, missing.as_deref(), args.bus.domain, &participant, &topics);
+        if let Some(settings) = &settings {
+            output::say(&plain_lines(&format!("    {settings}")));
+        }
     }
     if fine { Ok(()) } else { Err(AlreadyReported.into()) }
 }

@@ -15,6 +15,7 @@ use crate::up::file_staging::Folders;
 use crate::up::load;
 use crate::up::plan::{self, Plan};
 use crate::up::protocol::Management;
+use crate::up::ros;
 use crate::up::run::{self, Display, Outcome};
 use crate::up::supervisor::STEPS;
 
@@ -99,6 +100,7 @@ pub fn launch(
         management,
     );
     let graph = &all.graph;
+    ros::check(graph, &plan)?;
     let activity =
         Activity::new(format!("running {} into {}", load::size(graph), output.display()))
             .lasting(args.for_)

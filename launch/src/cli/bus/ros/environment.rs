@@ -1,28 +1,46 @@
-//! With `--ros`, the variables of a sourced ROS 2 installation stand for `--domain` and `--types`.
+//! With `--ros`, the variables of a sourced ROS 2 installation stand for `--domain` and `--types`, and the process obeys the others.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
+use tidewire_ros::settings::Settings;
+
+use crate::base::{Usage, ros};
+
 /// The command line with the options that the environment adds. What the user has written, and `TIDEWIRE_DOMAIN`, go first.
-pub fn with_environment(args: Vec<OsString>) -> Vec<OsString> {
-    added(args, &|name| std::env::var_os(name).filter(|value| !value.is_empty()))
+pub fn with_environment(args: Vec<OsString>) -> Result<Vec<OsString>, Usage> {
+    if position_of_ros(&args).is_some() {
+        ros::obey();
+    }
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    added(args, &Settings::of_process(), &variable)
 }
 
-fn added(mut args: Vec<OsString>, variable: &dyn Fn(&str) -> Option<OsString>) -> Vec<OsString> {
+fn position_of_ros(args: &[OsString]) -> Option<usize> {
+    args.iter().take_while(|arg| *arg != "--").position(|arg| arg == "--ros")
+}
+
+fn added(
+    mut args: Vec<OsString>,
+    settings: &Settings,
+    variable: &dyn Fn(&str) -> Option<OsString>,
+) -> Result<Vec<OsString>, Usage> {
     let options = || args.iter().take_while(|arg| *arg != "--");
-    let Some(at) = options().position(|arg| arg == "--ros") else { return args };
+    let Some(at) = position_of_ros(&args) else { return Ok(args) };
     let has =
         |name: &str| options().any(|arg| arg.to_string_lossy().split('=').next() == Some(name));
     let option = |name: &str, value: &OsStr| [OsStr::new(name), value].join(OsStr::new("="));
     let mut more = Vec::new();
     if !has("--domain") && variable("TIDEWIRE_DOMAIN").is_none() {
-        more.extend(variable("ROS_DOMAIN_ID").map(|domain| option("--domain", &domain)));
+        let domain =
+            settings.domain().map_err(|error| Usage(format!("{error}: {}", error.remedy())))?;
+        more.extend(domain.map(|domain| OsString::from(format!("--domain={domain}"))));
     }
     if let Some(prefixes) = variable("AMENT_PREFIX_PATH").filter(|_| !has("--types")) {
         more.extend(packages(&prefixes).iter().map(|dir| option("--types", dir.as_os_str())));
     }
     args.splice(at..at, more);
-    args
+    Ok(args)
 }
 
 /// The folders of the packages with messages. Of two with the same name the first wins, as an overlay does.
@@ -57,12 +75,13 @@ mod tests {
         }
         let root = root.path().display();
         let variable = |name: &str| match name {
-            "ROS_DOMAIN_ID" => Some("7".into()),
             "AMENT_PREFIX_PATH" => Some(format!("{root}/over:{root}/none:{root}/under").into()),
             _ => None,
         };
+        let settings = Settings::default().with([("ROS_DOMAIN_ID", "7")]);
         let line = |text: &str| {
-            added(text.split(' ').map(Into::into).collect(), &variable).join(OsStr::new(" "))
+            let args = text.split(' ').map(Into::into).collect();
+            added(args, &settings, &variable).unwrap().join(OsStr::new(" "))
         };
         assert_eq!(
             line("record --ros"),

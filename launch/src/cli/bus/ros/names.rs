@@ -8,7 +8,7 @@ use tidewire_qos::names::{dds_topic, ros_topic, ros_type};
 /// Whether names are ROS 2's.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Names {
-    /// Use ROS 2 names (/chatter for rt/chatter), ROS_DOMAIN_ID and AMENT_PREFIX_PATH
+    /// Use ROS 2 names (/chatter for rt/chatter), and its variables for domain, discovery, security and types
     #[arg(long)]
     pub ros: bool,
 }

@@ -1,20 +1,22 @@
 //! `tidewire replay`: a recording back onto the bus, with the option names of `ros2 bag play`.
 
-mod keyboard;
+mod keys;
+mod ros;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_qos::names::ROS_CLOCK;
-use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptions, Summary};
+use tidewire_replay::{
+    Controls, Progress as Now, Remap, ReplayError, ReplayOptions, RunOptions, Summary,
+};
 
 use super::import_cache;
 use super::period::Period;
 use crate::base::{Activity, Bus, Progress, Stop, Usage, error, output};
 use crate::cli::bus::ros::Names;
 use crate::kinds::replay;
-use keyboard::Keyboard;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -23,7 +25,8 @@ use keyboard::Keyboard;
                   tidewire replay -d drive1 -d drive2 --clock 100 --start-paused\n\n\
                   Samples keep their bytes, keys and order; a recording is played as it was written.\n\n\
                   Keys: space pauses, up and down change the rate, left and right go 5 s, PgUp and PgDn 1 min.\n\
-                  In a pause, s or right writes the next sample."
+                  In a pause, s or right writes the next sample.\n\n\
+                  With --ros, nodes can call the services of /rosbag2_player."
 )]
 pub struct Args {
     /// Folder of the recording, or a file that can be imported; several are merged by time (repeatable)
@@ -61,20 +64,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let (controls, paused) =
         (Controls::default(), Arc::new(AtomicBool::new(args.params.start_paused)));
     let options = options(args, &controls, json)?;
-    if let Ok(domain) = std::env::var("ROS_DOMAIN_ID")
-        && !args.names.ros
-        && args.bus.domain == 0
-        && domain.parse::<u16>().is_ok_and(|domain| domain != 0)
-    {
-        output::note(&format!(
-            "note: this plays into domain 0; with --ros it is ROS_DOMAIN_ID, {domain}"
-        ));
-    }
+    let bus = ros::bus(&args.bus, &options)?;
     let keyboard = match args.disable_keyboard_controls {
         true => None,
-        false => Keyboard::new(&controls, &paused)?,
+        false => keys::read(controls.clone(), paused.clone())?,
     };
-    if args.params.start_paused && keyboard.is_none() && args.params.control.is_none() {
+    let can_resume = keyboard.is_some() || args.params.control.is_some() || args.names.ros;
+    if args.params.start_paused && !can_resume {
         let text = "--start-paused: playback could never resume, as there is no keyboard input; add --control TOPIC";
         return Err(Usage(text.to_owned()).into());
     }
@@ -82,23 +78,28 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::note("--clock-topic does nothing without --clock");
     }
     let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
-    let participant = args.bus.participant("replay")?;
+    let participant = bus.participant("replay")?;
     let dirs: Vec<_> = args.dirs().iter().map(|dir| dir.to_string_lossy()).collect();
-    Activity::new(format!("replaying {} into domain {}", dirs.join(", "), args.bus.domain))
+    Activity::new(format!("replaying {} into domain {}", dirs.join(", "), bus.domain))
         .ending((!args.params.r#loop).then_some("at the end"))
         .announce();
     let mut line = Progress::new(json);
     if keyboard.is_some() && !json {
-        output::note(keyboard::HELP);
+        output::note(keys::HELP);
         line = line.quick();
     }
-    let reach = replay::reach(args.params.local);
+    let run_options = run_options(args);
     let on_progress = &mut |now: Now| {
         paused.store(now.paused, Ordering::Relaxed);
         line.show(|| status_line(&now));
     };
-    let outcome =
-        tidewire_replay::run_with_reach(&participant, &options, reach, stop.flag(), on_progress);
+    let outcome = tidewire_replay::run_with_options(
+        &participant,
+        &options,
+        &run_options,
+        stop.flag(),
+        on_progress,
+    );
     drop(keyboard);
     line.clear();
     let summary = outcome.map_err(|error| match error {
@@ -165,6 +166,15 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
         paused: None,
         controls: controls.clone(),
     })
+}
+
+fn run_options(args: &Args) -> RunOptions {
+    let mut options = RunOptions::default();
+    options.reach = replay::reach(args.params.local);
+    options.topic_types.clone_from(&args.params.topic_types);
+    options.exclude_topic_types.clone_from(&args.params.exclude_topic_types);
+    options.offers_services = args.names.ros;
+    options
 }
 
 fn status_line(now: &Now) -> String {

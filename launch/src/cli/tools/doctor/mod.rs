@@ -3,6 +3,7 @@
 mod host;
 mod memory;
 mod network;
+mod ros;
 mod topics;
 
 use serde::Serialize;
@@ -56,6 +57,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         memory::works(),
         memory::one_user(),
         topics::durability(&args.bus)?,
+        ros::settings(&args.bus),
         host::open_files(),
         host::disk(&args.dir),
         host::clock(),

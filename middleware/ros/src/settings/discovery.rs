@@ -1,0 +1,98 @@
+//! The discovery range and the static peers.
+
+use std::net::{IpAddr, ToSocketAddrs};
+
+use tidewire_bus::Backend;
+use tidewire_bus::scope::{DiscoveryRange, Scope};
+
+use super::{
+    CYCLONEDDS_URI, Choices, DISCOVERY_RANGE, LOCALHOST_ONLY, NamedNetwork, STATIC_PEERS, Settings,
+    SettingsError, middleware,
+};
+
+/// The scope, without security.
+pub(super) fn scope(
+    settings: &Settings,
+    choices: Choices,
+    warnings: &mut Vec<String>,
+) -> Result<Scope, SettingsError> {
+    middleware::check_is_reachable(settings)?;
+    let range = range(settings, warnings)?;
+    let peers = peers(settings, range, warnings)?;
+    if !peers.is_empty() && choices.backend == Backend::RustDds {
+        return Err(SettingsError::NeedsCyclone { setting: settings.assignment(STATIC_PEERS) });
+    }
+    if range == DiscoveryRange::Subnet {
+        middleware::check_is_unrestricted(settings, choices.backend)?;
+    } else {
+        warnings.extend(overruled(settings, range, choices.network));
+    }
+    Ok(Scope { range, peers, security: None })
+}
+
+fn range(settings: &Settings, warnings: &mut Vec<String>) -> Result<DiscoveryRange, SettingsError> {
+    // Humble keeps to loopback, Jazzy takes it for the range LOCALHOST, and Kilted ignores it. The narrowest is safe with all.
+    match settings.get(LOCALHOST_ONLY) {
+        Some("1") => return Ok(DiscoveryRange::Loopback),
+        None | Some("0") => {}
+        Some(other) => warnings.push(format!("{LOCALHOST_ONLY}={other} has no effect: only 1 has")),
+    }
+    match settings.get(DISCOVERY_RANGE) {
+        None | Some("SUBNET" | "SYSTEM_DEFAULT") => Ok(DiscoveryRange::Subnet),
+        Some("LOCALHOST") => Ok(DiscoveryRange::Localhost),
+        Some("OFF") => Err(SettingsError::DiscoveryOff),
+        Some(other) => {
+            warnings.push(format!(
+                "{DISCOVERY_RANGE}={other} is not SUBNET, LOCALHOST, OFF or SYSTEM_DEFAULT, so it counts as LOCALHOST"
+            ));
+            Ok(DiscoveryRange::Localhost)
+        }
+    }
+}
+
+/// The static peers on other hosts. This host is in every range.
+fn peers(
+    settings: &Settings,
+    range: DiscoveryRange,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<IpAddr>, SettingsError> {
+    let Some(list) = settings.get(STATIC_PEERS) else { return Ok(Vec::new()) };
+    if range == DiscoveryRange::Loopback || settings.get(DISCOVERY_RANGE) == Some("SYSTEM_DEFAULT")
+    {
+        let cause = range_assignment(settings, range);
+        warnings.push(format!("{STATIC_PEERS} has no effect with {cause}"));
+        return Ok(Vec::new());
+    }
+    let mut peers = Vec::new();
+    for host in list.split(';').map(str::trim).filter(|host| !host.is_empty()) {
+        let address = address_of(host).ok_or_else(|| SettingsError::UnknownPeer(host.into()))?;
+        if !address.is_loopback() && !peers.contains(&address) {
+            peers.push(address);
+        }
+    }
+    Ok(peers)
+}
+
+fn address_of(host: &str) -> Option<IpAddr> {
+    let sockets = (host, 0).to_socket_addrs().ok()?;
+    sockets.map(|socket| socket.ip()).find(IpAddr::is_ipv4)
+}
+
+/// The warning for a range that keeps to this host while something else may lead beyond it.
+fn overruled(settings: &Settings, range: DiscoveryRange, named: NamedNetwork) -> Option<String> {
+    let setting = range_assignment(settings, range);
+    if named == NamedNetwork::OtherHosts {
+        return Some(format!("the named interfaces and peers take precedence over {setting}"));
+    }
+    settings.get(CYCLONEDDS_URI)?;
+    Some(format!(
+        "{CYCLONEDDS_URI} is not applied, because it could reach further than {setting} allows; name peers in {STATIC_PEERS}"
+    ))
+}
+
+fn range_assignment(settings: &Settings, range: DiscoveryRange) -> String {
+    match range {
+        DiscoveryRange::Loopback => settings.assignment(LOCALHOST_ONLY),
+        DiscoveryRange::Localhost | DiscoveryRange::Subnet => settings.assignment(DISCOVERY_RANGE),
+    }
+}
