@@ -14,6 +14,9 @@ use crate::kinds::params::Declared;
 use crate::kinds::shared::rerun;
 use crate::kinds::{self, view};
 
+/// The replay that feeds the viewer stays on this host: a recording may hold commands for a robot.
+const LOOPBACK: &str = "127.0.0.1";
+
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
@@ -66,7 +69,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     params["name"] = json!(args.bus.name);
     if dir.is_some() {
         // Only this process is in that domain.
-        params["sites"] = json!([{ "name": name, "domain": private_domain(), "peers": [] }]);
+        params["sites"] = json!([{ "name": name, "domain": private_domain(), "interfaces": [LOOPBACK], "peers": [] }]);
     }
     let spec = NodeSpec::of(&args.bus, "view", view::KIND.name, params);
     let shown = match path {
@@ -134,7 +137,7 @@ fn play(
                 wait: 10.0,
                 ..ReplayOptions::new(dir)
             };
-            let network = Network { peers: Vec::new(), ..args.bus.network.clone() };
+            let network = Network { interfaces: vec![LOOPBACK.into()], peers: Vec::new() };
             let participant =
                 crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
             let played = tidewire_replay::run(&participant, &options, stop.flag(), &mut |_| {});
@@ -150,7 +153,9 @@ fn play(
     })
 }
 
-/// High domains are seldom used; the process id keeps two viewers apart.
+/// High domains are seldom used; the process id keeps two viewers apart. The ROS 2 nodes of this host must not hear the replay.
 fn private_domain() -> u16 {
-    190 + (std::process::id() % 40) as u16
+    let domain = 190 + (std::process::id() % 40) as u16;
+    let is_of_ros = crate::base::ros::domain().is_ok_and(|of_ros| of_ros == Some(domain));
+    if is_of_ros { domain + 1 } else { domain }
 }
