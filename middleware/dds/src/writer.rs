@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustdds::{GUID, WriteOptionsBuilder, no_key, with_key};
+use rustdds::{GUID, SampleIdentity, WriteOptionsBuilder, no_key, with_key};
 use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Reliability};
-use tidewire_transport::dds::{DdsWriteError, check_payload};
+use tidewire_transport::dds::{DdsWriteError, RequestId, check_payload};
 use tidewire_transport::{Counter, now_ns};
 
 use crate::inner::Inner;
@@ -111,12 +111,39 @@ impl DdsWriter {
         key: KeyHash,
         source_time: i64,
     ) -> Result<u64, DdsWriteError> {
+        self.write_with(payload, key, source_time, None)
+    }
+
+    /// Like [`write`](Self::write) on a topic without a key, with the identity of a request as inline QoS.
+    pub fn write_reply(
+        &self,
+        payload: Bytes,
+        request: RequestId,
+        source_time: i64,
+    ) -> Result<u64, DdsWriteError> {
+        let request = SampleIdentity {
+            writer_guid: GUID::from_bytes(request.writer.0),
+            sequence_number: (request.sequence as i64).into(),
+        };
+        self.write_with(payload, KeyHash::default(), source_time, Some(request))
+    }
+
+    fn write_with(
+        &self,
+        payload: Bytes,
+        key: KeyHash,
+        source_time: i64,
+        request: Option<SampleIdentity>,
+    ) -> Result<u64, DdsWriteError> {
         check_payload(&payload, self.announced)?;
         self.sync_cyclone_readers();
         if matches!(*self.port, Port::Keyed(_)) {
             self.handshake.last.lock().0 = key;
         }
-        let options = WriteOptionsBuilder::new().source_timestamp(to_rtps(source_time)).build();
+        let options = WriteOptionsBuilder::new()
+            .source_timestamp(to_rtps(source_time))
+            .related_sample_identity_opt(request)
+            .build();
         let data = RawData { payload, key };
         let id = match &*self.port {
             Port::Keyed(writer) => writer.write_with_options(data, options),

@@ -24,6 +24,7 @@ mod lease;
 mod loan;
 mod raw;
 mod registered;
+mod reply;
 mod status;
 mod trim;
 mod typed;

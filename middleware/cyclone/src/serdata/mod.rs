@@ -4,6 +4,7 @@ mod body;
 mod decoded;
 mod gather;
 mod ops;
+mod reply;
 
 use bytes::Bytes;
 use cyclors::{
@@ -11,9 +12,11 @@ use cyclors::{
     ddsi_serdata_kind_SDK_KEY, ddsi_sertype,
 };
 use tidewire_idl::KeyHash;
+use tidewire_transport::dds::RequestId;
 
 pub(crate) use gather::{Parts, Scattered};
 pub(crate) use ops::ops;
+pub(crate) use reply::MAX_REPLY_BYTES;
 
 use crate::writer::Share;
 use body::Body;
@@ -36,6 +39,8 @@ pub(crate) struct Serdata {
     pub is_followed: bool,
     /// Its share of the writer's send window.
     share: Option<Share>,
+    /// Present if it is a reply. It is boxed since few samples are.
+    request: Option<Box<RequestId>>,
 }
 
 /// Instances by hash: Cyclone mixes the bits itself.
@@ -75,6 +80,15 @@ impl Serdata {
         Box::into_raw(serdata).cast()
     }
 
+    /// Makes a sample the [`reply`] to a request.
+    ///
+    /// # Safety
+    /// `serdata` is from [`write`](Self::write), and Cyclone does not have it yet.
+    pub unsafe fn make_reply(serdata: *mut ddsi_serdata, request: RequestId) {
+        // SAFETY: the caller guarantees it.
+        unsafe { (*serdata.cast::<Self>()).request = Some(Box::new(request)) };
+    }
+
     /// # Safety
     /// As [`write`](Self::write).
     unsafe fn new(ty: *const ddsi_sertype, kind: ddsi_serdata_kind, body: Body) -> Box<Self> {
@@ -90,6 +104,7 @@ impl Serdata {
             sequence: 0,
             is_followed: false,
             share: None,
+            request: None,
         });
         // SAFETY: `serdata` is writable, `ty` valid. The hash of an instance that is none is zero.
         unsafe { ddsi_serdata_init(&mut serdata.common, ty, kind) };

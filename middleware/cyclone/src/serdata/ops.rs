@@ -12,6 +12,7 @@ use super::Serdata;
 use super::body::Body;
 use super::decoded::{from_loaned_sample, from_psmx, from_sample, to_sample, untyped_to_sample};
 use super::gather::gather;
+use super::reply;
 use crate::sys::{self, Received};
 
 /// The operations Cyclone needs. It never sees a decoded sample, so those are not there.
@@ -46,7 +47,10 @@ unsafe extern "C" fn eqkey(a: *const ddsi_serdata, b: *const ddsi_serdata) -> bo
 
 unsafe extern "C" fn get_size(serdata: *const ddsi_serdata) -> u32 {
     // SAFETY: called through our operations.
-    unsafe { Serdata::of(serdata) }.body.len() as u32
+    let ours = unsafe { Serdata::of(serdata) };
+    let length = ours.body.len();
+    let size = if ours.request.is_some() { reply::reported_size(length) } else { length };
+    size as u32
 }
 
 unsafe extern "C" fn from_ser(
@@ -117,9 +121,13 @@ unsafe extern "C" fn to_ser_ref(
     part: *mut ddsrt_iovec_t,
 ) -> *mut ddsi_serdata {
     // SAFETY: called through our operations with a range inside `get_size`, rounded up to four bytes,
-    // which the payload is as well; the reference keeps it until `to_ser_unref`.
+    // which is cut to the payload; the reference keeps that until `to_ser_unref`.
     unsafe {
-        let payload = &Serdata::of(serdata).body;
+        let ours = Serdata::of(serdata);
+        if let Some(request) = &ours.request {
+            reply::identify(**request, at, size, part);
+        }
+        let payload = &ours.body;
         (*part).iov_base = payload.as_ptr().wrapping_add(at).cast_mut().cast();
         (*part).iov_len = size.min(payload.len().saturating_sub(at));
         sys::ddsi_serdata_ref(serdata)

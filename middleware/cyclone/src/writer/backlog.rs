@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_idl::KeyHash;
+use tidewire_transport::dds::RequestId;
 
 /// Bytes in flight that certainly do not block. Less than
 /// [`WINDOW_BYTES`](crate::domain::WINDOW_BYTES), because Cyclone DDS counts differently.
@@ -60,6 +61,8 @@ pub(crate) struct PendingChange {
     pub key: KeyHash,
     pub status: u32,
     pub time: i64,
+    /// Present if the sample is a reply.
+    pub request: Option<RequestId>,
 }
 
 /// Pending changes, oldest first. The holder of the writer's sequence lock removes each after writing it.
@@ -130,6 +133,7 @@ mod tests {
             key: KeyHash::default(),
             status: 0,
             time: 0,
+            request: None,
         }
     }
 

@@ -13,7 +13,7 @@ use cyclors::{
 use parking_lot::Mutex;
 use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::{DataRepresentation, Durability};
-use tidewire_transport::dds::{DdsError, DdsWriteError, check_payload};
+use tidewire_transport::dds::{DdsError, DdsWriteError, RequestId, check_payload};
 use tidewire_transport::{Counter, EndpointSpec, is_impatient};
 
 use crate::alias::{AliasWriter, Naming};
@@ -21,7 +21,7 @@ use crate::batch::Batch;
 use crate::callback;
 use crate::endpoint::{Endpoint, Listener};
 use crate::participant::Owner;
-use crate::serdata::Serdata;
+use crate::serdata::{MAX_REPLY_BYTES, Serdata};
 use crate::sys::{check, reason};
 use crate::{burst, qos, security, sertype};
 use backlog::Backlog;
@@ -149,7 +149,29 @@ impl DdsWriter {
         source_time: i64,
     ) -> Result<u64, DdsWriteError> {
         check_payload(&payload, self.inner.announced)?;
-        self.send(PendingChange { payload, key, status: 0, time: source_time })
+        self.send(PendingChange { payload, key, status: 0, time: source_time, request: None })
+    }
+
+    /// Like [`write`](Self::write) on a topic without a key, with the identity of a request as inline QoS. The payload is limited to 1 KiB.
+    pub fn write_reply(
+        &self,
+        payload: Bytes,
+        request: RequestId,
+        source_time: i64,
+    ) -> Result<u64, DdsWriteError> {
+        check_payload(&payload, self.inner.announced)?;
+        if payload.len() > MAX_REPLY_BYTES {
+            let why = format!("a reply is limited to {MAX_REPLY_BYTES} bytes");
+            return Err(DdsWriteError::Backend(why));
+        }
+        let key = KeyHash::default();
+        self.send(PendingChange {
+            payload,
+            key,
+            status: 0,
+            time: source_time,
+            request: Some(request),
+        })
     }
 
     /// Disposes the instance whose serialised key, header included, is `key_payload`.
@@ -217,7 +239,9 @@ impl DdsWriter {
         if !self.inner.keyed {
             return Err(DdsWriteError::NoKey(self.inner.topic.clone()));
         }
-        self.send(PendingChange { payload: key_payload, key, status, time: source_time }).map(drop)
+        let change =
+            PendingChange { payload: key_payload, key, status, time: source_time, request: None };
+        self.send(change).map(drop)
     }
 
     fn open_alias(&self) -> Option<&Self> {
@@ -300,7 +324,7 @@ fn drain(inner: &Arc<Inner>) {
 impl Inner {
     /// Writes one change, blocking while the window is full.
     fn write(&self, sequence: &mut u64, change: PendingChange) -> Result<u64, DdsWriteError> {
-        let PendingChange { payload, key, status, time } = change;
+        let PendingChange { payload, key, status, time, request } = change;
         let key = if self.keyed { key } else { KeyHash::default() };
         let time = time.clamp(0, MAX_TIME);
         let next = *sequence + 1;
@@ -310,6 +334,9 @@ impl Inner {
         let result = unsafe {
             let key = (key, self.tracks_instances);
             let serdata = Serdata::write(self.ty, payload, key, status, time, next, share);
+            if let Some(request) = request {
+                Serdata::make_reply(serdata, request);
+            }
             match &self.batch {
                 Some(batch) => batch.write(serdata, &self.endpoint.owner.shared),
                 None => burst::write(&self.endpoint.owner, self.endpoint.entity, self.ty, serdata),

@@ -46,6 +46,15 @@ pub struct DdsSample {
     pub payload: Bytes,
 }
 
+/// The sample that a reply answers: its related sample identity in DDS-RPC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestId {
+    /// The writer of the request.
+    pub writer: Guid,
+    /// The RTPS sequence number of the request.
+    pub sequence: u64,
+}
+
 /// Receives samples, on a backend thread or a polling thread. It must not block.
 pub trait Sink: Send + Sync {
     /// The instance of a data payload.
