@@ -4,14 +4,12 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tidewire_bus::{Participant, RawTopic, now_ns};
-use tidewire_idl::{Encoding, TypeDescriptor, TypeRegistry, Value};
-use tidewire_qos::Qos;
+use tidewire_bus::Participant;
+use tidewire_idl::{TypeDescriptor, Value};
 use tidewire_qos::names::ros_type;
 use tidewire_types::ros::{from_description, type_hash};
 
-/// A response is lost if the node has not discovered our reader yet, so the request is repeated.
-const RETRY: Duration = Duration::from_millis(250);
+use crate::service::{Client, Service};
 
 const IDL: &str = "
     @final struct Request { string type_name; string type_hash; boolean include_type_sources; };
@@ -35,35 +33,19 @@ pub fn describe(
     (type_name, hash): (&str, &str),
     (timeout, is_cancelled): (Duration, &dyn Fn() -> bool),
 ) -> Result<TypeDescriptor, Box<dyn Error + Send + Sync>> {
-    let mut types = TypeRegistry::new();
-    types.add_str("get_type_description.idl", IDL)?;
-    let (request, response) =
-        types.get("Request").zip(types.get("Response")).ok_or("the service is not defined")?;
-    let topic = |prefix, suffix, kind| {
-        let ty = format!("type_description_interfaces::srv::dds_::GetTypeDescription_{kind}_");
-        RawTopic::new(format!("{prefix}{node}/get_type_description{suffix}"), ty, false)
-    };
-    let reader = participant.raw_reader(&topic("rr", "Reply", "Response"), &Qos::reliable())?;
-    let writer = participant.raw_writer(&topic("rq", "Request", "Request"), &Qos::reliable())?;
-    let fields =
-        json!({"type_name": ros_type(type_name), "type_hash": hash, "include_type_sources": false});
+    let name = format!("{node}/get_type_description");
+    let service = Service::new(name, "type_description_interfaces", "GetTypeDescription", IDL)?;
+    let client = Client::new(participant, service)?;
     let request =
-        tidewire_idl::encode(&request, &Value::from_json(&request, &fields)?, Encoding::XCDR1)?;
-    let (began, mut sent) = (Instant::now(), None::<Instant>);
-    while began.elapsed() < timeout && !is_cancelled() {
-        if writer.matched_readers() > 0 && sent.is_none_or(|sent| sent.elapsed() >= RETRY) {
-            writer.write(&request, now_ns(), None)?;
-            sent = Some(Instant::now());
-        }
-        // Other clients' responses arrive, too.
-        while let Some(sample) = reader.take()? {
-            let value = tidewire_idl::decode(&response, &sample.payload).ok();
-            let ty = value.and_then(|value| from_description(value.get("type_description")?));
-            if let Some(ty) = ty.filter(|ty| type_hash(ty).as_deref() == Some(hash)) {
-                return Ok(ty);
-            }
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    Err(format!("the node {node} did not describe it").into())
+        json!({"type_name": ros_type(type_name), "type_hash": hash, "include_type_sources": false});
+    let began = Instant::now();
+    let gives_up = || began.elapsed() >= timeout || is_cancelled();
+    let described = client.ask(&request, |response| described_type(response, hash), gives_up)?;
+    described.ok_or_else(|| format!("the node {node} did not describe it").into())
+}
+
+/// The type in a response, if it is the one that has this hash.
+fn described_type(response: &Value, hash: &str) -> Option<TypeDescriptor> {
+    let ty = from_description(response.get("type_description")?)?;
+    (type_hash(&ty)? == hash).then_some(ty)
 }

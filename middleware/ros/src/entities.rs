@@ -42,14 +42,29 @@ pub fn topic() -> (RawTopic, Qos) {
     )
 }
 
-/// A participant with one node in the root namespace. `form` is an index of [`FORMS`].
-pub fn encode(form: usize, prefix: [u8; 12], node: &str, writers: &[Guid]) -> Option<Vec<u8>> {
+/// A node of our own, in the root namespace.
+#[derive(Clone, Debug, Default)]
+pub struct NodeEntry {
+    /// It has letters, digits and `_`.
+    pub name: String,
+    pub writers: Vec<Guid>,
+    pub readers: Vec<Guid>,
+}
+
+/// A participant with its nodes. `form` is an index of [`FORMS`].
+pub fn encode(form: usize, prefix: [u8; 12], nodes: &[NodeEntry]) -> Option<Vec<u8>> {
     let gid = |guid: &[u8]| json!({ "data": ([guid, &[0; 8]].concat()[..GID_BYTES[form]]) });
-    let writers: Vec<_> = writers.iter().map(|writer| gid(&writer.0)).collect();
+    let mut entries = Vec::new();
+    for node in nodes {
+        let writers: Vec<_> = node.writers.iter().map(|writer| gid(&writer.0)).collect();
+        let readers: Vec<_> = node.readers.iter().map(|reader| gid(&reader.0)).collect();
+        entries.push(json!({
+            "node_namespace": "/", "node_name": node.name, "reader_gid_seq": readers, "writer_gid_seq": writers,
+        }));
+    }
     // The entity id of a participant (RTPS 2.5, 9.3.1.3).
-    let message = json!({ "gid": gid(&[&prefix[..], &[0, 0, 1, 0xc1]].concat()), "node_entities_info_seq": [
-        { "node_namespace": "/", "node_name": node, "reader_gid_seq": [], "writer_gid_seq": writers },
-    ]});
+    let participant = gid(&[&prefix[..], &[0, 0, 1, 0xc1]].concat());
+    let message = json!({ "gid": participant, "node_entities_info_seq": entries });
     let ty = FORMS.get(form)?;
     tidewire_idl::encode(ty, &Value::from_json(ty, &message).ok()?, Encoding::XCDR1).ok()
 }
@@ -85,8 +100,9 @@ mod tests {
     #[test]
     fn both_lengths_of_a_gid_are_understood() {
         for form in 0..GID_BYTES.len() {
-            let nodes =
-                decode(&encode(form, [1; 12], "talker", &[Guid([2; 16])]).unwrap()).unwrap();
+            let talker =
+                NodeEntry { name: "talker".into(), writers: vec![Guid([2; 16])], readers: vec![] };
+            let nodes = decode(&encode(form, [1; 12], &[talker]).unwrap()).unwrap();
             assert_eq!((&*nodes[0].node, nodes[0].participant.prefix()), ("/talker", [1; 12]));
             assert_eq!(nodes[0].endpoints, [Guid([2; 16])]);
         }

@@ -107,9 +107,12 @@ mod tests {
         let writer = there.raw_writer(&topic, &qos).unwrap();
         let (mut graph, mut readers) = (Graph::default(), Vec::new());
         for (form, name) in ["first", "second"].into_iter().enumerate() {
-            writer
-                .write(&entities::encode(form, [1; 12], name, &[Guid([2; 16])]).unwrap(), 0, None)
-                .unwrap();
+            let node = crate::NodeEntry {
+                name: name.into(),
+                writers: vec![Guid([2; 16])],
+                readers: vec![],
+            };
+            writer.write(&entities::encode(form, [1; 12], &[node]).unwrap(), 0, None).unwrap();
             let deadline = Instant::now() + Graph::TIMEOUT * 4;
             while graph.node_of(&Guid([2; 16])).is_none_or(|node| node[1..] != *name) {
                 assert!(Instant::now() < deadline, "the node is not listed");

@@ -1,4 +1,4 @@
-//! Our own writers as a node of ROS 2.
+//! Our own endpoints as nodes of ROS 2.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -8,12 +8,12 @@ use tidewire_bus::{Guid, Participant, RawWriter, now_ns};
 use tidewire_qos::History;
 use tidewire_qos::names::ROS_GRAPH;
 
-use crate::entities;
+use crate::entities::{self, NodeEntry};
 
 /// How often to check for a ROS 2 participant.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Lists some writers as those of one node, until it is dropped.
+/// Lists the nodes of a participant, until it is dropped.
 ///
 /// It waits for a participant of ROS 2 first: the message has another layout until Humble, and neither release can read the other's.
 pub struct Node {
@@ -22,7 +22,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// `name` has letters, digits and `_`.
+    /// Lists one node that has only writers. `name` has letters, digits and `_`.
     ///
     /// # Errors
     /// No thread can be started.
@@ -31,20 +31,29 @@ impl Node {
         name: &str,
         writers: Vec<Guid>,
     ) -> std::io::Result<Self> {
-        let ((stop, stopped), participant, name) =
-            (channel(), participant.clone(), name.to_owned());
+        let node = NodeEntry { name: name.to_owned(), writers, readers: Vec::new() };
+        Self::start_all(participant, vec![node])
+    }
+
+    /// Lists all nodes of a participant. A second list would replace the first.
+    ///
+    /// # Errors
+    /// No thread can be started.
+    pub fn start_all(participant: &Participant, nodes: Vec<NodeEntry>) -> std::io::Result<Self> {
+        let (stop, stopped) = channel();
+        let participant = participant.clone();
         let run = move || {
-            let form = loop {
-                if let Some(form) = form(&participant) {
-                    break form;
+            let layout = loop {
+                if let Some(layout) = Layout::discover(&participant) {
+                    break layout;
                 }
                 if stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
                     return;
                 }
             };
-            match announce(&participant, form, &name, &writers) {
+            match announce(&participant, &layout, &nodes) {
                 Ok(_writer) => _ = stopped.recv(),
-                Err(error) => tracing::warn!(%error, "ROS 2 does not list the node /{name}"),
+                Err(error) => tracing::warn!(%error, "ROS 2 does not list this program as a node"),
             }
         };
         let thread = std::thread::Builder::new().name("tidewire-ros-node".into()).spawn(run)?;
@@ -59,24 +68,42 @@ impl Drop for Node {
     }
 }
 
-/// The layout that the participants of ROS 2 use, if there is one. Type hashes came with the new one.
-fn form(participant: &Participant) -> Option<usize> {
-    let topics = participant.topics();
-    let writers = &topics.iter().find(|topic| topic.name == ROS_GRAPH)?.writers;
-    let has_hashes = writers.iter().any(|writer| writer.qos.ros_type_hash().is_some());
-    (!writers.is_empty()).then_some(usize::from(!has_hashes))
+/// How the participants of ROS 2 list their nodes.
+struct Layout {
+    /// The hash of the message's type. Hashes came with the newer layout.
+    type_hash: Option<String>,
+}
+
+impl Layout {
+    /// `None` while no participant lists nodes.
+    fn discover(participant: &Participant) -> Option<Self> {
+        let topics = participant.topics();
+        let writers = &topics.iter().find(|topic| topic.name == ROS_GRAPH)?.writers;
+        let type_hash = writers.iter().find_map(|writer| writer.qos.ros_type_hash());
+        (!writers.is_empty()).then(|| Self { type_hash: type_hash.map(str::to_owned) })
+    }
+
+    /// Its index in [`entities::FORMS`].
+    fn form(&self) -> usize {
+        usize::from(self.type_hash.is_none())
+    }
 }
 
 fn announce(
     participant: &Participant,
-    form: usize,
-    name: &str,
-    writers: &[Guid],
+    layout: &Layout,
+    nodes: &[NodeEntry],
 ) -> Result<RawWriter, Box<dyn std::error::Error>> {
     let (topic, mut qos) = entities::topic();
     qos.history = History::KeepLast(1);
+    // Otherwise another of our programs, which finds only this writer, would take the domain for one of Humble.
+    if let Some(hash) = &layout.type_hash
+        && participant.announces_data()
+    {
+        qos.set_ros_type_hash(hash);
+    }
     let writer = participant.raw_writer(&topic, &qos)?;
-    let message = entities::encode(form, writer.guid().prefix(), name, writers);
+    let message = entities::encode(layout.form(), writer.guid().prefix(), nodes);
     writer.write(&message.ok_or("its message cannot be encoded")?, now_ns(), None)?;
     Ok(writer)
 }

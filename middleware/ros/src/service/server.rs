@@ -1,0 +1,157 @@
+//! Offers a service. It has no thread: its owner polls it.
+
+use std::time::{Duration, Instant};
+
+use tidewire_bus::{
+    Guid, InstanceState, Participant, RawReader, RawWriter, Sample, SampleInfo, now_ns,
+};
+use tidewire_idl::{Encoding, Value};
+use tidewire_qos::Qos;
+
+use super::dialect::{Dialect, Header};
+use super::{Service, ServiceError};
+
+/// How long a reply waits for its client's reader to be discovered. Fast DDS repeats a lost announcement within three seconds.
+const MATCH_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How long after its last reply a server that ends waits for the acknowledgment.
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
+
+const MATCH_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Who has sent a request, and which one.
+pub(crate) struct Caller {
+    request: SampleInfo,
+    header: Option<Header>,
+}
+
+impl Caller {
+    /// When the request arrived, in ns since the Unix epoch.
+    pub fn reception_time(&self) -> i64 {
+        self.request.reception_time
+    }
+}
+
+struct UnsentReply {
+    caller: Caller,
+    response: Value,
+    deadline: Instant,
+}
+
+pub(crate) struct Server {
+    service: Service,
+    replies: RawWriter,
+    requests: RawReader,
+    unsent: Vec<UnsentReply>,
+    last_sent: Option<Instant>,
+    has_warned: bool,
+}
+
+impl Server {
+    pub fn new(participant: &Participant, service: Service) -> Result<Self, ServiceError> {
+        let replies = participant.raw_writer(&service.reply_topic, &Qos::reliable())?;
+        let requests = participant.raw_reader(&service.request_topic, &Qos::reliable())?;
+        Ok(Self {
+            service,
+            replies,
+            requests,
+            unsent: Vec::new(),
+            last_sent: None,
+            has_warned: false,
+        })
+    }
+
+    pub fn writer(&self) -> Guid {
+        self.replies.guid()
+    }
+
+    pub fn reader(&self) -> Guid {
+        self.requests.guid()
+    }
+
+    /// The next request. One that does not have exactly the service's type is not answered, since it may ask for something else.
+    pub fn take(&mut self) -> Option<(Caller, Value)> {
+        self.send_ready();
+        while let Ok(Some(sample)) = self.requests.take() {
+            if sample.info.state != InstanceState::Alive {
+                continue;
+            }
+            let call = self.decode(&sample);
+            if call.is_some() {
+                return call;
+            }
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!(
+                    "a request to {} is ignored: {} has another definition of {}",
+                    self.service.name,
+                    sample.info.point,
+                    self.service.request_topic.type_name,
+                );
+            }
+        }
+        None
+    }
+
+    /// Sends the response at once, or in a later [`take`](Self::take) if the client cannot receive it yet.
+    pub fn reply(&mut self, caller: Caller, response: Value) {
+        self.unsent.push(UnsentReply {
+            caller,
+            response,
+            deadline: Instant::now() + MATCH_TIMEOUT,
+        });
+        self.send_ready();
+    }
+
+    fn decode(&self, sample: &Sample) -> Option<(Caller, Value)> {
+        let (header, payload) = Dialect::of(&sample.info.writer).split(&sample.payload)?;
+        let request = tidewire_idl::decode(&self.service.request, &payload).ok()?;
+        Some((Caller { request: sample.info.clone(), header }, request))
+    }
+
+    fn send_ready(&mut self) {
+        for reply in std::mem::take(&mut self.unsent) {
+            if !self.reaches(&reply.caller) && Instant::now() < reply.deadline {
+                self.unsent.push(reply);
+                continue;
+            }
+            if let Err(error) = self.send(&reply) {
+                tracing::warn!(%error, "a reply of {} was not sent", self.service.name);
+            }
+            self.last_sent = Some(Instant::now());
+        }
+    }
+
+    /// Whether the caller's reader is matched, since it gets nothing from before that. Discovery does not tell which reader of a
+    /// participant is the caller's, so each of its clients must have one.
+    fn reaches(&self, caller: &Caller) -> bool {
+        let participant = caller.request.writer.prefix();
+        let count =
+            |endpoints: Vec<Guid>| endpoints.iter().filter(|it| it.prefix() == participant).count();
+        count(self.replies.matched_subscriptions())
+            >= count(self.requests.matched_publications()).max(1)
+    }
+
+    fn send(&self, reply: &UnsentReply) -> Result<(), ServiceError> {
+        let payload =
+            tidewire_idl::encode(&self.service.response, &reply.response, Encoding::XCDR1)?;
+        match reply.caller.header {
+            Some(header) => self.replies.write(&header.before(&payload), now_ns(), None)?,
+            None => self.replies.write_reply(&payload, &reply.caller.request)?,
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Server {
+    /// A call that ends the program still gets its reply.
+    fn drop(&mut self) {
+        while !self.unsent.is_empty() {
+            std::thread::sleep(MATCH_POLL_INTERVAL);
+            self.send_ready();
+        }
+        if let Some(left) = self.last_sent.and_then(|sent| ACK_TIMEOUT.checked_sub(sent.elapsed()))
+        {
+            self.replies.wait_for_acknowledgments(left);
+        }
+    }
+}
