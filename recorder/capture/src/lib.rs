@@ -38,13 +38,16 @@ mod history;
 mod instances;
 pub mod latency;
 mod options;
+mod pause;
 mod rate;
 mod receipts;
 mod recorder;
 mod ros;
 mod rows;
+mod selection;
 #[doc(hidden)]
 pub mod snapshots;
+mod source_clocks;
 mod stats;
 mod topic;
 mod types;
@@ -53,6 +56,7 @@ pub mod upload;
 
 pub use error::CaptureError;
 pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, StartOptions, TopicFilter};
+pub use pause::PauseSwitch;
 pub use rate::RateLimit;
 pub use recorder::{Recorder, StatsHandle};
 pub use stats::{CaptureStats, DurableStats, SnapshotStats, TopicStats};

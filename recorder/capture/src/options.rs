@@ -8,6 +8,7 @@ use tidewire_bus::select::selects;
 use tidewire_qos::Profile;
 use tidewire_qos::names::matches;
 
+use crate::pause::PauseSwitch;
 use crate::rate::RateLimit;
 
 /// Tidewire's own topics are never recorded.
@@ -96,6 +97,13 @@ pub struct StartOptions {
     /// Names or patterns of topics whose writers are never slowed down. While the recorder is behind, what exceeds its memory counts as
     /// lost. For other topics that holds only of writers that are BEST_EFFORT or have a KEEP_LAST history.
     pub never_block: Vec<String>,
+    /// Names or patterns of types, also in the form of ROS 2: `sensor_msgs/msg/Imu`. Their topics are recorded beside
+    /// [`CaptureOptions::topics`], or alone if those are empty.
+    pub topic_types: Vec<String>,
+    /// Types whose topics are left out; overrides any selection.
+    pub exclude_topic_types: Vec<String>,
+    /// Keep a clone of it to pause the recorder.
+    pub pause: PauseSwitch,
 }
 
 pub(crate) fn named(patterns: &[String], topic: &str) -> bool {
@@ -120,14 +128,19 @@ impl CaptureOptions {
 
     /// Whether a topic is to be recorded.
     pub fn takes(&self, topic: &str) -> bool {
-        let is_sign = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_trigger(topic));
         let is_selected = match &self.topics[..] {
             [] => selects("*", topic),
             patterns => patterns.iter().any(|pattern| selects(pattern, topic)),
         };
-        !topic.starts_with(RESERVED_PREFIX)
-            && (is_selected || is_sign)
-            && !named(&self.exclude, topic)
+        (is_selected || self.is_trigger(topic)) && !self.excludes(topic)
+    }
+
+    pub(crate) fn is_trigger(&self, topic: &str) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_trigger(topic))
+    }
+
+    pub(crate) fn excludes(&self, topic: &str) -> bool {
+        topic.starts_with(RESERVED_PREFIX) || named(&self.exclude, topic)
     }
 }
 

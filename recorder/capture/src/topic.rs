@@ -20,11 +20,13 @@ use crate::error::CaptureError;
 use crate::history::RecordedIds;
 use crate::instances::Instances;
 use crate::latency::Histogram;
+use crate::pause::{PauseSwitch, Pauses, Skipped};
 use crate::rate::Throttle;
 use crate::receipts::TopicReceipts;
 use crate::ros::{Descriptions, Ros, SimClock};
+use crate::source_clocks::SourceClocks;
 use crate::stats::TopicStats;
-use crate::types::has_other_members;
+use crate::types::{has_other_members, note_announced_type};
 
 /// Samples taken from one reader before the next reader is polled.
 const MAX_SAMPLES_PER_POLL: usize = 512;
@@ -61,6 +63,8 @@ pub(crate) struct TopicRecorder {
     pub(crate) throttle: Option<Throttle>,
     /// Whether even its KEEP_ALL writers go on while the recorder is behind.
     pub(crate) never_blocks: bool,
+    pub(crate) pause: PauseSwitch,
+    pub(crate) skipped: Skipped,
     /// Present if its writers are told what is on disk.
     receipts: Option<TopicReceipts>,
     /// Samples that were taken and are not recorded yet, and their bytes.
@@ -80,6 +84,7 @@ pub(crate) struct TopicRecorder {
     proxies: HashSet<Guid>,
     instances: Instances,
     latency: Histogram,
+    pub(crate) clocks: SourceClocks,
     /// For each batch: its journal sequence number, the samples up to it, and when its last one was received.
     unacknowledged: VecDeque<(u64, u64, i64)>,
     to_disk: Option<Stopwatch>,
@@ -111,6 +116,7 @@ impl TopicRecorder {
         known: Option<TypeHandle>,
         lacks_type: bool,
         filter: Option<&str>,
+        participant: &Participant,
         store: &Store,
     ) -> Result<Self, CaptureError> {
         let raw = RawTopic {
@@ -134,7 +140,11 @@ impl TopicRecorder {
                 descriptor: known.as_deref().cloned(),
                 ..raw
             });
-            info.writers.first().map(|writer| meta.add_writer(writer.guid, &writer.qos));
+            // Each further registration would wait for the disk before the topic has a reader.
+            if let Some(writer) = info.writers.first() {
+                meta.add_writer(writer.guid, &writer.qos);
+                note_announced_type(&mut meta, writer, participant);
+            }
             meta
         });
         let id = meta.as_ref().map(|meta| store.register_topic(meta)).transpose()?;
@@ -154,6 +164,8 @@ impl TopicRecorder {
             lacks_type,
             throttle: None,
             never_blocks: false,
+            pause: PauseSwitch::default(),
+            skipped: Skipped::default(),
             receipts: None,
             waiting: Default::default(),
             waiting_charge: Charge::default(),
@@ -167,6 +179,7 @@ impl TopicRecorder {
             proxies: HashSet::new(),
             instances: Instances::default(),
             latency: Histogram::default(),
+            clocks: SourceClocks::new(&info.name, id.is_none()),
             unacknowledged: VecDeque::new(),
             to_disk: Stopwatch::new(Stage::Disk, &info.name),
             batch: Vec::new(),
@@ -280,10 +293,11 @@ impl TopicRecorder {
         Ok(rejected)
     }
 
-    /// Stores the QoS of writers that are new. Call it before [`Self::follow`].
+    /// Stores the QoS of writers that are new, and whether they announce the recorded type. Call it before [`Self::follow`].
     pub(crate) fn record_offers(
         &mut self,
         writers: &[EndpointInfo],
+        participant: &Participant,
         store: &Store,
     ) -> Result<(), CaptureError> {
         let new: Vec<_> = writers
@@ -291,7 +305,14 @@ impl TopicRecorder {
             .filter(|it| self.has_type_of(it) && !self.writers.contains_key(&it.guid))
             .collect();
         let Some(meta) = &mut self.meta else { return Ok(()) };
-        if new.iter().filter(|writer| meta.add_writer(writer.guid, &writer.qos)).count() > 0 {
+        let mut is_changed = false;
+        for writer in new {
+            is_changed |= meta.add_writer(writer.guid, &writer.qos);
+            if !self.mismatched.contains(&writer.guid) {
+                is_changed |= note_announced_type(meta, writer, participant);
+            }
+        }
+        if is_changed {
             store.register_topic(meta)?;
             self.is_announced = false;
         }
@@ -412,6 +433,7 @@ impl TopicRecorder {
             }
             self.stats.received += 1;
             self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
+            self.clocks.observe(&sample.info, self.is_durable);
             // The writer chooses the source time freely.
             last_received = sample.info.reception_time;
             self.latency.record(last_received.saturating_sub(sample.info.source_time));
@@ -443,10 +465,14 @@ impl TopicRecorder {
     fn take_from_readers(&mut self, cutoff_ns: i64) -> usize {
         let mut taken = 0;
         let mut batch = std::mem::take(&mut self.batch);
-        let filters_early = matches!(self.filter_stage, FilterStage::Readers);
         for index in 0..self.slots.len() {
             let reader = &self.slots[index].reader;
             reader.take_batch(&mut batch, MAX_SAMPLES_PER_POLL, MAX_BYTES_PER_POLL);
+            if batch.is_empty() {
+                continue;
+            }
+            // Read after the samples are, so that it includes any pause that began before they arrived.
+            let pauses = self.pauses();
             for sample in batch.drain(..).filter(|it| it.info.reception_time <= cutoff_ns) {
                 taken += 1;
                 if !self.is_class_of(&sample.info.writer, index) {
@@ -455,14 +481,43 @@ impl TopicRecorder {
                 if self.mismatched.contains(&sample.info.writer) {
                     self.stats.received += 1;
                     self.stats.rejected += 1;
-                } else if !filters_early || self.passes(&sample) {
-                    self.waiting.1 += sample.payload.len();
-                    self.waiting.0.push_back(sample);
+                } else if pauses.cover(sample.info.reception_time) {
+                    self.skipped.add(sample, self.is_durable);
+                } else {
+                    // What the writer has latched in a pause precedes what it writes after it.
+                    if self.skipped.has_latched_of(&sample.info.writer) {
+                        self.enqueue_latched();
+                    }
+                    self.enqueue(sample);
                 }
             }
         }
+        if self.skipped.has_latched() && !self.pause.is_paused() {
+            self.enqueue_latched();
+        }
         self.batch = batch;
         taken
+    }
+
+    /// The pauses that apply to this topic. Writers of rows and of TRANSIENT topics rely on the recorder to keep every sample.
+    fn pauses(&self) -> Pauses {
+        let is_relied_on = self.id.is_none() || self.durable.is_some();
+        if is_relied_on { Pauses::default() } else { self.pause.pauses() }
+    }
+
+    fn enqueue_latched(&mut self) {
+        for sample in self.skipped.take_latched() {
+            self.enqueue(sample);
+        }
+    }
+
+    /// Adds a sample to those that wait, unless it is filtered out already.
+    fn enqueue(&mut self, sample: Sample) {
+        let filters_early = matches!(self.filter_stage, FilterStage::Readers);
+        if !filters_early || self.passes(&sample) {
+            self.waiting.1 += sample.payload.len();
+            self.waiting.0.push_back(sample);
+        }
     }
 
     /// Empties `samples` into the recording and the durability service. The last of them was received at `last_received`.

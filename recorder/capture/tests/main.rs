@@ -5,5 +5,6 @@ mod durable;
 mod fleet;
 mod record;
 mod rows;
+mod selection;
 mod snapshots;
 mod upload;

@@ -2,14 +2,14 @@
 
 mod worker;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_bus::{Participant, TopicFollower, now_ns};
+use tidewire_bus::{Participant, now_ns};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
 use tidewire_qos::names::ROS_CLOCK;
@@ -22,6 +22,7 @@ use crate::error::CaptureError;
 use crate::options::{CaptureOptions, StartOptions};
 use crate::ros::{Ros, SimClock};
 use crate::rows::RowBuffer;
+use crate::selection::TopicSelection;
 use crate::snapshots::buffer::SnapshotBuffer;
 use crate::snapshots::lister::{SnapshotLister, finish_interrupted};
 use crate::stats::CaptureStats;
@@ -47,6 +48,8 @@ pub struct Recorder {
 #[derive(Default)]
 struct Shared {
     stats: Mutex<CaptureStats>,
+    /// The topics of which pauses have skipped samples, and how many.
+    skipped: Mutex<BTreeMap<String, u64>>,
     /// Set once.
     stop_request: Mutex<Option<StopRequest>>,
     ended: AtomicBool,
@@ -98,6 +101,11 @@ impl StatsHandle {
     pub fn get(&self) -> CaptureStats {
         self.0.stats.lock().clone()
     }
+
+    /// How many samples [pauses](crate::PauseSwitch) have skipped, for each topic that has some. They do not count as received.
+    pub fn skipped(&self) -> BTreeMap<String, u64> {
+        self.0.skipped.lock().clone()
+    }
 }
 
 impl Recorder {
@@ -138,7 +146,14 @@ impl Recorder {
         types: TypeRegistry,
         start_options: StartOptions,
     ) -> Result<Self, CaptureError> {
-        let StartOptions { profile, snapshot_after, never_block } = start_options;
+        let StartOptions {
+            profile,
+            snapshot_after,
+            never_block,
+            topic_types,
+            exclude_topic_types,
+            pause,
+        } = start_options;
         let store = store.into();
         if let Err(error) = finish_interrupted(&store) {
             tracing::warn!(%error, "an interrupted snapshot stays unlisted");
@@ -160,7 +175,8 @@ impl Recorder {
         let worker = Worker {
             ros: Ros { clock, graph: Default::default(), descriptions: Default::default() },
             cluster_feed: ClusterFeed::of(&store, participant)?,
-            _follower: follow(participant, &options),
+            selection: TopicSelection::new(participant, &options, topic_types, exclude_topic_types),
+            pause,
             importer: Importer::start(store.clone()).map_err(CaptureError::Thread)?,
             participant: participant.clone(),
             store,
@@ -250,20 +266,6 @@ impl Drop for Recorder {
             tracing::error!(%error, "the recording did not end cleanly");
         }
     }
-}
-
-/// Makes writers of new topics wait for the recorder's reader. If that fails, only their first samples may be missed.
-fn follow(participant: &Participant, options: &CaptureOptions) -> Option<TopicFollower> {
-    let all = ["*".to_owned()];
-    let signs = options.snapshot.iter().flat_map(|snapshot| &snapshot.on);
-    let named: Vec<String> = options.topics.iter().chain(signs).cloned().collect();
-    let topics = if options.topics.is_empty() { &all[..] } else { &named };
-    let follower = participant.follow_topics(topics, &options.exclude);
-    follower
-        .inspect_err(
-            |error| tracing::warn!(%error, "writers of new topics do not wait for the recorder"),
-        )
-        .ok()
 }
 
 /// The instant `wait` from now, in ns since the Unix epoch.

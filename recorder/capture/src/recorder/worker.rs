@@ -1,12 +1,12 @@
 //! The recorder's thread: watches discovery, drains readers, appends to the store and updates the counters.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, Sample, TopicFollower, TopicInfo, now_ns};
+use tidewire_bus::{Participant, Sample, TopicInfo, now_ns};
 use tidewire_qos::Profile;
 use tidewire_qos::names::{matches, ros_topic};
 use tidewire_store::{Store, StoreError, TopicId};
@@ -16,10 +16,12 @@ use crate::cluster_feed::{ClusterFeed, PollOutcome};
 use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::{CaptureOptions, named};
+use crate::pause::PauseSwitch;
 use crate::rate::Throttle;
 use crate::receipts::ReceiptSender;
 use crate::ros::{Described, Ros};
 use crate::rows::{self, RowBuffer, RowError};
+use crate::selection::TopicSelection;
 use crate::snapshots::buffer::{BufferedSample, SnapshotBuffer};
 use crate::snapshots::lister::SnapshotLister;
 use crate::topic::{Appended, TopicRecorder};
@@ -51,8 +53,8 @@ const SNAPSHOT_SAMPLES_PER_POLL: usize = 4096;
 const SNAPSHOT_BYTES_PER_POLL: usize = 4 << 20;
 
 pub(super) struct Worker {
-    /// Announces that topics are recorded as they appear.
-    pub _follower: Option<TopicFollower>,
+    pub selection: TopicSelection,
+    pub pause: PauseSwitch,
     pub participant: Participant,
     pub store: Arc<Store>,
     pub options: CaptureOptions,
@@ -173,7 +175,8 @@ impl Worker {
             }
         }
         let all = self.participant.topics();
-        if all.iter().any(|it| ros_topic(&it.name).is_some() && self.options.takes(&it.name))
+        self.selection.decline_others(&self.participant, &self.options, &all);
+        if all.iter().any(|it| ros_topic(&it.name).is_some() && self.is_selected(it))
             && let Err(error) = self.ros.graph.take(&self.participant, &all)
         {
             self.report(format!("cannot discover ROS 2 nodes: {error}"));
@@ -186,7 +189,7 @@ impl Worker {
             if info.writers.is_empty() && !self.by_name.contains_key(&info.name) {
                 continue;
             }
-            if !self.options.takes(&info.name) {
+            if !self.is_selected(&info) {
                 continue;
             }
             let Some(index) = self.by_name.get(&info.name).copied().or_else(|| self.begin(&info))
@@ -219,7 +222,7 @@ impl Worker {
                 }),
                 Err(error) => Some(format!("topic \"{}\": {error}", info.name)),
             };
-            let noted = topic.record_offers(&info.writers, &self.store);
+            let noted = topic.record_offers(&info.writers, &self.participant, &self.store);
             let failed = topic
                 .follow(&info.writers, &self.participant, self.profile.as_ref())
                 .and(noted)
@@ -240,6 +243,11 @@ impl Worker {
                 self.report(problem);
             }
         }
+    }
+
+    /// A topic that is being recorded stays selected, whichever type a later writer has.
+    fn is_selected(&self, info: &TopicInfo) -> bool {
+        self.by_name.contains_key(&info.name) || self.selection.includes(&self.options, info)
     }
 
     /// Gives a topic of ROS 2 the type that its node has described.
@@ -302,12 +310,13 @@ impl Worker {
             self.ros.descriptions.of(info, known.as_ref(), &self.ros.graph, &self.participant);
         let lacks_type = matches!(described, Described::Pending);
         let ty = if let Described::Type(ty) = described { Some(ty) } else { known };
-        match TopicRecorder::new(info, ty, lacks_type, filter, &self.store) {
+        match TopicRecorder::new(info, ty, lacks_type, filter, &self.participant, &self.store) {
             Ok(mut topic) => {
                 tracing::info!(topic = info.name, ty = info.type_name, "recording");
                 let limit =
                     self.options.max_hz.iter().find(|limit| matches(&limit.topic, &info.name));
                 topic.throttle = limit.map(Throttle::new);
+                topic.pause = self.pause.clone();
                 topic.never_blocks = named(&self.never_block, &info.name);
                 if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
                     snapshot_buffer.begin(self.topics.len(), &info.name, &info.type_name);
@@ -391,6 +400,7 @@ impl Worker {
                 }
             };
             moved += topic.drain(cutoff_ns, ros, durable.as_ref(), &mut append)?;
+            topic.clocks.report_late_rows(store, &topic.table);
         }
         if rows.time_left().is_some_and(|left| left.is_zero()) {
             self.write_rows()?;
@@ -538,10 +548,15 @@ impl Worker {
         let mut stats = self.shared.stats.lock();
         stats.snapshot = self.snapshot_buffer.as_ref().map(SnapshotBuffer::stats);
         stats.topics.clear();
+        let mut skipped = BTreeMap::new();
         for topic in &mut self.topics {
             topic.update_stats(acknowledged);
             stats.topics.push(topic.stats.clone());
+            if topic.skipped.count() > 0 {
+                skipped.insert(topic.stats.topic.clone(), topic.skipped.count());
+            }
         }
+        *self.shared.skipped.lock() = skipped;
         stats.bytes_on_disk = self.bytes_on_disk;
         stats.durable = self.durable.as_ref().map(Durable::stats);
     }
