@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tidewire_bus::Participant;
+use tidewire_ros::NodeEntry;
+use tidewire_ros::rosbag2::{Call, Reply, Request};
 use tidewire_types::replay::{State, Status};
 
 use crate::bridges::Reach;
@@ -15,6 +17,7 @@ use crate::pace::Pace;
 use crate::plan::Plan;
 use crate::remote::Remote;
 use crate::report::{Progress, Report};
+use crate::services::PlayerServices;
 
 /// The longest sleep between two polls for commands.
 const MAX_SLEEP: Duration = Duration::from_millis(20);
@@ -31,11 +34,14 @@ pub(crate) struct Controller<'a> {
     /// The caller's pause flag, and its last value.
     paused: Option<(&'a AtomicBool, bool)>,
     remote: Option<Remote>,
+    services: Option<PlayerServices>,
     pub(crate) clock: Option<Clock>,
     /// A pending seek target.
     pub(crate) place: Option<i64>,
     /// Samples still to be written during the pause.
     steps: u64,
+    /// Samples that were written as steps so far.
+    steps_taken: u64,
     name: &'a str,
     /// Recorded times: the recording's first sample, and the range that is played.
     first: i64,
@@ -64,14 +70,24 @@ impl<'a> Controller<'a> {
             controls: &options.controls,
             paused: options.paused.as_deref().map(|paused| (paused, false)),
             remote: remote.transpose()?,
+            services: None,
             clock: clock.transpose()?,
             place: None,
             steps: 0,
+            steps_taken: 0,
             name: participant.name(),
             first: plan.first,
             start: plan.start,
             end: plan.end,
         })
+    }
+
+    pub(crate) fn offer_services(&mut self, participant: &Participant) {
+        self.services = Some(PlayerServices::new(participant));
+    }
+
+    pub(crate) fn service_node(&self) -> Option<NodeEntry> {
+        self.services.as_ref().map(PlayerServices::node)
     }
 
     pub(crate) fn stopped(&self) -> bool {
@@ -92,6 +108,7 @@ impl<'a> Controller<'a> {
             self.execute(command, pace);
             any = true;
         }
+        any |= self.answer_calls(pace);
         if any {
             self.publish_status(pace);
         }
@@ -108,7 +125,7 @@ impl<'a> Controller<'a> {
             Command::Toggle => pace.set_paused(!pace.is_paused()),
             Command::Step(samples) => {
                 pace.set_paused(true);
-                self.steps += u64::from(samples);
+                self.steps = self.steps.saturating_add(samples.into());
             }
             Command::Seek(to) if to.is_finite() => self.seek(self.first, to, pace),
             Command::SeekBy(by) if by.is_finite() => self.seek(pace.place(), by, pace),
@@ -119,10 +136,73 @@ impl<'a> Controller<'a> {
         }
     }
 
+    /// Executes the calls of services. Returns whether there were any.
+    fn answer_calls(&mut self, pace: &mut Pace) -> bool {
+        let Some(mut services) = self.services.take() else { return false };
+        services.answer_steps(self.steps_taken, self.steps);
+        let calls = services.take(Instant::now());
+        let has_calls = !calls.is_empty();
+        for call in calls {
+            self.answer(call, &mut services, pace);
+            // The call may have cancelled the steps of earlier ones, or got none itself.
+            services.answer_steps(self.steps_taken, self.steps);
+        }
+        self.services = Some(services);
+        has_calls
+    }
+
+    fn answer(&mut self, call: Call, services: &mut PlayerServices, pace: &mut Pace) {
+        let wanted_steps = match call.request {
+            Request::PlayNext => 1,
+            Request::Burst(0) => u64::MAX,
+            Request::Burst(samples) => samples,
+            other => return services.reply(call, self.execute_request(other, pace)),
+        };
+        // As in rosbag2, steps are refused outside a pause.
+        let granted = if pace.is_paused() { wanted_steps } else { 0 };
+        let first = self.steps_taken.saturating_add(self.steps);
+        self.steps = self.steps.saturating_add(granted);
+        services.await_steps(call, first..first.saturating_add(granted));
+    }
+
+    fn execute_request(&mut self, request: Request, pace: &mut Pace) -> Reply {
+        match request {
+            Request::Pause => self.execute(Command::Pause, pace),
+            Request::Resume => self.execute(Command::Resume, pace),
+            Request::TogglePaused => self.execute(Command::Toggle, pace),
+            Request::Stop => self.execute(Command::Stop, pace),
+            Request::IsPaused => return Reply::Bool(pace.is_paused()),
+            Request::GetRate => return Reply::Rate(pace.rate()),
+            Request::SetRate(rate) => {
+                self.execute(Command::Rate(rate), pace);
+                return Reply::Bool(rate > 0.0);
+            }
+            Request::Seek(time) => {
+                self.seek_to(time, pace);
+                return Reply::Bool(true);
+            }
+            // The others are steps, or the recorder's.
+            _ => {}
+        }
+        Reply::Empty
+    }
+
+    /// Answers the calls that still wait for steps at the end of the recording. A burst does not go on in the next round of a loop.
+    pub(crate) fn end_bursts(&mut self) {
+        if let Some(services) = self.services.as_mut().filter(|services| services.awaits_steps()) {
+            self.steps = 0;
+            services.answer_steps(self.steps_taken, 0);
+        }
+    }
+
     fn seek(&mut self, from: i64, seconds: f64, pace: &mut Pace) {
+        self.seek_to(from.saturating_add((seconds * 1e9) as i64), pace);
+    }
+
+    fn seek_to(&mut self, time: i64, pace: &mut Pace) {
         // The range between the offsets may be empty.
         let end = self.end.max(self.start);
-        let place = from.saturating_add((seconds * 1e9) as i64).clamp(self.start, end);
+        let place = time.clamp(self.start, end);
         pace.seek(place);
         self.place = Some(place);
     }
@@ -133,6 +213,7 @@ impl<'a> Controller<'a> {
             return false;
         }
         self.steps -= 1;
+        self.steps_taken += 1;
         pace.seek(time);
         // In lockstep the tick precedes the sample, and its readers are waited for.
         if let Some(clock) = self.clock.as_mut().filter(|clock| clock.due().is_some()) {

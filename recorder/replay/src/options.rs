@@ -8,6 +8,7 @@ use serde::Deserialize;
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::Order;
 
+use crate::bridges::Reach;
 use crate::controls::Controls;
 use crate::error::ReplayError;
 
@@ -146,6 +147,21 @@ impl ReplayOptions {
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self { dir: dir.into(), ..Self::default() }
     }
+}
+
+/// Further settings of a replay, for [`run_with_options`](crate::run_with_options).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RunOptions {
+    /// What bridges may forward.
+    pub reach: Reach,
+    /// Names or patterns of types, also in the form of ROS 2. Their topics are played beside those that `topics` and `regex` select, or
+    /// alone if there are neither.
+    pub topic_types: Vec<String>,
+    /// Types whose topics are not played; overrides any selection.
+    pub exclude_topic_types: Vec<String>,
+    /// Offer the services of `/rosbag2_player`, by which any node of the domain can control the replay.
+    pub offers_services: bool,
 }
 
 /// A topic and the name to write it under: `from:=to`.

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use regex::Regex;
-use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_idl::{Guid, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_qos::fnmatch::has_wildcard;
-use tidewire_qos::names::{ROS_GRAPH, dds_topic, is_called, is_ros, matches, ros_topic};
+use tidewire_qos::names::{is_called, is_ros};
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_store::Offers as RecordedOffers;
 use tidewire_types::line::Row;
@@ -18,10 +16,11 @@ use crate::damage::Damage;
 use crate::error::ReplayError;
 use crate::latched::{latched_at, leading};
 use crate::offers::Offers;
-use crate::options::ReplayOptions;
+use crate::options::{ReplayOptions, RunOptions};
 use crate::publisher::representation;
 use crate::recordings::Recordings;
 use crate::remote::status_topic;
+use crate::selection::TopicSelection;
 use crate::timeline::Source;
 
 /// A recorded `/clock` that is further from the recording's own time comes from a simulation.
@@ -40,6 +39,8 @@ pub(crate) struct Track {
     pub(crate) keyed: bool,
     /// The type to announce.
     pub(crate) ty: Option<TypeHandle>,
+    /// Whether the recorded writers may have announced another type. Imports and earlier releases do not record that.
+    pub(crate) is_type_unconfirmed: bool,
     /// What its recorded writers offered; never empty.
     pub(crate) offers: Vec<Qos>,
     /// For each of `sources`: its offers, and the index of each in `offers`.
@@ -73,48 +74,22 @@ impl Plan {
     pub(crate) fn new(
         recordings: &Recordings,
         options: &ReplayOptions,
+        run_options: &RunOptions,
     ) -> Result<Self, ReplayError> {
         options.check()?;
         let mut damage = Damage::default();
         let recorded = recorded(recordings, &mut damage);
-        let regex =
-            options.regex.as_deref().map(Regex::new).transpose().map_err(|error| {
-                ReplayError::Option { option: "regex", what: error.to_string() }
-            })?;
+        let selection = TopicSelection::new(options, run_options)?;
         for name in options.topics.iter().filter(|name| !has_wildcard(name)) {
             find(&recorded, "topics", name)?;
         }
         for remap in &options.remap {
             find(&recorded, "remap", &remap.from)?;
         }
-        let named = |patterns: &[String], topic: &str| {
-            patterns.iter().any(|pattern| matches(pattern, topic))
-        };
-        let selected = |topic: &str| {
-            let all = options.topics.is_empty() && regex.is_none();
-            let found = regex.as_ref().is_some_and(|regex| {
-                regex.is_match(topic) || ros_topic(topic).is_some_and(|name| regex.is_match(name))
-            });
-            (all || found || named(&options.topics, topic)) && !named(&options.exclude, topic)
-        };
-        // A replay of requests would call the robot's services again.
-        let is_named = |topic: &str| {
-            regex.as_ref().is_some_and(|regex| names_service(regex, topic))
-                || options.remap.iter().any(|remap| remap.from == topic)
-                || options.topics.iter().any(|pattern| selects(pattern, topic))
-        };
-        let is_held_back = |topic: &str| is_ros_service(topic) && !is_named(topic);
-        let services = recorded.iter().filter(|it| selected(&it.name) && is_held_back(&it.name));
-        if let count @ 1.. = services.count() {
-            tracing::warn!(
-                "not played: {count} topic(s) of ROS 2 services and actions; to call those again, name them: 'rq/*'"
-            );
-        }
-        // It would bring back the recorded nodes.
-        let selected = |topic: &str| selected(topic) && !is_held_back(topic) && topic != ROS_GRAPH;
+        selection.check(&recorded)?;
         let clock = recorded
             .iter()
-            .find(|it| selected(&it.name) && on_bus(it, options) == options.clock_topic);
+            .find(|it| selection.includes(it) && on_bus(it, options) == options.clock_topic);
         let plays_clock = options.clock.is_some()
             && clock.is_some_and(|it| is_simulated(recordings, &track(it, options)));
         if plays_clock {
@@ -125,8 +100,10 @@ impl Plan {
         }
         let own = own_topics(options, plays_clock);
         let is_own = |topic: &RecordedSource| own.contains(&on_bus(topic, options));
-        let (left_out, played): (Vec<&RecordedSource>, Vec<&RecordedSource>) =
-            recorded.iter().filter(|topic| selected(&topic.name)).partition(|topic| is_own(topic));
+        let (left_out, played): (Vec<&RecordedSource>, Vec<&RecordedSource>) = recorded
+            .iter()
+            .filter(|topic| selection.includes(topic))
+            .partition(|topic| is_own(topic));
         for topic in left_out {
             tracing::warn!(topic = topic.name, "not played: the replay itself uses its name");
         }
@@ -282,6 +259,7 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
             type_name: Row::TYPE_NAME.to_owned(),
             keyed: true,
             ty: Some(Row::descriptor()),
+            is_type_unconfirmed: false,
             offers: vec![Qos::reliable()],
             recorded_offers: Vec::new(),
             representation: DataRepresentation::Xcdr1,
@@ -292,14 +270,19 @@ fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
     let meta = &summary.meta;
     let (offers, recorded_offers) = offered(&recorded.from);
     let is_bridged = recorded.is_bridged();
+    let is_type_announced = recorded.is_type_announced();
+    // A type of which only the minimal TypeObject was discovered has no name, nor have its members.
+    let ty = meta.descriptor.as_ref().filter(|ty| ty.name == meta.type_name);
+    let ty =
+        ty.map(|ty| if is_type_announced == Some(false) { ty.unannounced() } else { ty.clone() });
     Track {
         recorded: meta.name.clone(),
         sources,
         topic,
         type_name: meta.type_name.clone(),
         keyed: meta.keyed,
-        // A type of which only the minimal TypeObject was discovered has no name, nor have its members.
-        ty: meta.descriptor.clone().filter(|ty| ty.name == meta.type_name).map(Arc::new),
+        ty: ty.map(Arc::new),
+        is_type_unconfirmed: is_type_announced.is_none(),
         representation: offers[0].representations()[0],
         offers,
         recorded_offers,
@@ -345,14 +328,6 @@ fn first_encoding(
 
 fn encoding(sample: &Sample) -> Option<DataRepresentation> {
     (sample.payload.len() >= 4).then(|| representation(&sample.payload))
-}
-
-/// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.
-fn names_service(regex: &Regex, topic: &str) -> bool {
-    let (prefix, ros_name) = (&topic[.."rq/".len()], &topic["rq".len()..]);
-    regex.as_str().contains(prefix)
-        && regex.is_match(topic)
-        && !dds_topic(ros_name).is_some_and(|topic| regex.is_match(&topic))
 }
 
 fn find(recorded: &[RecordedSource], option: &'static str, name: &str) -> Result<(), ReplayError> {

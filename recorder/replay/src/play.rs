@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, WriteBatch, WriteError, now_ns};
 use tidewire_capture::latency::Histogram;
 use tidewire_idl::{InstanceState, Sample};
-use tidewire_ros::Node;
+use tidewire_ros::{Node, NodeEntry};
 use tidewire_store::Order;
 
 use crate::bridges::{BridgeWatch, Reach, WrittenTopic};
@@ -15,12 +15,13 @@ use crate::controller::Controller;
 use crate::damage::Damage;
 use crate::error::ReplayError;
 use crate::lockstep::Lockstep;
-use crate::options::ReplayOptions;
+use crate::options::{ReplayOptions, RunOptions};
 use crate::pace::Pace;
 use crate::plan::{Plan, Track};
 use crate::prefetch::{self, Chunk, PREFETCH_CHUNKS};
 use crate::publisher::{Publisher, WriterKind};
 use crate::recordings::Recordings;
+use crate::refusals::RefusalWatch;
 use crate::remote::status_topic;
 use crate::report::{Progress, Summary};
 
@@ -66,10 +67,25 @@ pub fn run_with_reach(
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Summary, ReplayError> {
+    let run_options = RunOptions { reach, ..RunOptions::default() };
+    run_with_options(participant, options, &run_options, stop, progress)
+}
+
+/// Like [`run`], with further settings.
+pub fn run_with_options(
+    participant: &Participant,
+    options: &ReplayOptions,
+    run_options: &RunOptions,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Summary, ReplayError> {
     let recordings = Recordings::open(options)?;
-    let plan = Plan::new(&recordings, options)?;
-    let mut player = Player::new(participant, &plan, options, reach, stop, progress)?;
-    let _node = player.ros_node(participant);
+    let plan = Plan::new(&recordings, options, run_options)?;
+    let mut player = Player::new(participant, &plan, options, run_options.reach, stop, progress)?;
+    if run_options.offers_services {
+        player.controller.offer_services(participant);
+    }
+    let _nodes = player.ros_nodes(participant);
     player.find_bridges()?;
     player.await_readers(|publishers| {
         // All topics are announced at once, since each announcement waits for the topic's followers.
@@ -84,7 +100,11 @@ pub fn run_with_reach(
     let mut start = plan.start;
     player.controller.report.now.round = 1;
     while !player.controller.stopped() {
-        start = match player.play_from(&recordings, &plan, start)? {
+        let next = player.play_from(&recordings, &plan, start)?;
+        if matches!(next, Next::End) {
+            player.controller.end_bursts();
+        }
+        start = match next {
             Next::Seek(place) => place,
             _ if options.loop_ && !player.controller.stopped() => {
                 player.controller.report.now.round += 1;
@@ -151,6 +171,7 @@ enum Next {
 struct Player<'a> {
     publishers: Vec<Publisher<'a>>,
     bridges: BridgeWatch<'a>,
+    refusals: RefusalWatch<'a>,
     pace: Pace,
     controller: Controller<'a>,
     reader_timeout: Duration,
@@ -176,6 +197,7 @@ impl<'a> Player<'a> {
         Ok(Self {
             publishers,
             bridges: BridgeWatch::new(participant, written),
+            refusals: RefusalWatch::new(participant),
             pace: Pace::new(options.rate, plan.start, options.start_paused),
             controller: Controller::new(participant, plan, options, reach, stop, progress)?,
             reader_timeout: Duration::from_secs_f64(options.wait.min(MAX_WAIT_SECONDS)),
@@ -186,15 +208,25 @@ impl<'a> Player<'a> {
         })
     }
 
-    /// Lists the writers of ROS 2 topics as one node, if there are some.
-    fn ros_node(&self, participant: &Participant) -> Option<Node> {
+    /// Lists the writers of ROS 2 topics as one node, and the services as another, if there are some.
+    fn ros_nodes(&self, participant: &Participant) -> Option<Node> {
         let writers =
             self.publishers.iter().filter(|it| it.track.is_ros()).flat_map(|it| &it.writers);
         let clock = self.controller.clock.iter().map(|clock| clock.writer().guid());
         let writers: Vec<_> = writers.map(|writer| writer.guid()).chain(clock).collect();
         let name = participant.name().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-        let node = (!writers.is_empty())
-            .then(|| Node::start(participant, &format!("tidewire_{name}"), writers))?;
+        let mut nodes = Vec::from_iter(self.controller.service_node());
+        if !writers.is_empty() {
+            nodes.push(NodeEntry {
+                name: format!("tidewire_{name}"),
+                writers,
+                readers: Vec::new(),
+            });
+        }
+        if nodes.is_empty() {
+            return None;
+        }
+        let node = Node::start_all(participant, nodes);
         node.inspect_err(|error| tracing::warn!(%error, "ROS 2 does not list the replay as a node"))
             .ok()
     }
@@ -213,15 +245,17 @@ impl<'a> Player<'a> {
     /// Waits until the known readers are `found`, and then briefly for others, so that a reader that started first does
     /// not miss samples during discovery.
     fn await_readers(&mut self, found: impl Fn(&[Publisher<'_>]) -> bool) {
-        let deadline = Instant::now() + self.reader_timeout;
+        let mut deadline = Instant::now() + self.reader_timeout;
         while !self.controller.stopped() && Instant::now() < deadline {
-            if found(&self.publishers) {
-                std::thread::sleep(
-                    DISCOVERY_SETTLE_TIME.min(deadline.saturating_duration_since(Instant::now())),
-                );
+            let is_found = found(&self.publishers);
+            let pause = if is_found { DISCOVERY_SETTLE_TIME } else { DISCOVERY_POLL_INTERVAL };
+            std::thread::sleep(pause.min(deadline.saturating_duration_since(Instant::now())));
+            if self.refusals.adapt(&mut self.publishers) {
+                // The new writers get their time even at the end of the wait.
+                deadline = deadline.max(Instant::now() + DISCOVERY_SETTLE_TIME);
+            } else if is_found {
                 return;
             }
-            std::thread::sleep(DISCOVERY_POLL_INTERVAL);
         }
     }
 
@@ -378,6 +412,7 @@ impl<'a> Player<'a> {
             }
         };
         self.bridges.check()?;
+        self.refusals.check(&self.publishers);
         let Publisher { writers, done, .. } = &mut self.publishers[track];
         let writer = &writers[writer];
         loop {
