@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidewire_capture::PauseSwitch;
 use tidewire_resources::Tuning;
 use tidewire_store::Store;
 
@@ -21,6 +22,7 @@ pub struct Counts {
     /// As in [`Tuning`]; 0 for `None`.
     shows: Arc<AtomicU32>,
     commit_ms: Arc<AtomicU32>,
+    pause: PauseSwitch,
 }
 
 impl Counts {
@@ -54,6 +56,11 @@ impl Counts {
     /// A viewer displays one in this many samples.
     pub fn shows(&self) -> &AtomicU32 {
         &self.shows
+    }
+
+    /// Pauses the node, if it is a recorder.
+    pub fn pause(&self) -> &PauseSwitch {
+        &self.pause
     }
 
     /// Applies the resource manager's commit interval to a store, if it has set one.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use parking_lot::Mutex;
+use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
-use tidewire_replay::{Progress, Reach, ReplayOptions, Summary};
+use tidewire_replay::{Progress, Reach, ReplayOptions, RunOptions, Summary};
 
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
 use super::params::{self, Declared};
@@ -60,6 +61,12 @@ params::declare! {
         /// Names or patterns not to play
         #[arg(short = 'x', long, num_args = 1.., value_name = "TOPIC")]
         pub exclude: Vec<String> => optional(List(&Text)),
+        /// Play the topics of these types or patterns: sensor_msgs/msg/Imu
+        #[arg(long, num_args = 1.., value_name = "TYPE")]
+        pub topic_types: Vec<String> => optional(List(&Text)),
+        /// Types or patterns whose topics not to play
+        #[arg(long, num_args = 1.., value_name = "TYPE")]
+        pub exclude_topic_types: Vec<String> => optional(List(&Text)),
         /// Rename a topic: `from:=to`
         #[arg(short = 'm', long, num_args = 1.., value_name = "FROM:=TO")]
         pub remap: Vec<String> => optional(List(&Text)),
@@ -98,11 +105,31 @@ pub fn reach(is_local: bool) -> Reach {
     if is_local { Reach::Local } else { Reach::Bridged }
 }
 
+/// The keys that are not among the [`ReplayOptions`].
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RunParams {
+    local: bool,
+    topic_types: Vec<String>,
+    exclude_topic_types: Vec<String>,
+}
+
+impl RunParams {
+    const KEYS: [&str; 3] = ["local", "topic_types", "exclude_topic_types"];
+
+    fn into_options(self) -> RunOptions {
+        let mut options = RunOptions::default();
+        options.reach = reach(self.local);
+        options.topic_types = self.topic_types;
+        options.exclude_topic_types = self.exclude_topic_types;
+        options
+    }
+}
+
 /// The keys that take a duration or `inf` are strings, since JSON has no number for these.
 fn options(params: &Value) -> Result<ReplayOptions, String> {
     let mut params = params.as_object().cloned().unwrap_or_default();
-    // `run` reads this one.
-    params.remove("local");
+    params.retain(|key, _| !RunParams::KEYS.contains(&key.as_str()));
     let mut take = |key: &str, parse: fn(&str) -> Result<f64, String>| {
         let text = params.remove(key).map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
         text.map(|text| parse(&text).map_err(|error| format!("`{key}`: {error}"))).transpose()
@@ -140,10 +167,15 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         }
     });
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
-    let reach = reach(spec.params["local"] == true);
+    let run_options = params::parse::<RunParams>(spec)?.into_options();
     let on_progress = &mut |progress| *seen.lock() = Some(progress);
-    let summary =
-        tidewire_replay::run_with_reach(&participant, &options, reach, stop.flag(), on_progress)?;
+    let summary = tidewire_replay::run_with_options(
+        &participant,
+        &options,
+        &run_options,
+        stop.flag(),
+        on_progress,
+    )?;
     let report = report(&summary);
     counts.provide(move || report.clone());
     Ok(())

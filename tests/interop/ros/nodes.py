@@ -14,11 +14,17 @@ import zlib
 
 import numpy
 import rclpy
+import rosbag2
 import scene
 from geometry_msgs.msg import PointStamped, TransformStamped
 from rclpy.action import ActionClient, ActionServer
 from rclpy.duration import Duration
-from rclpy.qos import DurabilityPolicy, HistoryPolicy, QoSProfile, qos_profile_sensor_data
+from rclpy.qos import (
+    DurabilityPolicy,
+    HistoryPolicy,
+    QoSProfile,
+    qos_profile_sensor_data,
+)
 from rclpy.serialization import serialize_message
 from rclpy.time import Time
 from rosgraph_msgs.msg import Clock
@@ -166,6 +172,38 @@ def panel(node):
         emit("called", braked=braked, counted=list(result(in_executor(goal.get_result_async)).result.sequence))
 
     return {"call": call}
+
+
+def operator(node):
+    """Calls the services of rosbag2. It also publishes /chatter and /tf_static, one message at a time."""
+    publishers = {topic: node.create_publisher(TOPICS[topic][0], topic, TOPICS[topic][1]) for topic in ("/chatter", "/tf_static")}
+
+    def call(name, argument=None):
+        """Each call has a new client, which sends as soon as it sees the service, as that of a script does."""
+        service = name.split("/")[-1]
+        client = node.create_client(rosbag2.service_type(service), name)
+        until(name, client.service_is_ready)
+        response = result(in_executor(client.call_async, rosbag2.request(service, argument)))
+        emit("replied", value=getattr(response, "data", None))
+
+    def services(name):
+        def offered():
+            return name in node.get_node_names() and node.get_service_names_and_types_by_node(name, "/")
+
+        until(f"the services of {name}", offered)
+        emit("services", types={service: types[0] for service, types in offered()})
+
+    def connect():
+        await_subscribers(publishers.values())
+        emit("connected")
+
+    def publish(text):
+        publishers["/chatter"].publish(String(data=text))
+        publishers["/tf_static"].publish(TFMessage(transforms=[TransformStamped(child_frame_id=text)]))
+        await_acknowledgements(publishers.values())
+        emit("published")
+
+    return {"call": call, "services": services, "connect": connect, "publish": publish}
 
 
 def listener(node, *topics):
@@ -369,7 +407,7 @@ def flood(node, history):
     return {}
 
 
-ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, busy, rover, flood)}
+ROLES = {it.__name__: it for it in (robot, panel, operator, listener, simulator, follower, mixed, demanding, camera, once, busy, rover, flood)}
 
 
 def main():

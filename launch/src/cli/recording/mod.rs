@@ -9,6 +9,7 @@ pub mod import_cache;
 mod influxdb;
 pub mod info;
 mod interrupt;
+mod keyboard;
 mod period;
 pub mod record;
 pub mod repair;

@@ -1,9 +1,11 @@
 //! `tidewire record`: topics of a domain into a folder.
 
+use crossterm::event::KeyCode;
 use serde_json::Value;
-use tidewire_capture::{RateLimit, TopicFilter};
+use tidewire_capture::{PauseSwitch, RateLimit, TopicFilter};
 use tidewire_qos::names::matches;
 
+use super::keyboard::Keyboard;
 use super::snapshot;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
 use crate::cli::bus::ros::Names;
@@ -25,11 +27,15 @@ const DRAIN_MS: u64 = 250;
                   tidewire record -d n1 --cluster 127.0.0.1:9000\n  \
                   tidewire record -d n2 --join 127.0.0.1:9000\n\n\
                   Every sample counted as recorded is on disk. Topics that appear later are recorded, too. An existing\n\
-                  recording is continued."
+                  recording is continued.\n\n\
+                  Space pauses and resumes. With --ros, nodes can call the services of /rosbag2_recorder."
 )]
 pub struct Args {
     #[command(flatten)]
     pub params: record::Params,
+    /// Do not read keys
+    #[arg(long, help_heading = None::<&str>)]
+    pub disable_keyboard_controls: bool,
     #[command(flatten)]
     pub limit: TimeLimit,
     #[command(flatten)]
@@ -58,6 +64,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return Err(Usage(text.to_owned()).into());
     }
     let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };
+    params.offers_services = args.names.ros;
     let topics = [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on];
     for names in topics {
         *names = names.iter().flat_map(|name| on_bus(args.names, name)).collect();
@@ -66,8 +73,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         *rules = rules.iter().flat_map(|rule| rules_on_bus(args.names, rule)).collect();
     }
     let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, params.to_params()?);
-    let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
+    let keyboard =
+        if args.disable_keyboard_controls { None } else { read_keys(counts.pause().clone())? };
+    let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
+    let mut was_paused = false;
     let mut progress = Progress::new(json);
     let mut last_note = String::new();
     let mut listening = args.params.http.is_none();
@@ -93,7 +103,22 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             progress.clear();
             output::note(&text);
         }
+        let is_paused = counts.pause().is_paused();
+        if std::mem::replace(&mut was_paused, is_paused) != is_paused && !json {
+            progress.clear();
+            let hint = if keyboard.is_some() { "; space resumes" } else { "" };
+            output::note(&if is_paused { format!("paused{hint}") } else { "resumed".to_owned() });
+        }
         progress.show(|| {
+            if is_paused {
+                let skipped =
+                    report.topics.keys().map(|topic| skipped(&report.details, topic)).sum();
+                return format!(
+                    "{:.0} s  in a pause; {} samples skipped",
+                    elapsed.as_secs_f64(),
+                    output::count(skipped)
+                );
+            }
             if let Some(held) = snapshot::buffered(&report.details) {
                 return format!("{:.0} s  {held}", elapsed.as_secs_f64());
             }
@@ -110,6 +135,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             )
         });
     });
+    drop(keyboard);
     progress.clear();
     let report = counts.get();
     if outcome.is_err() && report.topics.is_empty() {
@@ -130,13 +156,19 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return outcome;
     }
     if report.topics.is_empty() {
-        let what =
-            if args.params.use_sim_time { "message on /clock" } else { "topic with a writer" };
+        let what = if args.params.use_sim_time {
+            "message on /clock"
+        } else if args.params.topic_types.is_empty() {
+            "topic with a writer"
+        } else {
+            "topic of such a type"
+        };
         output::say(&format!("no {what} appeared in domain {}: nothing recorded", args.bus.domain));
         return Ok(());
     }
     let filtered = !args.params.filters.is_empty() || !args.params.max_hz.is_empty();
     let refused = report.topics.values().any(|t| t.refused > 0);
+    let has_skipped = !report.details["skipped"].is_null();
     let rows = report.topics.iter().map(|(name, t)| {
         let mut row = vec![
             name.clone(),
@@ -151,6 +183,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         if refused {
             row.push(output::count(t.refused));
         }
+        if has_skipped {
+            row.push(output::count(skipped(&report.details, name)));
+        }
         row
     });
     let mut head = vec!["TOPIC", ">RECEIVED", ">RECORDED", ">LOST", ">PAYLOAD"];
@@ -159,6 +194,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     if refused {
         head.push(">REFUSED");
+    }
+    if has_skipped {
+        head.push(">SKIPPED");
     }
     output::print(&output::table(&head, rows));
     output::say(&format!(
@@ -171,6 +209,20 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::say(&format!("not written: {held}"));
     }
     outcome
+}
+
+/// Space pauses and resumes, as in `ros2 bag record`. `None` if standard input is not a terminal.
+fn read_keys(pause: PauseSwitch) -> anyhow::Result<Option<Keyboard>> {
+    Keyboard::new(move |key| {
+        if key == KeyCode::Char(' ') {
+            pause.toggle();
+        }
+    })
+}
+
+/// How many samples of a topic the pauses have skipped, from the details of a report.
+fn skipped(details: &Value, topic: &str) -> u64 {
+    details["skipped"][topic].as_u64().unwrap_or(0)
 }
 
 /// The names or patterns on the bus that one of the user's stands for. With `--ros`, `anomaly` is `/anomaly` of ROS 2, and also the

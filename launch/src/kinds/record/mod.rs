@@ -2,6 +2,7 @@
 
 mod dashboard;
 mod graph;
+mod services;
 pub mod snapshot;
 
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ use tidewire_server::{Metric, MetricSource};
 use tidewire_store::store::disk_bytes;
 
 use self::dashboard::RecorderBus;
+use self::services::RecorderServices;
 use self::snapshot::Snapshots;
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
 use super::params::{self, Declared};
@@ -68,6 +70,12 @@ params::declare! {
         /// Topic names or patterns not to record
         #[arg(long, value_name = "TOPIC")]
         pub exclude: Vec<String> => optional(List(&Text)),
+        /// Record the topics of these types or patterns, beside those named: sensor_msgs/msg/Imu
+        #[arg(long, num_args = 1.., value_name = "TYPE")]
+        pub topic_types: Vec<String> => optional(List(&Text)),
+        /// Types or patterns whose topics not to record
+        #[arg(long, num_args = 1.., value_name = "TYPE")]
+        pub exclude_topic_types: Vec<String> => optional(List(&Text)),
         /// Topics whose KEEP_ALL writers are not slowed down when the recorder is behind: it drops and counts their samples instead
         #[arg(long, value_name = "TOPIC")]
         pub never_block: Vec<String> => optional(List(&Text)),
@@ -102,6 +110,9 @@ params::declare! {
         /// How long a stopping recorder still accepts samples, ms [default: 3000]
         #[arg(skip)]
         pub drain_ms: Option<u64> => optional(Int),
+        /// Offer the services of /rosbag2_recorder; `--ros` sets it
+        #[arg(skip)]
+        pub offers_services: bool,
         #[command(flatten)]
         #[serde(flatten)]
         pub access: Access => group(),
@@ -224,15 +235,21 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         snapshot,
     };
     let wanted = Arc::new(AtomicBool::new(false));
-    if capture.snapshot.is_some() {
+    let takes_snapshots = capture.snapshot.is_some();
+    if takes_snapshots {
         signal_hook::flag::register(signal_hook::consts::SIGUSR1, wanted.clone())?;
     }
     let mut start_options = StartOptions::default();
     start_options.profile = profile;
     start_options.never_block = params.never_block;
+    start_options.topic_types = params.topic_types;
+    start_options.exclude_topic_types = params.exclude_topic_types;
+    start_options.pause = counts.pause().clone();
     start_options.snapshot_after = params.snapshots.after();
     let recorder =
         Recorder::start_with_options(&participant, store.clone(), capture, types, start_options)?;
+    let offer = || RecorderServices::offer(&participant, takes_snapshots);
+    let mut services = params.offers_services.then(offer).transpose()?;
     let handle = recorder.handle();
     let _ = known.set(recorder.handle());
     drop(known);
@@ -240,12 +257,17 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let prefix = tidewire_bus::Guid::prefix_text(&participant.guid_prefix());
     // Sources on other hosts identify the recorder by this prefix.
     let prefix = std::env::var_os(SOCKET_ENV).map(|_| prefix);
+    let pause_counts = recorder.handle();
     let details = move || {
         let mut details = http.clone();
         prefix.iter().for_each(|prefix| details["prefix"] = prefix.as_str().into());
         let rules = rules.details();
         if !rules.is_null() {
             details["rules"] = rules;
+        }
+        let skipped = pause_counts.skipped();
+        if !skipped.is_empty() {
+            details["skipped"] = serde_json::json!(skipped);
         }
         if let Some(view) = &view {
             details["cluster"] = cluster::describe(view).into();
@@ -261,6 +283,9 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
         counts.pace(&store);
+        if let Some(services) = &mut services {
+            services.answer(&recorder, counts.pause());
+        }
         if wanted.swap(false, Ordering::AcqRel) {
             recorder.snapshot();
         }
@@ -281,6 +306,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         params.drain_ms.map_or(DRAIN_TIMEOUT, Duration::from_millis)
     };
     let stats = recorder.stop(drain)?;
+    drop(services);
     drop(background);
     drop(cluster);
     let dir = store.dir().to_owned();

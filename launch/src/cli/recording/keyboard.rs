@@ -1,4 +1,4 @@
-//! Keyboard controls of a replay, including those of `ros2 bag play`.
+//! Reads single keys from the terminal while a recorder or a replay runs.
 
 use std::io::{IsTerminal, stdin};
 use std::sync::Arc;
@@ -12,16 +12,8 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp
 use signal_hook::consts::{SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
 use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::{emulate_default_handler, exit};
-use tidewire_replay::{Command, Controls};
 
 use crate::base::Stop;
-
-pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a pause s or right: next sample";
-
-/// A tenth faster or slower.
-const RATE_FACTOR: f64 = 1.1;
-const ARROW_SEEK_S: f64 = 5.0;
-const PAGE_SEEK_S: f64 = 60.0;
 
 /// How often the reader checks for the end, and whether it owns the terminal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -36,8 +28,8 @@ pub struct Keyboard {
 }
 
 impl Keyboard {
-    /// `None` if standard input is not a terminal. `paused` mirrors the state of the replay.
-    pub fn new(controls: &Controls, paused: &Arc<AtomicBool>) -> anyhow::Result<Option<Self>> {
+    /// `None` if standard input is not a terminal. `on_key` runs on another thread.
+    pub fn new(on_key: impl Fn(KeyCode) + Send + 'static) -> anyhow::Result<Option<Self>> {
         let Some(terminal) = Terminal::of_input() else { return Ok(None) };
         let terminal = Arc::new(terminal);
         let mut signals = Signals::new([SIGINT, SIGQUIT, SIGTERM, SIGTSTP])?;
@@ -50,7 +42,6 @@ impl Keyboard {
             signals: signals.handle(),
             threads: Vec::new(),
         };
-        let (controls, paused) = (controls.clone(), paused.clone());
         keyboard.threads.push(spawn({
             let terminal = terminal.clone();
             move || {
@@ -61,8 +52,8 @@ impl Keyboard {
                         continue;
                     }
                     terminal.take();
-                    if let Some(command) = pressed().and_then(|key| command(key, &paused)) {
-                        controls.send(command);
+                    if let Some(key) = pressed() {
+                        on_key(key);
                     }
                 }
             }
@@ -152,19 +143,4 @@ fn pressed() -> Option<KeyCode> {
         Ok(Event::Key(key)) if key.kind != KeyEventKind::Release => Some(key.code),
         _ => None,
     }
-}
-
-fn command(key: KeyCode, paused: &AtomicBool) -> Option<Command> {
-    Some(match key {
-        KeyCode::Char(' ') => Command::Toggle,
-        KeyCode::Char('s') => Command::Step(1),
-        KeyCode::Right if paused.load(Ordering::Relaxed) => Command::Step(1),
-        KeyCode::Right => Command::SeekBy(ARROW_SEEK_S),
-        KeyCode::Left => Command::SeekBy(-ARROW_SEEK_S),
-        KeyCode::PageDown => Command::SeekBy(PAGE_SEEK_S),
-        KeyCode::PageUp => Command::SeekBy(-PAGE_SEEK_S),
-        KeyCode::Up => Command::RateBy(RATE_FACTOR),
-        KeyCode::Down => Command::RateBy(1.0 / RATE_FACTOR),
-        _ => return None,
-    })
 }
