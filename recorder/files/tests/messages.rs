@@ -8,7 +8,7 @@ use std::path::Path;
 use mcap::records::MessageHeader;
 use mcap::{Attachment, MessageStream, WriteOptions, Writer};
 use tidewire_files::{Export, Exported, export, import};
-use tidewire_idl::{Codec, Encoding, Sample, SampleInfo};
+use tidewire_idl::{Codec, Encoding, Sample, SampleInfo, TypeRegistry};
 use tidewire_qos::{History, Qos, policy::Durability};
 use tidewire_store::{Store, StoreReader, TopicMeta};
 
@@ -179,4 +179,32 @@ fn a_topic_of_another_site_keeps_its_profile_its_hash_and_its_mark() {
     let imported = &StoreReader::open(dir.path().join("copy")).unwrap().topics()[0];
     assert!(imported.meta.is_bridged());
     assert_eq!(imported.points, ["robot1/base"]);
+}
+
+#[test]
+fn a_json_topic_of_an_earlier_release_keeps_its_one_type() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.mcap");
+    let mut file = Writer::new(BufWriter::new(File::create(&path).unwrap())).unwrap();
+    let schema = br#"{"type": "object", "properties": {"gap": {"type": "number"}}}"#;
+    let schema = file.add_schema("Gripper", "jsonschema", schema).unwrap();
+    let channel_id = file.add_channel(schema, "gripper", "json", &BTreeMap::new()).unwrap();
+    let head = MessageHeader { channel_id, sequence: 0, log_time: 5, publish_time: 5 };
+    file.write_to_known_channel(&head, br#"{"gap": 2.5}"#).unwrap();
+    drop(file);
+
+    let mut types = TypeRegistry::new();
+    types.add_str("g.idl", "@final struct Gripper { @optional double gap; };").unwrap();
+    let descriptor = types.get("Gripper").as_deref().cloned();
+    let store = Store::open(dir.path().join("run"), Default::default()).unwrap();
+    store
+        .register_topic(&TopicMeta { descriptor, ..TopicMeta::raw("gripper", "Gripper") })
+        .unwrap();
+    assert_eq!(import(&path, &store, None, &mut |_| {}).unwrap().messages, 1);
+    assert_eq!(store.topic_count(), 1);
+    store.close().unwrap();
+
+    let reader = StoreReader::open(dir.path().join("run")).unwrap();
+    let report = export(&reader, &path, &Export::default(), &mut |_| {}).unwrap();
+    assert!(matches!(&report.left_out[..], [one] if one.why.contains("now CDR")), "{report:?}");
 }

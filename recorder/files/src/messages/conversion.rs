@@ -8,7 +8,7 @@ use tidewire_idl::{
     CdrErrorKind, Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor,
     TypeHandle, TypeRef, TypeRegistry,
 };
-use tidewire_store::TopicMeta;
+use tidewire_store::{Store, TopicMeta};
 use tidewire_types::ros::type_hash;
 
 use super::channel::HASH;
@@ -45,6 +45,21 @@ pub struct ChannelType {
     pub opaque: Option<String>,
     /// Fields that the type cannot represent.
     pub lacks: Vec<String>,
+}
+
+impl ChannelType {
+    /// Keeps the type of a JSON topic that an earlier release has imported, so that the topic does not get a second one.
+    pub fn continue_topic(&mut self, about: &ChannelInfo<'_>, topic: &str, store: &Store) {
+        let (Conversion::Json(_), Some(schema)) = (&self.conversion, about.schema) else { return };
+        let Ok(earlier) = json::Reader::without_text(schema) else { return };
+        let has_earlier_type = store.topics_from(0).iter().any(|meta| {
+            meta.name == topic && meta.descriptor.as_ref().is_some_and(|ty| ty.is_same(&earlier.ty))
+        });
+        if has_earlier_type {
+            self.ty = Some(earlier.ty.clone());
+            self.conversion = Conversion::Json(Box::new(earlier));
+        }
+    }
 }
 
 impl Conversion {

@@ -241,7 +241,8 @@ impl Importer<'_> {
         };
         let refused = |what| FilesError::Unknown { path: self.path.clone(), what };
         self.access.check_write(&topic).map_err(refused)?;
-        let found = Conversion::find(about, type_name, &self.types, first);
+        let mut found = Conversion::find(about, type_name, &self.types, first);
+        found.continue_topic(about, &topic, self.store);
         let type_name = found.type_name;
         let key = found.ty.as_ref().and_then(|ty| KeyReader::new(ty));
         for why in found.lacks {

@@ -29,6 +29,7 @@ pub struct Reader {
     pub ty: TypeHandle,
     codec: Codec,
     shape: Shape,
+    keeps_text: bool,
 }
 
 enum Shape {
@@ -47,6 +48,15 @@ enum Shape {
 impl Reader {
     /// Reads a JSON schema.
     pub fn new(schema: Schema<'_>) -> Result<Self, String> {
+        Self::with(schema, Extensibility::Appendable)
+    }
+
+    /// A reader for the type that earlier releases made of a schema. It is final, and so has no room for the text.
+    pub fn without_text(schema: Schema<'_>) -> Result<Self, String> {
+        Self::with(schema, Extensibility::Final)
+    }
+
+    fn with(schema: Schema<'_>, root: Extensibility) -> Result<Self, String> {
         let text: Json = serde_json::from_slice(schema.data)
             .map_err(|error| format!("its schema is not JSON: {error}"))?;
         let (name, mut types) = (scoped(schema.name), BTreeMap::new());
@@ -55,11 +65,11 @@ impl Reader {
             return Err("its schema names no properties".to_owned());
         };
         if let Some(Definition::Struct { extensibility, .. }) = types.get_mut(&name) {
-            *extensibility = Extensibility::Appendable;
+            *extensibility = root;
         }
         let ty = TypeDescriptor { name, types, inexact: BTreeSet::new() };
         let codec = Codec::new(&ty).map_err(|error| error.to_string())?;
-        Ok(Self { ty: Arc::new(ty), codec, shape })
+        Ok(Self { ty: Arc::new(ty), codec, shape, keeps_text: root == Extensibility::Appendable })
     }
 
     pub fn payload(&self, data: &[u8]) -> Result<Bytes, String> {
@@ -67,7 +77,9 @@ impl Reader {
         let value = value(&self.shape, &json).ok_or("it does not fit its schema")?;
         let payload = self.codec.encode(&value, Encoding::XCDR2);
         let mut payload = payload.map_err(|error| error.to_string())?;
-        append_text(&mut payload, data).ok_or("it is too large")?;
+        if self.keeps_text {
+            append_text(&mut payload, data).ok_or("it is too large")?;
+        }
         Ok(payload.into())
     }
 }
