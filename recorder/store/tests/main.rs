@@ -23,3 +23,4 @@ mod stale_readers;
 mod tables;
 mod tables_crash;
 mod volumes;
+mod wrong_clocks;

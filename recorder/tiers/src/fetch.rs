@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidewire_store::TopicMeta;
 use tidewire_store::volumes::{ReadAt, SamplePacker};
 
 use crate::cache::Cache;
@@ -155,11 +156,14 @@ impl Object {
             let encoded = rows::decode(bytes, &table.clone().into(), seq);
             return encoded.map_err(|error| error.to_string());
         }
+        // The head of an object that an earlier release has moved describes a file without lags.
+        let has_lag = self.head.received.is_some();
+        let begin = |meta: &TopicMeta| SamplePacker::new(meta, seq).with_reception_lag(has_lag);
         let mut encoder = None;
         let read = samples::decode(bytes, &mut |meta, sample| {
-            encoder.get_or_insert_with(|| SamplePacker::new(meta, seq)).push(&sample);
+            encoder.get_or_insert_with(|| begin(meta)).push(&sample);
         });
         let meta = read.map_err(|error| error.to_string())?;
-        Ok(encoder.unwrap_or_else(|| SamplePacker::new(&meta, seq)).finish())
+        Ok(encoder.unwrap_or_else(|| begin(&meta)).finish())
     }
 }

@@ -20,7 +20,7 @@ const HEADER_BYTES: usize = 16;
 /// The last bytes, which identify a directory: its offset, its length and its checksum.
 const FOOTER_BYTES: usize = 24;
 
-/// Where the header and the directory of an object's block file are in the heads file.
+/// What is known of an object's block file without fetching it: above all, where its header and directory are in the heads file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// Length of the block file.
@@ -29,6 +29,9 @@ pub struct Head {
     pub at: u64,
     /// The length of both.
     pub size: u64,
+    /// The last reception time of its samples, in ns since the Unix epoch. Objects of rows and those of earlier releases have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub received: Option<i64>,
 }
 
 /// The heads file of a volume.
@@ -116,7 +119,7 @@ pub fn add(heads: &mut Vec<u8>, blocks: &[u8], trailer: usize) -> Head {
     let end = place.map_or(0, |place| u64::from_le_bytes(*place) as usize);
     heads.extend_from_slice(blocks.get(..HEADER_BYTES).unwrap_or_default());
     heads.extend_from_slice(blocks.get(end..).unwrap_or_default());
-    Head { length: blocks.len() as u64, at, size: heads.len() as u64 - at }
+    Head { length: blocks.len() as u64, at, size: heads.len() as u64 - at, received: None }
 }
 
 fn each(dir: &Path, goes: impl Fn(&str) -> bool) {

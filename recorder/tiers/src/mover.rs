@@ -146,7 +146,8 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
                     ),
                 };
             let times = object.item.first..object.item.last.saturating_add(1);
-            (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
+            let date = object.item.last.max(object.head.received.unwrap_or(i64::MIN));
+            (date < before).then_some(Expiring { table, is_topic, times, seq })
         };
         let reader =
             LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());

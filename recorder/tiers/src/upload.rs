@@ -69,7 +69,7 @@ impl<'a> Upload<'a> {
         let rows::Encoded { bytes, times: (first, last), sum } = encoded;
         let item =
             Item { first, last, rows: sum.rows(), tables: vec![table.into()], ..self.item(&bytes) };
-        self.put(folder, item, bytes, |_, blocks| {
+        self.put(folder, item, None, bytes, |_, blocks| {
             let own = rows::sum(Arc::new(Memory(blocks)));
             Ok(own.map_err(|error| error.to_string())?.matches(&sum))
         })
@@ -80,11 +80,11 @@ impl<'a> Upload<'a> {
         topic: &TopicMeta,
         encoded: samples::Encoded,
     ) -> Result<(), TierError> {
-        let samples::Encoded { bytes, times: (first, last), series, sum } = encoded;
+        let samples::Encoded { bytes, times: (first, last), received, series, sum } = encoded;
         let rows = series.iter().map(|own| own.samples).sum();
         let topics = vec![(0, TopicName::of(topic))];
         let item = Item { samples: true, first, last, rows, topics, series, ..self.item(&bytes) };
-        self.put(&folder(&topic.name), item, bytes, |back, _| {
+        self.put(&folder(&topic.name), item, Some(received), bytes, |back, _| {
             let mut own = samples::Fingerprint::default();
             let read = samples::decode(back, &mut |_, sample| {
                 own.add(&sample);
@@ -103,6 +103,7 @@ impl<'a> Upload<'a> {
         &mut self,
         folder: &str,
         item: Item,
+        received: Option<i64>,
         bytes: Bytes,
         is_same: impl FnOnce(Bytes, Vec<u8>) -> Result<bool, String>,
     ) -> Result<(), TierError> {
@@ -111,14 +112,15 @@ impl<'a> Upload<'a> {
         self.written += 1;
         // IMPORTANT: logged first, so that a crash leaves no orphaned object.
         self.intent_log.add(self.place, [&*name])?;
-        let mut object = Object { name, crc: crc32fast::hash(&bytes), head: Head::default(), item };
+        let head = Head { received, ..Head::default() };
+        let mut object = Object { name, crc: crc32fast::hash(&bytes), head, item };
         self.place.put(&object.name, bytes)?;
         let back = object.fetch(self.place)?;
         let address = self.place.of(&object.name);
         let damaged = |what| TierError::Damaged { object: address.clone(), what };
         let blocks = object.blocks(back.clone(), self.seq).map_err(damaged)?;
-        object.head =
-            heads::add(&mut self.heads, &blocks, if object.item.samples { 32 } else { 24 });
+        let head = heads::add(&mut self.heads, &blocks, if object.item.samples { 32 } else { 24 });
+        object.head = Head { received, ..head };
         if !is_same(back.clone(), blocks).map_err(damaged)? {
             return Err(TierError::Differs { object: address });
         }

@@ -268,3 +268,30 @@ fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
     let left: Vec<_> = left.keys().map(|it| (&*it.0, &*it.1, it.3)).collect();
     assert_eq!(left, [("map", "arm", 1), ("map", "lidar", 2_000)]);
 }
+
+#[test]
+fn samples_of_an_unset_clock_age_from_their_reception_in_a_tier_and_back_from_it() {
+    install();
+    let dir = tempfile::tempdir().unwrap();
+    let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
+    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64;
+    for (name, reception_time) in [("unset", now), ("imported", HOUR)] {
+        let topic = store.register_topic(&TopicMeta::raw(name, "T")).unwrap();
+        let mut sample = sample("board", HOUR, 1, b"data");
+        sample.info.reception_time = reception_time;
+        store.append(topic, &sample).unwrap();
+    }
+    store.seal().unwrap();
+    offload(&store, &place, 500 * HOUR, &|| false, &mut |_| {}).unwrap();
+    let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(86_400) };
+    store.set_retention(Retention { rules: vec![rule], ..Retention::default() });
+    let topics = || -> Vec<String> {
+        read_samples(&StoreReader::open(store.dir()).unwrap()).into_keys().map(|it| it.0).collect()
+    };
+    expire(&store).unwrap();
+    assert_eq!(topics(), ["unset"]);
+    recall(&store, &mut |_| {}).unwrap();
+    store.maintain().unwrap();
+    assert_eq!(topics(), ["unset"]);
+}

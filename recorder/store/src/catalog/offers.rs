@@ -20,6 +20,9 @@ const MAX_WRITERS: usize = 256;
 /// The key by which the writer of a bridge names the site of its samples, in USER_DATA.
 const SITE_KEY: &[u8] = b"tidewiresite=";
 
+/// The member that says whether all writers have announced the recorded type.
+const ANNOUNCES_TYPE: &str = "announces_type";
+
 #[derive(Serialize, Deserialize)]
 struct Offer {
     qos: Qos,
@@ -130,11 +133,31 @@ impl TopicMeta {
         true
     }
 
+    /// Whether all its writers have announced the type that [`Self::descriptor`] describes. `None` if that was not recorded.
+    #[doc(hidden)]
+    pub fn is_type_announced(&self) -> Option<bool> {
+        self.qos[ANNOUNCES_TYPE].as_bool()
+    }
+
+    /// Records whether a writer that was added announces that type. Returns whether the topic has to be registered again.
+    #[doc(hidden)]
+    pub fn note_announced_type(&mut self, is_announced: bool) -> bool {
+        let before = self.is_type_announced();
+        let by_all = is_announced && before != Some(false);
+        let Some(members) = self.qos.as_object_mut() else { return false };
+        members.insert(ANNOUNCES_TYPE.to_owned(), by_all.into());
+        before != Some(by_all)
+    }
+
     fn set_offers(&mut self, all: &[Offer]) {
+        let is_type_announced = self.is_type_announced();
         self.qos =
             serde_json::json!(all.iter().map(|offer| offer.qos.clone()).reduce(Qos::or_stronger));
         if all.len() > 1 {
             self.qos["offers"] = serde_json::json!(all);
+        }
+        if let Some(is_announced) = is_type_announced {
+            self.note_announced_type(is_announced);
         }
     }
 

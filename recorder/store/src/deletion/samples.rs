@@ -93,7 +93,7 @@ impl Shared {
                     continue;
                 }
                 less += u64::from(header.count);
-                let block = Sealed { header, data, is_deferred: false };
+                let block = Sealed::of_shard(header, data);
                 let rest = self.rest(key.series, selection, &block)?;
                 if let Some(Sealed { header, data, .. }) = rest {
                     less -= u64::from(header.count);

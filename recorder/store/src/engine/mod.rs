@@ -36,6 +36,7 @@ use crate::base::{
     FORMAT_VERSION, JOURNAL, Manifest, PARTS, StoreError, StoreOptions, WITH_EVENTS, WorkerStatus,
     mount,
 };
+use crate::index::LateRows;
 use crate::journal::queue::CommitQueue;
 use crate::lock::WriterLock;
 use crate::recovery::{Recovery, log_recovery, recover};
@@ -136,6 +137,7 @@ impl Engine {
             damage: Default::default(),
             progress: Condvar::new(),
             evicted_before: AtomicI64::new(i64::MIN),
+            late_rows: Mutex::new(LateRows::read(&dir)?),
             abandoned: AtomicBool::new(false),
             commit_interval: Mutex::new(options.commit_interval),
             options,

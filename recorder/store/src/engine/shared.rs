@@ -14,7 +14,7 @@ use super::rewrite_lock::RewriteLock;
 use super::state::State;
 use crate::base::{Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
-use crate::index::{Index, Rollup};
+use crate::index::{Index, LateRows, Rollup};
 use crate::rows::{RowFile, Shipping, Tables};
 use crate::samples::Plan;
 
@@ -70,6 +70,8 @@ pub struct Shared {
     pub sealed_below: AtomicU64,
     /// Retention has removed rows before this time to free space. In ns since the Unix epoch.
     pub evicted_before: AtomicI64,
+    /// No other lock is taken while this one is held.
+    pub late_rows: Mutex<LateRows>,
     /// Simulates a crash: the threads stop without finishing anything.
     pub abandoned: AtomicBool,
 }

@@ -2,8 +2,12 @@
 
 use super::block::encode::Sealed;
 use super::block::header::BlockHeader;
+use super::block::lag::ReceptionLag;
 use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
+
+/// The flag of a block whose compression was deferred.
+const DEFERRED: u32 = 1;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
@@ -23,11 +27,28 @@ pub struct Block {
     pub header: BlockHeader,
     /// See [`Sealed::is_deferred`].
     pub is_deferred: bool,
+    pub lag: ReceptionLag,
 }
 
 impl Block {
     pub fn of(series: u32, offset: u64, sealed: &Sealed) -> Self {
-        Self { series, offset, header: sealed.header.clone(), is_deferred: sealed.is_deferred }
+        let Sealed { header, is_deferred, lag, .. } = sealed;
+        Self { series, offset, header: header.clone(), is_deferred: *is_deferred, lag: *lag }
+    }
+
+    /// The time from which retention counts the age of its oldest sample.
+    pub fn first_date(&self) -> i64 {
+        self.lag.add_to(self.header.min_time)
+    }
+
+    /// The time from which retention counts the block's age: its largest source time, or its last reception if that was later.
+    pub fn last_date(&self) -> i64 {
+        self.lag.add_to(self.header.max_time)
+    }
+
+    fn flags(&self) -> u32 {
+        let deferred = if self.is_deferred { DEFERRED } else { 0 };
+        deferred | self.lag.to_flags()
     }
 }
 
@@ -89,7 +110,7 @@ impl Directory {
         for block in &self.blocks {
             out.extend_from_slice(&block.series.to_le_bytes());
             word(&mut out, block.offset);
-            bytes(&mut out, &block.header.write_with(block.is_deferred));
+            bytes(&mut out, &block.header.write_with(block.flags()));
         }
         out
     }
@@ -108,8 +129,10 @@ impl Directory {
             let (series, offset) = (rest.half()?, rest.word()?);
             let bytes = rest.bytes()?;
             let header = BlockHeader::read(bytes)?;
-            let is_deferred = BlockHeader::is_deferred(bytes);
-            directory.blocks.push(Block { series, offset, header, is_deferred });
+            let flags = BlockHeader::flags(bytes);
+            let is_deferred = flags & DEFERRED != 0;
+            let lag = ReceptionLag::from_flags(flags);
+            directory.blocks.push(Block { series, offset, header, is_deferred, lag });
         }
         match rest.0 {
             [] => Ok(directory),
@@ -165,8 +188,13 @@ mod tests {
             encoding: Encoding::Raw,
             stats: Vec::new(),
         };
-        let block =
-            |series| Block { series, offset: 16, header: header.clone(), is_deferred: series == 5 };
+        let block = |series| Block {
+            series,
+            offset: 16,
+            header: header.clone(),
+            is_deferred: series == 5,
+            lag: ReceptionLag::between(7, 1 << 60),
+        };
         let named = Named { id: 2, topic: 1, name: "a/b".into(), point: "ü".into() };
         let directory = Directory {
             seq: 9,

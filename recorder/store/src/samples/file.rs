@@ -222,6 +222,7 @@ impl SampleFile {
                 header: block.header.clone(),
                 data: data.to_vec(),
                 is_deferred: block.is_deferred,
+                lag: block.lag,
             }),
             false => Err("the block's checksum is wrong"),
         })

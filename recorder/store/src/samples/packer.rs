@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tidewire_idl::Sample;
 
 use super::block::encode::{Sealed, encode};
+use super::block::lag::ReceptionLag;
 use super::block::plan::Plan;
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use super::file::image;
@@ -41,6 +42,7 @@ pub struct SamplePacker {
     points: Vec<Arc<str>>,
     open: Option<OpenBlock>,
     blocks: Vec<(u32, Sealed)>,
+    keeps_lag: bool,
 }
 
 impl SamplePacker {
@@ -53,7 +55,16 @@ impl SamplePacker {
             points: Vec::new(),
             open: None,
             blocks: Vec::new(),
+            keeps_lag: false,
         }
+    }
+
+    /// Has the file tell retention when its samples were received. That is not the default, since a file has to be rebuilt with the
+    /// very bytes that it had at first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reception_lag(self, keeps_lag: bool) -> Self {
+        Self { keeps_lag, ..self }
     }
 
     /// Adds a sample. Those of one point are best added one after the other.
@@ -82,7 +93,11 @@ impl SamplePacker {
 
     fn seal(&mut self) {
         if let Some(rows) = self.open.take() {
-            self.blocks.push((rows.series, encode(&rows, self.plan.as_ref())));
+            let mut sealed = encode(&rows, self.plan.as_ref());
+            if !self.keeps_lag {
+                sealed.lag = ReceptionLag::default();
+            }
+            self.blocks.push((rows.series, sealed));
         }
     }
 

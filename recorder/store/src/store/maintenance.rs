@@ -21,6 +21,16 @@ impl Store {
         self.shared.maintenance.notify_all();
     }
 
+    /// Has retention count the age of a table's rows at these times from their reception. In ns since the Unix epoch.
+    #[doc(hidden)]
+    pub fn note_late_rows(&self, table: &TableName, times: &[i64], received: i64) {
+        let is_news = self.shared.late_rows.lock().add(table, times, received);
+        // Without limits there is no hurry to save it.
+        if is_news && *self.shared.state.lock().tables.keep != Retention::default() {
+            self.shared.maintenance.notify_all();
+        }
+    }
+
     /// Runs one compaction step, and returns whether there was work.
     pub fn compact_once(&self) -> Result<bool, StoreError> {
         let _work = self.shared.rewrite.background();
@@ -55,10 +65,10 @@ impl Store {
         self.shared.cutoff(self.shared.age(&retention, table))
     }
 
-    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, or they may
-    /// have overwritten rows that still exist.
+    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, they may
+    /// have overwritten rows that still exist, or they were received within their retention.
     pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
-        Ok(!self.shared.hides_older(rows, self.now()) && self.shared.release(rows, false)?)
+        Ok(!self.shared.must_stay(rows, self.now()) && self.shared.release(rows, false)?)
     }
 
     /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are

@@ -38,6 +38,8 @@ pub struct Encoded {
     pub bytes: Bytes,
     /// The first and the last source time.
     pub times: (i64, i64),
+    /// The last reception time.
+    pub received: i64,
     /// A summary for each collection point.
     pub series: Vec<SeriesSummary>,
     pub sum: Fingerprint,
@@ -161,6 +163,7 @@ pub struct Encoder {
 struct OpenObject {
     writer: ParquetWriter,
     times: (i64, i64),
+    received: i64,
     series: Vec<SeriesSummary>,
     sum: Fingerprint,
 }
@@ -183,8 +186,13 @@ impl Encoder {
             let note = KeyValue::new(TOPIC_KEY.to_owned(), note);
             let writer = begin(&own.unwrap_or_else(|| schema(&[])), Some(note)).map_err(invalid)?;
             let times = (i64::MAX, i64::MIN);
-            self.open =
-                Some(OpenObject { writer, times, series: Vec::new(), sum: Fingerprint::default() });
+            self.open = Some(OpenObject {
+                writer,
+                times,
+                received: i64::MIN,
+                series: Vec::new(),
+                sum: Fingerprint::default(),
+            });
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         samples.iter().for_each(|sample| open.note(sample));
@@ -203,11 +211,11 @@ impl Encoder {
         &mut self,
         take: &mut dyn FnMut(Encoded) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Some(OpenObject { writer, times, series, sum }) = self.open.take() else {
+        let Some(OpenObject { writer, times, received, series, sum }) = self.open.take() else {
             return Ok(());
         };
         let bytes = writer.into_inner().map_err(|error| E::from(SamplesError::from(error)))?;
-        take(Encoded { bytes: bytes.into(), times, series, sum })
+        take(Encoded { bytes: bytes.into(), times, received, series, sum })
     }
 }
 
@@ -216,6 +224,7 @@ impl OpenObject {
         let (info, time) = (&sample.info, sample.info.source_time);
         self.sum.add(sample);
         self.times = (self.times.0.min(time), self.times.1.max(time));
+        self.received = self.received.max(info.reception_time);
         let known = self.series.iter().rposition(|own| *own.point == *info.point);
         let at = known.unwrap_or_else(|| {
             let (point, first, last) = (info.point.to_string(), i64::MAX, i64::MIN);

@@ -54,6 +54,7 @@ impl Compactor {
         let mut this = Self { awaits_calm: true, ..Self::new(shared.clone()) };
         let mut memo = RetentionMemo::default();
         while !this.is_stopping() && shared.clock.is_none() {
+            shared.save_late_rows();
             let work = shared.rewrite.background();
             let step = this.compact_step();
             let has_failed = step.is_err();
@@ -73,6 +74,9 @@ impl Compactor {
                     shared.maintenance.wait_for(&mut state, interval);
                 }
             }
+        }
+        if !shared.is_abandoned() {
+            shared.save_late_rows();
         }
     }
 

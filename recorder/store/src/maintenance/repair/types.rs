@@ -86,7 +86,7 @@ impl Repair<'_> {
         for key in path::list(self.dir, self.period_ns, true)? {
             let Ok(content) = content(&key.dir(self.dir, self.period_ns)) else { continue };
             let own = content.blocks.into_iter().filter(|(key, _)| of(key.series));
-            let own = own.map(|(_, (header, data))| Sealed { header, data, is_deferred: false });
+            let own = own.map(|(_, (header, data))| Sealed::of_shard(header, data));
             let fits = |own: &Sealed| {
                 own.header.encoding == Encoding::Columnar
                     && crc32fast::hash(&own.data) == own.header.data_crc

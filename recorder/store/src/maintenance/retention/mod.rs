@@ -1,6 +1,8 @@
 //! Retention: removes the oldest data by age, by the size of the recording and by free space.
 
+mod dates;
 mod latched;
+mod plan;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
@@ -21,6 +23,8 @@ use crate::rollups::expiry::Expiring;
 use crate::rows::RowFile;
 use crate::samples::{Block, SampleFile, Sealed};
 use crate::v1::{ShardKey, path};
+use dates::{FileDates, KnownDates};
+use plan::plan_removals;
 
 /// For this long, removed files that are still open count as free space.
 const PENDING_SPACE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -34,6 +38,7 @@ const NO_SPACE: &str = "the oldest data, removed to free space";
 #[derive(Default)]
 pub struct RetentionMemo {
     pending: Option<PendingSpace>,
+    dates: KnownDates,
     /// Damaged files, which cannot be rewritten.
     damaged: HashSet<u64>,
     /// Files with only latched samples, and when to check again whether later samples have replaced those.
@@ -57,6 +62,7 @@ struct Candidate {
     is_rollup: bool,
     min: i64,
     max: i64,
+    dates: FileDates,
     bytes: u64,
     age: Option<Duration>,
     /// Enough of it has expired to justify rewriting the rest.
@@ -88,7 +94,7 @@ impl Candidate {
 
 enum Action {
     Remove,
-    /// Removes everything before this time, and whatever exceeds the retention of its table or topic.
+    /// Removes everything dated before this time, and whatever exceeds the retention of its table or topic.
     Trim(i64),
 }
 
@@ -130,7 +136,7 @@ impl Shared {
             }
             let rows = self.expiring(&retention, &old, &action, now);
             let must = why == NO_SPACE;
-            if !must && self.hides_older(&rows, now) || !self.release(&rows, must)? {
+            if !must && self.must_stay(&rows, now) || !self.release(&rows, must)? {
                 continue;
             }
             if why == NO_SPACE && !old.is_rollup && old.min <= now {
@@ -181,11 +187,10 @@ impl Shared {
                 };
                 let of_series = |series: &Named| {
                     let before = before(retention.age(&series.name));
-                    let blocks =
-                        file.directory.of(series.id).map(|at| &file.directory.blocks[at].header);
+                    let blocks = file.directory.of(series.id).map(|at| &file.directory.blocks[at]);
                     let times = blocks
-                        .filter(|it| it.max_time < before)
-                        .map(|it| (it.min_time, it.max_time));
+                        .filter(|it| it.last_date() < before)
+                        .map(|it| (it.header.min_time, it.header.max_time));
                     let (first, last) = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
                     Some(rows(TableName::new(&*series.name), true, first..last.saturating_add(1)))
                 };
@@ -206,8 +211,13 @@ impl Shared {
         all
     }
 
+    /// Whether rows have to stay although their times are past their retention.
+    pub(crate) fn must_stay(&self, all: &[Expiring], now: i64) -> bool {
+        self.has_late_rows(all, now) || self.hides_older(all, now)
+    }
+
     /// Whether some rows may have overwritten others that would outlast them.
-    pub(crate) fn hides_older(&self, all: &[Expiring], now: i64) -> bool {
+    fn hides_older(&self, all: &[Expiring], now: i64) -> bool {
         let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
         all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, seq, .. }| {
             let overlaps = |(first, last): (i64, i64)| first < times.end && last >= times.start;
@@ -315,7 +325,7 @@ impl Shared {
             let before_of = self.cutoffs_of_samples(&file, now);
             let expires = |block: &Block| {
                 let own = before_of.get(&block.series).copied().unwrap_or(i64::MIN);
-                block.header.max_time < before.max(own)
+                block.last_date() < before.max(own)
             };
             let mut blocks = self.latched(&file, &expires);
             let all = || file.directory.blocks.iter().enumerate();
@@ -370,9 +380,13 @@ impl Shared {
             && catalog.tables.iter().any(Rollup::is_one);
         let mut all = Vec::new();
         let listed = self.index.lock().listing.parts.clone();
+        memo.dates.retain_listed(&listed);
         for entry in listed {
+            let dates = self.dates_of(entry, &parts, &mut memo.dates);
+            let dates = dates.unwrap_or(FileDates::between(entry.min, entry.max));
             // Open a file only if some of its data may have expired.
-            let young = |age: Duration| now - i128::from(entry.min) <= age.as_nanos() as i128;
+            let oldest = dates.first.min(dates.whole);
+            let young = |age: Duration| now - i128::from(oldest) <= age.as_nanos() as i128;
             let known = match entry.kind {
                 _ if shortest.is_none_or(young) => Ok((None, false)),
                 Kind::Samples => SampleFile::open(&self.dir, entry, false).map(|file| {
@@ -394,7 +408,16 @@ impl Shared {
             let due = due && !memo.damaged.contains(&number);
             let is_rollup = has_rollups
                 && parts.files.iter().any(|file| file.entry == entry && self.is_rollup(file));
-            all.push(Candidate { is_rollup, min, max, bytes, age, due, what: Target::File(entry) });
+            all.push(Candidate {
+                is_rollup,
+                min,
+                max,
+                dates,
+                bytes,
+                age,
+                due,
+                what: Target::File(entry),
+            });
         }
         let shards = path::list(&self.dir, self.period_ns, false)?;
         for own in shards.chunk_by(|a, b| a.period == b.period) {
@@ -407,7 +430,8 @@ impl Shared {
             let min = own[0].period.saturating_mul(self.period_ns);
             let max = min.saturating_add(self.period_ns - 1);
             let (bytes, what) = (disk_bytes(&folder), Target::Folder(folder, topics.clone()));
-            all.push(Candidate { is_rollup: false, min, max, bytes, age, due: false, what });
+            let dates = FileDates::between(min, max);
+            all.push(Candidate { is_rollup: false, min, max, dates, bytes, age, due: false, what });
         }
         Ok(all)
     }
@@ -454,8 +478,7 @@ impl Shared {
         let ages: HashMap<u32, Option<Duration>> = ages.collect();
         file.directory.blocks.iter().any(|block| {
             let age = ages.get(&block.series).copied().flatten();
-            block.header.max_time < self.cutoff(age)
-                && self.is_far_beyond(age, block.header.min_time)
+            block.last_date() < self.cutoff(age) && self.is_far_beyond(age, block.first_date())
         })
     }
 
@@ -508,96 +531,5 @@ impl Shared {
         let mut ages = part.tables().iter().map(|table| self.age(&retention, &table.table().name));
         let first = ages.next().flatten();
         Ok(ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b))))
-    }
-}
-
-/// Plans the removals, the oldest first. Under a size limit the newest file loses only the excess, and at most its older half, so
-/// that recent writes stay.
-fn plan_removals(
-    mut all: Vec<Candidate>,
-    now: i64,
-    mut excess: u64,
-) -> Vec<(Candidate, Action, &'static str)> {
-    all.sort_by_key(|old| (old.is_rollup, old.max));
-    // The newest file is the one written last: a row with a wrong clock may be years ahead.
-    let written = |old: &Candidate| match &old.what {
-        Target::File(entry) => (entry.seq, old.max <= now),
-        Target::Folder(..) => (0, false),
-    };
-    let rows = (0..all.len()).filter(|at| !all[*at].is_rollup);
-    if let Some(newest) = rows.max_by_key(|at| written(&all[*at])) {
-        let newest = all.remove(newest);
-        all.push(newest);
-    }
-    let (mut actions, count) = (Vec::new(), all.len());
-    for (at, old) in all.into_iter().enumerate() {
-        let aged = "older than the retention period";
-        if old.max < cutoff(old.age, now) {
-            excess = excess.saturating_sub(old.bytes);
-            actions.push((old, Action::Remove, aged));
-        } else if excess > 0 {
-            let why = NO_SPACE;
-            if at + 1 < count {
-                excess = excess.saturating_sub(old.bytes);
-                actions.push((old, Action::Remove, why));
-            } else if old.max.min(now) > old.min && matches!(old.what, Target::File(_)) {
-                let span = i128::from(old.max.min(now)) - i128::from(old.min);
-                let max = old.bytes / 2;
-                let part = span * i128::from(excess.min(max)) / i128::from(old.bytes.max(1));
-                let before = (i128::from(old.min) + part) as i64 + 1;
-                actions.push((old, Action::Trim(before), why));
-            }
-        } else if old.due {
-            actions.push((old, Action::Trim(i64::MIN), aged));
-        }
-    }
-    actions
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn old(age: Option<u64>) -> impl Fn(&(i64, i64, u64)) -> Candidate {
-        move |(min, max, bytes)| {
-            let (min, max, bytes) = (min * DAY, max * DAY, *bytes);
-            let entry = Entry { kind: Kind::Tables, number: 1, seq: 1, min, max, rows: 1, bytes };
-            let age = age.map(|days| Duration::from_secs(days * 86_400));
-            let due = age.is_some_and(|age| min < 100 * DAY - age.as_nanos() as i64);
-            Candidate { is_rollup: false, min, max, bytes, age, due, what: Target::File(entry) }
-        }
-    }
-
-    fn planned(
-        files: &[(i64, i64, u64)],
-        age: Option<u64>,
-        excess: u64,
-    ) -> Vec<(i64, Option<i64>)> {
-        let actions = plan_removals(files.iter().map(old(age)).collect(), 100 * DAY, excess);
-        let cut =
-            |action: &Action| if let Action::Trim(at) = action { Some(at / DAY) } else { None };
-        actions.iter().map(|(old, action, _)| (old.min / DAY, cut(action))).collect()
-    }
-
-    #[test]
-    fn the_oldest_goes_and_the_newest_stays() {
-        let files = [(0, 40, 10), (41, 80, 10), (81, 99, 10)];
-        assert_eq!(planned(&files, None, 0), []);
-        assert_eq!(planned(&files, Some(30), 0), [(0, None), (41, Some(i64::MIN / DAY))]);
-        assert_eq!(planned(&files, None, 5), [(0, None)]);
-        assert_eq!(planned(&files, None, 25), [(0, None), (41, None), (81, Some(90))]);
-        assert_eq!(planned(&[(0, 60, 10)], None, 5), [(0, Some(30))]);
-        // A clock that is years ahead costs no other rows: the second file was written last.
-        let ahead = [(0, 40, 10), (81, 99, 10), (9000, 9000, 10)];
-        let mut old = ahead.iter().map(old(None)).collect::<Vec<_>>();
-        if let Target::File(entry) = &mut old[1].what {
-            entry.seq = 2;
-        }
-        let gone = |old| -> Vec<i64> {
-            plan_removals(old, 100 * DAY, 15).iter().map(|(old, ..)| old.min / DAY).collect()
-        };
-        assert_eq!(gone(old), [0, 9000]);
-        // The same where one flush has written both.
-        assert_eq!(gone(ahead.iter().map(super::tests::old(None)).collect()), [0, 9000]);
     }
 }

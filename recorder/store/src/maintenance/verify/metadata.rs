@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::de::IgnoredAny;
 
 use crate::base::{MANIFEST, Problem, json};
-use crate::index::volumes;
+use crate::index::{late_rows, volumes};
 
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
 
@@ -20,6 +20,9 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
         let (remedy, is_json) = match &*name {
             "rollups.json" => {
                 ("remove it: the recorder builds the rollups again from the rows", true)
+            }
+            late_rows::FILE => {
+                ("remove it: rows that arrived late then expire by their own times", true)
             }
             "tokens.json" => {
                 ("restore it from a backup, or remove it and add the tokens again", true)

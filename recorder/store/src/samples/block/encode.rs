@@ -4,6 +4,7 @@ use tidewire_table::stream::{put_numbers, put_octets};
 
 use super::decode::{self, Decoded};
 use super::header::{BlockHeader, Encoding, Stats};
+use super::lag::ReceptionLag;
 use super::large::{are_slow_to_compress, put_texts, put_texts_uncompressed};
 use super::plan::{Plan, head_of};
 use super::rows::OpenBlock;
@@ -20,6 +21,14 @@ pub struct Sealed {
     pub data: Vec<u8>,
     /// Whether it is uncompressed only for lack of time, and is to be encoded again.
     pub is_deferred: bool,
+    pub lag: ReceptionLag,
+}
+
+impl Sealed {
+    /// A block from a shard of format 1, which has no flags.
+    pub fn of_shard(header: BlockHeader, data: Vec<u8>) -> Self {
+        Self { header, data, is_deferred: false, lag: ReceptionLag::default() }
+    }
 }
 
 /// Encodes rows; columnar where a plan is given, fits, and gives back the very same bytes.
@@ -138,5 +147,7 @@ pub(super) fn seal(
         encoding,
         stats,
     };
-    Sealed { header, data, is_deferred: false }
+    let received = rows.reception.iter().copied().max().unwrap_or(i64::MIN);
+    let lag = ReceptionLag::between(header.max_time, received);
+    Sealed { header, data, is_deferred: false, lag }
 }

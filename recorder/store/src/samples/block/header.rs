@@ -5,9 +5,8 @@ use crate::journal::record::{array_at, u32_at, u64_at};
 const VERSION: u8 = 1;
 const FIXED: usize = 64;
 const STAT: usize = 28;
-/// The offset of the flags, which earlier releases write as zero and ignore, and the only flag.
+/// The offset of the flags, which earlier releases write as zero and ignore.
 const FLAGS: usize = 12;
-const DEFERRED: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
@@ -55,16 +54,15 @@ pub struct BlockHeader {
 
 impl BlockHeader {
     pub(crate) fn write(&self) -> Vec<u8> {
-        self.write_with(false)
+        self.write_with(0)
     }
 
-    /// Whether the bytes of a valid header say that the block's compression was deferred.
-    pub(crate) fn is_deferred(bytes: &[u8]) -> bool {
-        u32_at(bytes, FLAGS) & DEFERRED != 0
+    /// The flags in the bytes of a valid header.
+    pub(crate) fn flags(bytes: &[u8]) -> u32 {
+        u32_at(bytes, FLAGS)
     }
 
-    pub(crate) fn write_with(&self, is_deferred: bool) -> Vec<u8> {
-        let flags = if is_deferred { DEFERRED } else { 0 };
+    pub(crate) fn write_with(&self, flags: u32) -> Vec<u8> {
         let mut out = Vec::with_capacity(FIXED + self.stats.len() * STAT + 4);
         out.push(VERSION);
         out.push(self.encoding as u8);

@@ -4,6 +4,7 @@ pub mod decode;
 pub mod encode;
 pub mod framed;
 pub mod header;
+pub mod lag;
 mod large;
 pub mod pick;
 pub mod plan;

@@ -1,0 +1,194 @@
+//! `late-rows.json`: when rows were received that were already old by their own times.
+//!
+//! A row has no reception time. So the recorder notes here, by the hour, which times of a table have arrived late, and retention
+//! counts the age of all rows at those times from then. Each inexactness keeps rows longer, never shorter.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::TableName;
+
+use crate::base::{DAY, StoreError, json};
+use crate::catalog::Table;
+
+pub(crate) const FILE: &str = "late-rows.json";
+
+/// Times are rounded outwards to this, so that a steady source changes the file only twice an hour.
+const HOUR: i64 = DAY / 24;
+
+/// Beyond this number the two most similar arrivals of a table are joined.
+const MAX_ARRIVALS_PER_TABLE: usize = 32;
+
+/// Rows with times from `first` to `last` were received no later than `received`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Arrival {
+    first: i64,
+    last: i64,
+    received: i64,
+}
+
+impl Arrival {
+    fn around(time: i64, received: i64) -> Self {
+        let last = end_of_hour(time);
+        Self {
+            first: time.saturating_sub(time.rem_euclid(HOUR)),
+            last,
+            received: end_of_hour(received),
+        }
+    }
+
+    fn covers(&self, time: i64, received: i64) -> bool {
+        (self.first..=self.last).contains(&time) && received <= self.received
+    }
+
+    fn overlaps(&self, times: &RangeInclusive<i64>) -> bool {
+        self.first <= *times.end() && self.last >= *times.start()
+    }
+
+    /// How much is lost by joining both: the gap between their times, and that between their receptions.
+    fn distance(&self, other: &Self) -> u64 {
+        let gap = self.first.max(other.first).saturating_sub(self.last.min(other.last));
+        gap.max(0).unsigned_abs().saturating_add(self.received.abs_diff(other.received))
+    }
+
+    fn join(&mut self, other: Self) {
+        self.first = self.first.min(other.first);
+        self.last = self.last.max(other.last);
+        self.received = self.received.max(other.received);
+    }
+}
+
+fn end_of_hour(time: i64) -> i64 {
+    time.saturating_add(HOUR - 1 - time.rem_euclid(HOUR))
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredTable {
+    table: Table,
+    arrivals: Vec<Arrival>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredFile {
+    tables: Vec<StoredTable>,
+}
+
+/// The late arrivals of all tables.
+#[derive(Debug, Default)]
+pub struct LateRows {
+    tables: BTreeMap<TableName, Vec<Arrival>>,
+    /// Whether the file lacks some of them.
+    pub is_unsaved: bool,
+}
+
+impl LateRows {
+    /// Reads those of a recording. Most have none. A damaged file is only logged, since the rows can do without it.
+    pub fn read(dir: &Path) -> Result<Self, StoreError> {
+        let path = dir.join(FILE);
+        let bytes = match std::fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
+            Err(error) => return Err(StoreError::io(&path, "read")(error)),
+        };
+        let stored = json::decode::<StoredFile>(&bytes).map(|file| file.tables);
+        let stored = stored.unwrap_or_else(|what| {
+            tracing::warn!(
+                "{}: {what}; rows that arrived late expire by their own times",
+                path.display()
+            );
+            Vec::new()
+        });
+        let tables = stored.into_iter().map(|own| (own.table.into(), own.arrivals)).collect();
+        Ok(Self { tables, is_unsaved: false })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let tables = self
+            .tables
+            .iter()
+            .map(|(name, arrivals)| StoredTable { table: name.into(), arrivals: arrivals.clone() });
+        json::encode(&StoredFile { tables: tables.collect() })
+    }
+
+    /// Notes that rows with these times were received. Returns whether that is news.
+    pub fn add(&mut self, table: &TableName, times: &[i64], received: i64) -> bool {
+        let arrivals = self.tables.entry(table.clone()).or_default();
+        let mut is_news = false;
+        for time in times {
+            // The newest arrival is the last, and nearly always the one that covers a row.
+            if !arrivals.iter().rev().any(|known| known.covers(*time, received)) {
+                arrivals.push(Arrival::around(*time, received));
+                is_news = true;
+                if arrivals.len() > MAX_ARRIVALS_PER_TABLE {
+                    join_nearest(arrivals);
+                }
+            }
+        }
+        self.is_unsaved |= is_news;
+        is_news
+    }
+
+    /// The last reception of late rows of a table at some of these times.
+    pub fn received(&self, table: &TableName, times: &RangeInclusive<i64>) -> Option<i64> {
+        let overlapping = self.tables.get(table)?.iter().filter(|it| it.overlaps(times));
+        overlapping.map(|arrival| arrival.received).max()
+    }
+
+    /// Whether any table has late rows at some of these times.
+    pub fn overlaps(&self, times: &RangeInclusive<i64>) -> bool {
+        self.tables.values().flatten().any(|arrival| arrival.overlaps(times))
+    }
+
+    pub fn tables(&self) -> Vec<TableName> {
+        self.tables.keys().cloned().collect()
+    }
+
+    /// Forgets what a table has received before a time.
+    pub fn forget_before(&mut self, table: &TableName, time: i64) {
+        let Some(arrivals) = self.tables.get_mut(table) else { return };
+        arrivals.retain(|arrival| arrival.received >= time);
+        if arrivals.is_empty() {
+            self.tables.remove(table);
+        }
+    }
+}
+
+fn join_nearest(arrivals: &mut Vec<Arrival>) {
+    let pairs =
+        (0..arrivals.len()).flat_map(|later| (0..later).map(move |earlier| (earlier, later)));
+    let nearest =
+        pairs.min_by_key(|(earlier, later)| arrivals[*earlier].distance(&arrivals[*later]));
+    if let Some((earlier, later)) = nearest {
+        let removed = arrivals[earlier];
+        arrivals[later].join(removed);
+        arrivals.remove(earlier);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_arrivals_cover_all_late_rows_and_none_between_two_sources() {
+        let table = TableName::new("cpu");
+        let mut late = LateRows::default();
+        let now = 20_000 * DAY;
+        for hours in (0..500).map(|hour| hour * HOUR) {
+            let times = [hours, now - 100 * DAY + hours];
+            assert!(late.add(&table, &times, now + hours));
+            assert!(!late.add(&table, &times, now + hours + 1));
+        }
+        assert_eq!(late.tables[&table].len(), MAX_ARRIVALS_PER_TABLE);
+        for hours in (0..500).map(|hour| hour * HOUR) {
+            let received = late.received(&table, &(hours..=hours)).unwrap();
+            assert!((now + hours..now + hours + 5 * DAY).contains(&received));
+        }
+        assert_eq!(late.received(&table, &(100 * DAY..=now - 101 * DAY)), None);
+        late.forget_before(&table, now + 600 * HOUR);
+        assert!(late.tables().is_empty());
+    }
+}

@@ -1,0 +1,124 @@
+//! The times from which retention counts ages. They are the data's own, unless the clock of its source was wrong.
+
+use std::collections::HashMap;
+use std::time::UNIX_EPOCH;
+
+use tidewire_text::duration::saturating_nanos;
+
+use crate::catalog::cutoff;
+use crate::engine::Shared;
+use crate::files::replace;
+use crate::index::{Entry, Kind, late_rows};
+use crate::rollups::expiry::Expiring;
+use crate::rows::Parts;
+use crate::samples::{Block, SampleFile};
+
+/// The dates of a file, in ns since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileDates {
+    /// The range of the dates of its blocks or rows, within which it can be trimmed.
+    pub first: i64,
+    pub last: i64,
+    /// The age of the file as a whole counts from here.
+    pub whole: i64,
+}
+
+impl FileDates {
+    /// The dates of data that goes by its own times.
+    pub fn between(first: i64, last: i64) -> Self {
+        Self { first, last, whole: last }
+    }
+}
+
+/// The dates of the blocks in each sample file, by its number. A file never changes, so it is opened for them only once.
+#[derive(Default)]
+pub struct KnownDates(HashMap<u64, FileDates>);
+
+impl KnownDates {
+    pub fn retain_listed(&mut self, listed: &[Entry]) {
+        let known = listed.iter().filter_map(|entry| self.0.remove_entry(&entry.number));
+        self.0 = known.collect();
+    }
+}
+
+impl Shared {
+    /// The dates of a file. `None` if it cannot be read now.
+    pub(super) fn dates_of(
+        &self,
+        entry: Entry,
+        parts: &Parts,
+        known: &mut KnownDates,
+    ) -> Option<FileDates> {
+        match entry.kind {
+            Kind::Samples => self.dates_of_samples(entry, known),
+            Kind::Tables => self.dates_of_rows(entry, parts),
+        }
+    }
+
+    fn dates_of_samples(&self, entry: Entry, known: &mut KnownDates) -> Option<FileDates> {
+        let mut dates = match known.0.get(&entry.number) {
+            Some(dates) => *dates,
+            None => {
+                let file = SampleFile::open(&self.dir, entry, false).ok()?;
+                let first = file.directory.blocks.iter().map(Block::first_date).min()?;
+                let last = file.directory.blocks.iter().map(Block::last_date).max()?;
+                *known.0.entry(entry.number).or_insert(FileDates::between(first, last))
+            }
+        };
+        // Samples from the future would never expire. Their reception times may be simulated, but none arrived after its file was
+        // written. That holds only of the system's clock.
+        if entry.max > self.now() && self.clock.is_none() {
+            dates.whole = self.written_at(entry).unwrap_or(dates.whole);
+        }
+        Some(dates)
+    }
+
+    fn written_at(&self, entry: Entry) -> Option<i64> {
+        let modified = std::fs::metadata(entry.path(&self.dir)).ok()?.modified().ok()?;
+        modified.duration_since(UNIX_EPOCH).ok().map(saturating_nanos)
+    }
+
+    fn dates_of_rows(&self, entry: Entry, parts: &Parts) -> Option<FileDates> {
+        let mut dates = FileDates::between(entry.min, entry.max);
+        if !self.late_rows.lock().overlaps(&(entry.min..=entry.max)) {
+            return Some(dates);
+        }
+        let file = parts.files.iter().find(|file| file.entry == entry)?;
+        let part = file.open(&self.registry, &self.cache).ok()?;
+        for own in part.tables() {
+            let Some((first, last)) = own.times() else { continue };
+            let received = self.late_rows.lock().received(&own.table().name, &(first..=last));
+            dates.whole = dates.whole.max(received.unwrap_or(i64::MIN));
+        }
+        Some(dates)
+    }
+
+    /// Whether some of these rows may have been received within their retention.
+    pub(super) fn has_late_rows(&self, all: &[Expiring], now: i64) -> bool {
+        let retention = self.state.lock().tables.keep.clone();
+        all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, .. }| {
+            let times = times.start..=times.end.saturating_sub(1);
+            let received = self.late_rows.lock().received(table, &times);
+            received.is_some_and(|received| received >= cutoff(self.age(&retention, table), now))
+        })
+    }
+
+    /// Writes `late-rows.json` if it is outdated. A failure is logged, and the next call tries again.
+    pub fn save_late_rows(&self) {
+        if !std::mem::take(&mut self.late_rows.lock().is_unsaved) {
+            return;
+        }
+        let retention = self.state.lock().tables.keep.clone();
+        let tables = self.late_rows.lock().tables();
+        for table in tables {
+            let expired_before = self.cutoff(self.age(&retention, &table));
+            self.late_rows.lock().forget_before(&table, expired_before);
+        }
+        let bytes = self.late_rows.lock().encode();
+        let path = self.dir.join(late_rows::FILE);
+        if let Err(error) = replace(&*self.options.files, &path, &bytes) {
+            tracing::error!(%error, "{} cannot be written and will be retried", path.display());
+            self.late_rows.lock().is_unsaved = true;
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Retention goes by the reception of what came from a source with a wrong clock.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use tidewire_store::checkpoint::Checkpoint;
+use tidewire_store::tables::{Retention, Rule};
+use tidewire_store::{Store, TableName, TopicMeta, Value};
+
+use crate::common::folder::parts;
+use crate::common::{ALL, HOUR, lazy, read_all, sample};
+
+const DAY: i64 = 24 * HOUR;
+const MONTH: Duration = Duration::from_secs(30 * 86_400);
+
+fn days_ago(days: i64) -> i64 {
+    UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64 - days * DAY
+}
+
+/// Appends one sample of the topic `t`, which its point identifies.
+fn receive(store: &Store, point: &str, source_time: i64, reception_time: i64) {
+    let topic = store.register_topic(&TopicMeta::raw("t", "T")).unwrap();
+    let mut sample = sample(point, source_time, 1, b"data");
+    sample.info.reception_time = reception_time;
+    store.append(topic, &sample).unwrap();
+}
+
+fn points(store: &Store) -> Vec<String> {
+    read_all(store.dir(), "t").iter().map(|sample| sample.info.point.to_string()).collect()
+}
+
+fn keep_a_month(store: &Store) {
+    let rules = vec![Rule { tables: "*".into(), age: MONTH }];
+    store.set_retention(Retention { rules, ..Retention::default() });
+    store.maintain().unwrap();
+}
+
+fn write_row(store: &Store, table: &TableName, time: i64) {
+    let mut batch = store.batch();
+    let rows = batch.rows(table);
+    let series = rows.series([]);
+    let column = rows.column("v", Value::Float(0.0).kind());
+    rows.set(column, Value::Float(1.0));
+    rows.end(series, time);
+    store.write(batch).unwrap();
+    store.flush().unwrap();
+}
+
+fn count_rows(store: &Store, table: &TableName) -> u64 {
+    store.tables().view(table, &ALL).unwrap().map_or(0, |view| view.count().unwrap())
+}
+
+#[test]
+fn samples_age_from_their_reception_also_after_a_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    let samples = [
+        ("imported", 1, 1),
+        ("unset long ago", 2, days_ago(40)),
+        ("unset", 3, days_ago(29)),
+        ("unset", 4, days_ago(0)),
+        ("simulated", days_ago(0), 5),
+    ];
+    for (point, source_time, reception_time) in samples {
+        receive(&store, point, source_time, reception_time);
+        store.seal().unwrap();
+    }
+    store.close().unwrap();
+    assert_eq!(tidewire_store::tables::compact(dir.path(), |_| {}).unwrap().files_after, 2);
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    keep_a_month(&store);
+    assert_eq!(points(&store), ["unset", "unset", "simulated"]);
+}
+
+#[test]
+fn a_size_limit_removes_what_came_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    let samples = [
+        ("ahead", days_ago(-9000), 9),
+        ("old", days_ago(8), 8),
+        ("unset", 1, 1),
+        ("new", days_ago(0), 0),
+    ];
+    for (point, source_time, days) in samples {
+        receive(&store, point, source_time, days_ago(days));
+        store.seal().unwrap();
+    }
+    for left in [&["unset", "old", "new"][..], &["unset", "new"]] {
+        let bytes: u64 = parts(dir.path()).iter().map(|file| file.metadata().unwrap().len()).sum();
+        store.set_retention(Retention { max_bytes: Some(bytes - 1), ..Retention::default() });
+        store.maintain().unwrap();
+        assert_eq!(points(&store), left);
+    }
+}
+
+#[test]
+fn samples_from_the_future_age_from_when_they_were_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    // The reception time is that of a simulation.
+    receive(&store, "ahead", days_ago(-9000), 5);
+    store.seal().unwrap();
+    keep_a_month(&store);
+    assert_eq!(points(&store), ["ahead"]);
+    let file = std::fs::File::open(&parts(dir.path())[0]).unwrap();
+    file.set_modified(SystemTime::now() - 2 * MONTH).unwrap();
+    store.maintain().unwrap();
+    assert!(points(&store).is_empty());
+}
+
+#[test]
+fn late_rows_age_from_their_reception_also_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    let tables = ["unset", "unset long ago", "imported"].map(TableName::new);
+    store.note_late_rows(&tables[0], &[0], days_ago(0));
+    store.note_late_rows(&tables[1], &[100 * DAY], days_ago(40));
+    for (table, time) in tables.iter().zip([0, 100 * DAY, 1000 * DAY]) {
+        write_row(&store, table, time);
+    }
+    store.close().unwrap();
+    let store = Store::open(dir.path(), lazy()).unwrap();
+    keep_a_month(&store);
+    assert_eq!(tables.each_ref().map(|table| count_rows(&store, table)), [1, 0, 0]);
+
+    let scratch = tempfile::tempdir().unwrap();
+    let backup = Checkpoint::take(dir.path(), scratch.path(), &|_| false).unwrap();
+    assert!(backup.files.iter().any(|file| file.name == "late-rows.json"));
+}
