@@ -244,6 +244,16 @@ impl TypeDescriptor {
         self.name == other.name && self.types == other.types
     }
 
+    /// The same type for a writer that must not announce it over DDS, and so matches readers by the type's name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unannounced(&self) -> Self {
+        let mut ty = self.clone();
+        // A type with an inexact part is never announced. No real part has this name, so the type's definitions stay as they are.
+        ty.inexact.insert("*".to_owned());
+        ty
+    }
+
     /// The description as one line of JSON, in which it is sent to other processes.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("names and numbers always serialise")

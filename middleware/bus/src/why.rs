@@ -16,10 +16,11 @@
 //! ```
 
 use std::fmt;
+use std::time::{Duration, Instant};
 
 use tidewire_qos::names::ros_topic;
 use tidewire_qos::policy::Durability;
-use tidewire_qos::{Mismatch, matching};
+use tidewire_qos::{Mismatch, Policy, matching};
 
 use crate::participant::{EndpointInfo, Participant, TopicInfo};
 
@@ -117,6 +118,40 @@ impl fmt::Display for Reason {
 pub fn pairs(topic: &TopicInfo) -> Vec<Pair<'_>> {
     let of = |writer| topic.readers.iter().map(move |reader| pair(writer, reader));
     topic.writers.iter().flat_map(of).collect()
+}
+
+/// Like [`pairs`], but also compares the definitions that the endpoints announce for their type, as DDS does. A reader that refuses
+/// the writer's gets a mismatch of TYPE_CONSISTENCY_ENFORCEMENT. The definitions are asked for up to `timeout`, on Cyclone DDS only.
+pub fn pairs_with_types<'topic>(
+    participant: &Participant,
+    topic: &'topic TopicInfo,
+    timeout: Duration,
+) -> Vec<Pair<'topic>> {
+    let begun = Instant::now();
+    let mut pairs = pairs(topic);
+    // Shared memory matches by the type's name.
+    for pair in pairs.iter_mut().filter(|pair| pair.matches() && !pair.shares_memory()) {
+        let left = timeout.saturating_sub(begun.elapsed());
+        if participant.refuses_type(&pair.writer.guid, &pair.reader.guid, left) {
+            pair.hints.clear();
+            pair.reasons.push(Reason::Policy(Mismatch {
+                policy: Policy::TypeConsistency,
+                offered: announced_type(pair.writer),
+                requested: announced_type(pair.reader),
+                remedy: "DDS refuses the reader, since the definitions of the type do not fit: give both sides the same IDL, \
+                         in which even `octet` and `uint8` differ"
+                    .to_owned(),
+            }));
+        }
+    }
+    pairs
+}
+
+fn announced_type(endpoint: &EndpointInfo) -> String {
+    match endpoint.type_hash {
+        Some(hash) => format!("{} with the minimal hash {hash}", endpoint.type_name),
+        None => endpoint.type_name.clone(),
+    }
 }
 
 fn pair<'topic>(writer: &'topic EndpointInfo, reader: &'topic EndpointInfo) -> Pair<'topic> {

@@ -40,6 +40,7 @@ impl Builtin {
                 let calls = listener.as_ptr();
                 let reader =
                     check(cyclors::dds_create_reader(participant, topic, std::ptr::null(), calls))?;
+                shared.type_matching.bind(reader);
                 // Data from before the reader existed triggers no callback.
                 call(reader, Arc::as_ptr(shared).cast_mut().cast());
             }
@@ -140,6 +141,13 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
             true => shared.matches.found(handle, guid),
             false => shared.matches.lost(handle),
         }
+        let ty = if alive { types::announced(endpoint) } else { None };
+        if alive {
+            // SAFETY: it has data.
+            unsafe { shared.type_matching.found(guid, endpoint, ty.as_ref()) };
+        } else {
+            shared.type_matching.lost(&guid);
+        }
         if guid.prefix() == shared.prefix {
             if alive {
                 // SAFETY: a sample with data has names.
@@ -157,7 +165,6 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
         if entity_name.as_deref() == Some(crate::writer::IMPATIENT_NAME) {
             shared.impatient.lock().insert(guid);
         }
-        let ty = types::announced(endpoint);
         let type_hash = ty.as_ref().and_then(types::TypeInfo::minimal);
         if let Some(info) = ty {
             shared.types.lock().insert(guid, info);

@@ -64,6 +64,34 @@ impl Own {
         events
     }
 
+    /// The readers of a writer that were neither matched nor reported, although their names and policies fit.
+    pub fn unexplained_readers(&self, known: &Discovered) -> Vec<RemoteEndpoint> {
+        if !self.writer {
+            return Vec::new();
+        }
+        let matched = known.matches.get(&self.guid);
+        let is_unexplained = |reader: &&RemoteEndpoint| {
+            reader.topic == self.topic
+                && !matched.is_some_and(|matched| matched.contains(&reader.guid))
+                && !self.reported.contains(&reader.guid)
+                && reader.type_name == self.type_name
+                && reader.guid.is_keyed() == self.guid.is_keyed()
+                && check(&self.qos, &reader.qos).is_empty()
+        };
+        known.readers.values().filter(is_unexplained).cloned().collect()
+    }
+
+    /// The event for a reader that refuses this writer's type. It is reported once.
+    pub fn refused_by(&mut self, reader: RemoteEndpoint) -> DdsEvent {
+        self.reported.insert(reader.guid);
+        DdsEvent::Incompatible {
+            local: self.guid,
+            remote: reader.guid,
+            offered: Box::new(self.qos.clone()),
+            requested: Box::new(reader.qos),
+        }
+    }
+
     fn offered_requested<'a>(&'a self, theirs: &'a Qos) -> (&'a Qos, &'a Qos) {
         if self.writer { (&self.qos, theirs) } else { (theirs, &self.qos) }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use cyclors::{dds_entity_t, dds_instance_handle_t};
@@ -112,18 +113,28 @@ fn review(shared: &Shared, entity: dds_entity_t, requests: &mut Requests) {
     let came = now.difference(&before).map(|remote| DdsEvent::Matched { local, remote: *remote });
     let went = before.difference(&now).map(|remote| DdsEvent::Unmatched { local, remote: *remote });
     let mut events: Vec<DdsEvent> = came.chain(went).collect();
+    let unexplained;
     {
         let mut own = shared.own.lock();
         let Some(own) = own.get_mut(&entity) else { return };
         let mut discovered = shared.discovered.lock();
         events.retain(|event| discovered.apply(event));
         events.extend(own.incompatible(&discovered));
+        unexplained = own.unexplained_readers(&discovered);
         if !own.writer && own.qos.reliability.is_reliable() {
             for writer in now.difference(&before) {
                 if let Some(locators) = shared.fast_dds.lock().get(&writer.prefix()) {
                     requests.add(local, *writer, locators.clone());
                 }
             }
+        }
+    }
+    for reader in unexplained {
+        // Cyclone DDS looks the types up itself, and calls the writer's listener once it has decided. That leads here again.
+        // SAFETY: the participant joins this thread before it leaves the domain.
+        let refuses = unsafe { shared.type_matching.refuses(&local, &reader.guid, Duration::ZERO) };
+        if refuses == Some(true) {
+            events.extend(shared.own.lock().get_mut(&entity).map(|own| own.refused_by(reader)));
         }
     }
     for event in events {

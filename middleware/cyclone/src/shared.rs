@@ -17,7 +17,7 @@ use crate::batch::Batch;
 use crate::endpoint::Own;
 use crate::matches::Matches;
 use crate::throttle::Throttles;
-use crate::types::TypeInfo;
+use crate::types::{TypeInfo, TypeMatching};
 
 type Observer = Box<dyn Fn(&DdsEvent) + Send + Sync>;
 
@@ -47,6 +47,7 @@ pub(crate) struct Shared {
     pub matches: Matches,
     /// What others' endpoints have announced of their types.
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
+    pub type_matching: TypeMatching,
     /// Endpoints of earlier releases that have announced an escaped topic name.
     pub escaped: Mutex<HashSet<Guid>>,
     /// Writers of Tidewire that no reader may slow down.
@@ -69,6 +70,7 @@ impl Shared {
             own: Mutex::default(),
             matches: Matches::default(),
             types: Mutex::default(),
+            type_matching: TypeMatching::default(),
             escaped: Mutex::default(),
             impatient: Mutex::default(),
             fast_dds: Mutex::default(),

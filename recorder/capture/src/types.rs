@@ -9,6 +9,7 @@ use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 use tidewire_idl::{
     Definition, Extensibility, Member, TypeDescriptor, TypeHandle, TypeRef, TypeRegistry,
 };
+use tidewire_store::TopicMeta;
 
 use crate::ros::Descriptions;
 
@@ -100,6 +101,18 @@ impl Types {
             Lookup::Pending(_) => None,
         }
     }
+}
+
+/// Records whether a writer announces the type of its topic, since only then a replay may. Returns whether that changes `meta`.
+pub(crate) fn note_announced_type(
+    meta: &mut TopicMeta,
+    writer: &EndpointInfo,
+    participant: &Participant,
+) -> bool {
+    let Some(ty) = &meta.descriptor else { return false };
+    // A type that was read from the writer is at hand. For one from `--types` the hashes decide, and no topic waits.
+    let is_announced = participant.announces_type(&meta.name, writer, ty, Duration::ZERO);
+    is_announced.is_some_and(|is_announced| meta.note_announced_type(is_announced))
 }
 
 /// Whether samples of `other` would get wrong columns as `recorded`. Only a final struct cannot evolve.

@@ -97,6 +97,14 @@ impl RecordedSource {
         self.topics().any(|topic| topic.meta.is_bridged())
     }
 
+    /// Whether all recorded writers have announced the recorded type. `None` if a recording does not say.
+    pub(crate) fn is_type_announced(&self) -> Option<bool> {
+        if self.topics().any(|topic| topic.meta.is_type_announced() == Some(false)) {
+            return Some(false);
+        }
+        self.topics().all(|topic| topic.meta.is_type_announced().is_some()).then_some(true)
+    }
+
     /// The collection points of a topic in all recordings, ascending.
     pub(crate) fn points(&self) -> Vec<String> {
         let points: BTreeSet<&String> = self.topics().flat_map(|topic| &topic.points).collect();

@@ -1,7 +1,9 @@
 //! The writers of one track.
 
+use std::sync::Arc;
+
 use tidewire_bus::{BusError, EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
-use tidewire_idl::Sample;
+use tidewire_idl::{Sample, TypeHandle};
 use tidewire_qos::policy::{DataRepresentation, Ownership};
 use tidewire_qos::{Qos, check};
 
@@ -33,6 +35,9 @@ pub(crate) struct WriterKind {
 pub(crate) struct Publisher<'a> {
     participant: &'a Participant,
     pub(crate) track: &'a Track,
+    /// The track's type, unless that was withdrawn.
+    ty: Option<TypeHandle>,
+    may_withdraw_type: bool,
     /// The QoS for each recorded offer, apart from the representation.
     offers: Vec<Qos>,
     /// Whether a policy that cannot be offered is left out.
@@ -63,6 +68,8 @@ impl<'a> Publisher<'a> {
         let mut publisher = Self {
             participant,
             track,
+            ty: track.ty.clone(),
+            may_withdraw_type: track.is_type_unconfirmed && !track.is_ros(),
             offers,
             is_lenient,
             is_local: track.is_bridged || reach == Reach::Local,
@@ -120,8 +127,23 @@ impl<'a> Publisher<'a> {
         }
     }
 
-    /// Creates a writer, and returns its index.
+    /// Adds a writer, and returns its index.
     pub(crate) fn open(&mut self, kind: WriterKind) -> Result<usize, ReplayError> {
+        let writer = self.create(kind)?;
+        if self.kinds.iter().any(|own| own.offer == kind.offer && own.point == kind.point)
+            && self.offers[kind.offer].ownership == Ownership::Exclusive
+        {
+            tracing::warn!(
+                topic = %self.track.topic,
+                "has samples in XCDR1 and XCDR2: of an instance in both, a reader receives only one writer's samples"
+            );
+        }
+        self.writers.push(writer);
+        self.kinds.push(kind);
+        Ok(self.writers.len() - 1)
+    }
+
+    fn create(&mut self, kind: WriterKind) -> Result<RawWriter, ReplayError> {
         let WriterKind { offer, representation, point } = kind;
         let local_point = self.is_local.then(|| self.points.announced(point));
         let Track { topic, type_name, keyed, .. } = self.track;
@@ -129,7 +151,7 @@ impl<'a> Publisher<'a> {
         let writer = loop {
             let qos =
                 Qos { data_representation: vec![representation], ..self.offers[offer].clone() };
-            let ty = self.track.ty.as_ref();
+            let ty = self.ty.as_ref();
             let writer = create_writer(self.participant, &raw, ty, &qos, local_point);
             let Err(BusError::Policy { policy, value, remedy, .. }) = &writer else { break writer };
             let Some(rest) = without(&self.offers[offer], *policy).filter(|_| self.is_lenient)
@@ -139,18 +161,32 @@ impl<'a> Publisher<'a> {
             tracing::warn!("{topic} is played without its recorded {policy} ({value}): {remedy}");
             self.offers[offer] = rest;
         };
-        if self.kinds.iter().any(|own| own.offer == offer && own.point == point)
-            && self.offers[offer].ownership == Ownership::Exclusive
-        {
-            tracing::warn!(
-                %topic,
-                "has samples in XCDR1 and XCDR2: of an instance in both, a reader receives only one writer's samples"
-            );
+        writer.map_err(|source| ReplayError::Writer { topic: topic.clone(), source })
+    }
+
+    /// Replaces its writers by ones that announce no type, unless it has begun to play or the recorded writers are known to have
+    /// announced that type. Returns whether it did.
+    pub(crate) fn withdraw_unconfirmed_type(&mut self) -> bool {
+        if !std::mem::take(&mut self.may_withdraw_type) || self.done.samples > 0 {
+            return false;
         }
-        let failed = |source| ReplayError::Writer { topic: topic.clone(), source };
-        self.writers.push(writer.map_err(failed)?);
-        self.kinds.push(kind);
-        Ok(self.writers.len() - 1)
+        let Some(ty) = &self.ty else { return false };
+        let topic = self.track.topic.clone();
+        self.ty = Some(Arc::new(ty.unannounced()));
+        // One by one, since a topic has room for only so many writers.
+        for at in 0..self.kinds.len() {
+            match self.create(self.kinds[at]) {
+                Ok(writer) => self.writers[at] = writer,
+                Err(error) => {
+                    tracing::warn!(%error, "topic {topic:?} keeps a writer with its type")
+                }
+            }
+        }
+        tracing::warn!(
+            "topic {topic:?} is played without announcing its type, so that DDS matches by the type's name: \
+             the recording does not say what its writers announced"
+        );
+        true
     }
 
     /// The writer of a kind, if there is one yet. Options can make offers equal.

@@ -2,6 +2,7 @@
 //! queried, and a peer reads Tidewire's types from discovery.
 
 mod ours;
+mod replayed;
 mod theirs;
 
 use tidewire_idl::{TypeHandle, TypeRegistry};

@@ -79,8 +79,11 @@ impl Participant {
 
     /// The mismatches between our endpoints on a topic and others', each with its remedy.
     fn mismatches(&self, topic: &str) -> PyResult<Vec<String>> {
-        let topics = self.0.get()?.bus.topics();
-        let pairs = topics.iter().filter(|it| it.name == topic).flat_map(why::pairs);
+        let member = self.0.get()?;
+        let topics = member.bus.topics();
+        let named = topics.iter().filter(|it| it.name == topic);
+        let pairs =
+            named.flat_map(|it| why::pairs_with_types(&member.bus, it, std::time::Duration::ZERO));
         let reasons = pairs.filter(|it| it.reader.own || it.writer.own).flat_map(|it| it.reasons);
         Ok(reasons.map(|reason| format!("{reason}; {}", reason.remedy())).collect())
     }

@@ -149,7 +149,13 @@ impl Source {
             let is_worth_asking = !is_hopeless && !is_ros(&self.topic, name);
             is_worth_asking.then(|| bus.participant.discovered_type(&self.topic, timeout).ok())?
         };
-        let ty = bus.types.get(name).or_else(of_writer).or_else(of_any_endpoint);
+        let known = bus.types.get(name).map(|ty| {
+            // The writer's readers at other sites might refuse a proxy that announces another definition.
+            let differs = writer.type_hash.is_some()
+                && bus.participant.announces_type(&self.topic, writer, &ty, timeout) == Some(false);
+            if differs { Arc::new(ty.unannounced()) } else { ty }
+        });
+        let ty = known.or_else(of_writer).or_else(of_any_endpoint);
         if ty.is_none() {
             self.undescribed.insert(name.clone());
         }

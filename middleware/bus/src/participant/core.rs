@@ -167,6 +167,15 @@ impl Core {
 
     /// Runs on the DDS receive thread.
     fn discovered(&self, event: &DdsEvent) {
+        if !self.report_refused_type(event) {
+            self.apply(event);
+        }
+        self.discovery_count.fetch_add(1, Ordering::Release);
+        self.wake.wake();
+    }
+
+    /// Passes an event on to the endpoints and the subscribers.
+    fn apply(&self, event: &DdsEvent) {
         if let DdsEvent::ParticipantFound(participant) = event
             && participant.prefix != self.prefix
         {
@@ -215,8 +224,6 @@ impl Core {
                 )
             });
         }
-        self.discovery_count.fetch_add(1, Ordering::Release);
-        self.wake.wake();
     }
 
     /// See [`Participant::changes`](super::Participant::changes).

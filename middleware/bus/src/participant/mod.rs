@@ -20,6 +20,7 @@ mod dispose;
 mod heartbeat;
 mod interfaces;
 mod points;
+mod refusals;
 mod thread_refs;
 mod types;
 mod wake;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidewire_idl::{Guid, TypeHandle, TypeRegistry};
+use tidewire_idl::xtypes::{Relation, TypeHash, TypeObjects};
+use tidewire_idl::{Guid, TypeDescriptor, TypeHandle, TypeRegistry};
 use tidewire_qos::names::is_ros;
 
 use super::{EndpointInfo, Participant, TopicInfo};
@@ -44,6 +45,32 @@ impl Participant {
             }
             self.core.dds.as_ref()?.type_of(&writer.guid, timeout).ok().map(Arc::new)
         })
+    }
+
+    /// Whether a writer announces the type that a writer of `ty` would, so that the one can stand in for the other. `None` if that is
+    /// unknown, or if `ty` is never announced.
+    #[doc(hidden)]
+    pub fn announces_type(
+        &self,
+        topic: &str,
+        writer: &EndpointInfo,
+        ty: &TypeDescriptor,
+        timeout: Duration,
+    ) -> Option<bool> {
+        if writer.own || is_ros(topic, &writer.type_name) {
+            return None;
+        }
+        let hash = minimal_hash(ty)?;
+        if writer.type_hash == Some(hash) {
+            return Some(true);
+        }
+        // A descriptor keeps less than a TypeObject, so even the one that is read from this writer may have another hash.
+        if let Some(announced) = self.writer_type(topic, writer, timeout) {
+            return Some(minimal_hash(&announced) == Some(hash));
+        }
+        // What a writer has announced is forgotten when it leaves.
+        let is_visible = (writer.local || self.reads_types()) && self.is_there(&writer.guid);
+        (is_visible || writer.type_hash.is_some()).then_some(false)
     }
 
     /// The type of `topic` as any endpoint announces it, writers first, for decoding unknown topics.
@@ -96,4 +123,8 @@ impl Participant {
         let shm = self.core.shm.as_ref()?;
         shm.announced_type(&writer.guid.prefix(), topic, &writer.type_name).map(Arc::new)
     }
+}
+
+fn minimal_hash(ty: &TypeDescriptor) -> Option<TypeHash> {
+    TypeObjects::of(ty).ok().map(|objects| objects.hash(Relation::Minimal))
 }

@@ -1,6 +1,7 @@
 //! Types read from discovery: TypeInformation, and the TypeObjects it names (DDS-XTypes 1.3, 7.6.3.2).
 
 mod identifier;
+mod matching;
 mod object;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,8 @@ use tidewire_transport::dds::DdsError;
 
 use crate::participant::Owner;
 use crate::sys::check;
+
+pub(crate) use matching::TypeMatching;
 
 /// The limit on types that one type refers to, since they are untrusted input.
 const MAX_TYPES: usize = 1024;

@@ -63,7 +63,7 @@ pub enum DdsEvent {
         /// The other endpoint.
         remote: Guid,
     },
-    /// Same topic, but incompatible policies.
+    /// Same topic, but incompatible policies. If they are compatible, the reader refuses the type of our writer.
     Incompatible {
         /// This participant's endpoint.
         local: Guid,

@@ -49,7 +49,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         };
         let objects = known.as_ref().or(announced.as_ref()).map(|ty| TypeObjects::of(ty));
         let hash = objects.and_then(Result::ok).map(|it| it.hash(Relation::Complete).to_string());
-        let pairs = why::pairs(topic);
+        let pairs = why::pairs_with_types(&participant, topic, TYPE_LOOKUP_TIMEOUT);
         let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
         let segments = participant.segments(&raw)?;
         let conflicts: Vec<_> = pairs

@@ -1,0 +1,40 @@
+//! Readers that DDS refuses for a writer's type. Neither of the two programs gets an error for that.
+
+use std::time::Duration;
+
+use tidewire_idl::Guid;
+use tidewire_transport::dds::DdsEvent;
+
+use super::Participant;
+use super::core::Core;
+
+impl Participant {
+    /// Whether DDS is known to refuse a reader for a writer's type. Their types are asked for up to `timeout`.
+    pub(crate) fn refuses_type(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> bool {
+        self.core.dds.as_ref().is_some_and(|dds| dds.refuses_type(writer, reader, timeout))
+    }
+}
+
+impl Core {
+    /// Logs the event if it says that a reader refuses the type of one of our writers. Returns whether it says so.
+    pub(super) fn report_refused_type(&self, event: &DdsEvent) -> bool {
+        let DdsEvent::Incompatible { remote, offered, requested, .. } = event else { return false };
+        let Some(dds) = self.dds.as_ref().filter(|dds| dds.reads_types()) else { return false };
+        if !tidewire_qos::check(offered, requested).is_empty() {
+            return false;
+        }
+        // Shared memory matches by the type's name, whatever DDS decides.
+        if !self.is_local(&remote.prefix())
+            && let Some(reader) = dds.with_discovered(|known| known.readers.get(remote).cloned())
+        {
+            tracing::warn!(
+                "topic {:?}: DDS refuses a reader of {:?}, whose definition of {} does not fit the writer's: \
+                 give both the same IDL, in which even `octet` and `uint8` differ",
+                reader.topic,
+                self.point(&remote.prefix()),
+                reader.type_name.escape_debug(),
+            );
+        }
+        true
+    }
+}
