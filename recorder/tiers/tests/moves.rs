@@ -295,3 +295,19 @@ fn samples_of_an_unset_clock_age_from_their_reception_in_a_tier_and_back_from_it
     store.maintain().unwrap();
     assert_eq!(topics(), ["unset"]);
 }
+
+/// Otherwise the first query after an upgrade would fail, and the recording would lose all its heads.
+#[test]
+fn late_samples_that_an_earlier_release_has_moved_rebuild_to_the_file_of_their_head() {
+    // Version 0.2.0 has made the object, of three samples from 1970 that were received in 2023, and has noted these numbers.
+    let bytes = include_bytes!("late-0.2.0.parquet");
+    let (seq, length, directory_crc) = (16_777_219, 307, 2_066_139_684_u32);
+    let object = serde_json::json!({
+        "name": "late", "crc": 0, "head": { "length": length, "at": 0, "size": 151 },
+        "number": 0, "samples": true, "first": 0, "last": 0, "rows": 3, "bytes": bytes.len(),
+    });
+    let object: tidewire_tiers::Object = serde_json::from_value(object).unwrap();
+    let file = object.blocks(bytes.to_vec().into(), seq).unwrap();
+    assert_eq!(file.len(), length);
+    assert_eq!(file[length - 16..length - 12], directory_crc.to_le_bytes());
+}
