@@ -28,6 +28,9 @@ pub const SOCKET_ENV: &str = "TIDEWIRE_CONTROL";
 
 pub const NODE_ENV: &str = "TIDEWIRE_NODE";
 
+/// It is set for a built-in node that must obey the settings of ROS 2.
+pub const OBEY_ROS_ENV: &str = "TIDEWIRE_OBEY_ROS";
+
 /// Key in the details of a [`Report`]: the node has received a termination signal.
 pub const SIGNALLED: &str = "signalled";
 

@@ -67,4 +67,7 @@ pub struct BusSpec {
     pub network: Network,
     /// `FILE[::PROFILE]`.
     pub qos: Option<String>,
+    /// Whether the settings of ROS 2 apply.
+    #[serde(default)]
+    pub obeys_ros: bool,
 }

@@ -23,7 +23,6 @@ pub enum ToController {
 
 /// Works until its standard input ends.
 pub fn run(host: &str) -> anyhow::Result<()> {
-    ros::obey();
     let (pass, messages) = unbounded();
     std::thread::scope(|scope| {
         // Joining a bus takes a while, and decisions do not wait for it.
@@ -66,6 +65,9 @@ fn publish(host: &str, messages: &Receiver<ToController>) {
 }
 
 fn join(host: &str, spec: &BusSpec) -> anyhow::Result<(Participant, Writer<event::Step>)> {
+    if spec.obeys_ros {
+        ros::obey();
+    }
     let participant =
         bus::join(spec.domain, &format!("{host}/resources"), &spec.network, spec.qos.as_deref())?;
     // A late joiner gets the current settings.

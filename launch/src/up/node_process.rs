@@ -11,7 +11,7 @@ use anyhow::Context;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
-use crate::base::control::{self, FromNode, NODE_ENV, SIGNALLED, SOCKET_ENV, ToNode};
+use crate::base::control::{self, FromNode, NODE_ENV, OBEY_ROS_ENV, SIGNALLED, SOCKET_ENV, ToNode};
 use crate::base::{Counts, NodeSpec, Stop, memory, ros};
 use crate::kinds;
 
@@ -29,8 +29,9 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     if let Some(exec) = kinds::find(&spec.kind).and_then(|kind| kind.hooks.exec) {
         exec(&spec)?;
     }
-    // Any node may write or read ROS 2 topics.
-    ros::obey();
+    if std::env::var_os(OBEY_ROS_ENV).is_some() {
+        ros::obey();
+    }
     await_priority()?;
     if spec.resources.deadline.is_some() {
         memory::lock();

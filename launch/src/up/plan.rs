@@ -142,6 +142,7 @@ fn plan(
         domain: node.domain,
         network: network.clone(),
         qos: node.qos.clone(),
+        obeys_ros: false,
     });
     let name = node.participant_name();
     let site = node.site.clone().unwrap_or_default();

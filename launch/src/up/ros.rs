@@ -1,4 +1,4 @@
-//! The settings of ROS 2 in a launch file. Each node obeys those of its own environment; this is what the launcher adds.
+//! The settings of ROS 2 in a launch file. The launcher decides whether they apply, and each node then reads its own environment.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,31 +9,74 @@ use tidewire_graph::{Graph, LOCAL, Node};
 use tidewire_ros::settings::Settings;
 
 use super::plan::{Plan, Program};
+use crate::base::control::OBEY_ROS_ENV;
 use crate::base::{output, ros};
 use crate::kinds;
+use crate::kinds::kind::ParamMap;
 
-/// The domain of nodes for which the file names none: `ROS_DOMAIN_ID`, if some node writes for ROS 2.
+/// In these parameters a name that begins with `/` is that of a ROS 2 topic.
+const TOPIC_PARAMETERS: [&str; 4] = ["topics", "allow", "send", "receive"];
+
+/// Whether the nodes of a launch file obey the settings. Either all do or none, so that they still meet.
+fn applies_to(graph: &Graph) -> bool {
+    graph.nodes.iter().any(is_for_ros) || graph.files.iter().any(|file| uses_ros_domain(file))
+}
+
+fn is_for_ros(node: &Node) -> bool {
+    let Some((kind, params)) = kinds::of(node) else { return false };
+    let mut topics = TOPIC_PARAMETERS.into_iter().flat_map(|key| texts(params, key));
+    if params.get("ros") == Some(&Value::Bool(true))
+        || topics.any(|topic| topic.starts_with('/') || ros::is_ros_name(topic))
+        || node.writes.iter().any(|topic| ros::is_ros_name(topic))
+    {
+        return true;
+    }
+    let mut recordings = ["dir", "with"].into_iter().flat_map(|key| texts(params, key));
+    kind.name == kinds::replay::KIND.name
+        && (params.contains_key("clock")
+            || recordings.any(|dir| ros::may_have_ros_topics(Path::new(dir))))
+}
+
+/// The value of a parameter that is a text or a list of them.
+fn texts<'p>(params: &'p ParamMap, key: &str) -> Vec<&'p str> {
+    match params.get(key) {
+        Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).collect(),
+        single => single.and_then(Value::as_str).into_iter().collect(),
+    }
+}
+
+/// A file that only records a robot names no topic, but it takes the robot's domain from the environment.
+fn uses_ros_domain(file: &Path) -> bool {
+    std::fs::read_to_string(file).is_ok_and(|text| text.contains("${env:ROS_DOMAIN_ID"))
+}
+
+/// The domain of nodes for which the file names none, if ROS 2 sets it.
 pub fn default_domain(graph: &Graph) -> Option<u16> {
     // An invalid value is reported by `check`.
     let domain = Settings::of_process().domain().ok()??;
-    graph.nodes.iter().any(writes_for_ros).then_some(domain)
+    applies_to(graph).then_some(domain)
 }
 
-fn writes_for_ros(node: &Node) -> bool {
-    let Some((kind, params)) = kinds::of(node) else { return false };
-    if kind.name != kinds::replay::KIND.name {
-        return params.get("ros") == Some(&Value::Bool(true));
+/// Tells the built-in nodes and the controllers to obey the settings, if those apply. Fails before any node starts if one of this
+/// host could not honour them.
+pub fn prepare(graph: &Graph, plan: &mut Plan) -> anyhow::Result<()> {
+    if !applies_to(graph) {
+        return Ok(());
     }
-    let others = params.get("with").and_then(Value::as_array).into_iter().flatten();
-    let mut dirs = params.get("dir").into_iter().chain(others).filter_map(Value::as_str);
-    dirs.any(|dir| ros::may_have_ros_topics(Path::new(dir)))
+    for node in &mut plan.nodes {
+        if matches!(node.program, Program::Builtin(_)) {
+            node.env.push((OBEY_ROS_ENV.to_owned(), "1".to_owned()));
+        }
+        if let Some(bus) = &mut node.bus {
+            bus.obeys_ros = true;
+        }
+    }
+    check(plan)
 }
 
-/// Fails before any node starts if one of this host could not honour its settings, and else says what they change.
-pub fn check(graph: &Graph, plan: &Plan) -> anyhow::Result<()> {
-    if graph.nodes.iter().any(writes_for_ros) {
-        ros::domain()?;
-    }
+/// Also says what the settings change.
+fn check(plan: &Plan) -> anyhow::Result<()> {
+    ros::domain()?;
     let mut notes = BTreeSet::new();
     for node in plan.nodes.iter().filter(|node| node.hosts.iter().any(|host| host == LOCAL)) {
         let Program::Builtin(spec) = &node.program else { continue };

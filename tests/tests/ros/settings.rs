@@ -303,6 +303,16 @@ fn a_setting_that_cannot_be_honoured_stops_a_command_before_it_sends() {
 }
 
 #[test]
+fn only_launch_files_for_ros_obey_the_variables() {
+    let Some(site) = Site::new() else { return };
+    let zenoh = "RMW_IMPLEMENTATION=rmw_zenoh_cpp";
+    std::fs::write(site.folder.path().join("plant.yaml"), "nodes: {pump: {kind: pump}}").unwrap();
+    site.run(zenoh, "up plant.yaml --for 1s").succeeds();
+    site.run("", "init robot").succeeds();
+    site.run(zenoh, "up robot.yaml").fails_with(1, &[zenoh]);
+}
+
+#[test]
 fn doctor_and_why_name_the_variables() {
     let Some(site) = Site::new() else { return };
     let server = "ROS_DISCOVERY_SERVER=127.0.0.1:11811";

@@ -93,14 +93,14 @@ pub fn launch(
         _ => Management::Adaptive,
     };
     let launch = std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default();
-    let plan = Plan::new(
+    let mut plan = Plan::new(
         &all,
         Folders { launch, output: output.to_owned(), remote: default_output(file) },
         &args.types,
         management,
     );
     let graph = &all.graph;
-    ros::check(graph, &plan)?;
+    ros::prepare(graph, &mut plan)?;
     let activity =
         Activity::new(format!("running {} into {}", load::size(graph), output.display()))
             .lasting(args.for_)
