@@ -371,7 +371,7 @@ mod tests {
         let domain = crate::testing::free_domain();
         let start = |name: &str| {
             let backend = Backend::chosen().unwrap();
-            DdsParticipant::start(backend, DdsOptions::new(domain, name)).unwrap()
+            DdsParticipant::start(backend, DdsOptions::new(domain, name), None).unwrap()
         };
         let peer = start("peer");
         let dds = start("writer");
