@@ -146,7 +146,7 @@ def operator(participant):
             clients[name] = client(name)
         writer, reader = clients[name]
         wait_for(name, lambda: writer.get_matched_subscriptions() and reader.get_matched_publications())
-        header = (writer.instance_handle, next(numbers))
+        header = (writer.instance_handle % 2**64, next(numbers))
         writer.write(writer.topic.data_type(*header, *(map(json.loads, arguments) if arguments else [0])))
         assert writer.wait_for_acks(duration(seconds=TIMEOUT))
         return header
