@@ -48,10 +48,11 @@ impl Arrival {
         self.first <= *times.end() && self.last >= *times.start()
     }
 
-    /// How much is lost by joining both: the gap between their times, and that between their receptions.
+    /// How inexact both would be if they were joined. The whole span counts: by the gap alone, a steady source would extend one
+    /// arrival for ever, and its oldest rows would never expire.
     fn distance(&self, other: &Self) -> u64 {
-        let gap = self.first.max(other.first).saturating_sub(self.last.min(other.last));
-        gap.max(0).unsigned_abs().saturating_add(self.received.abs_diff(other.received))
+        let span = self.last.max(other.last).abs_diff(self.first.min(other.first));
+        span.saturating_add(self.received.abs_diff(other.received))
     }
 
     fn join(&mut self, other: Self) {
