@@ -5,14 +5,17 @@ use tidewire_table::stream::{put_numbers, put_octets};
 use super::decode::{self, Decoded};
 use super::header::{BlockHeader, Encoding, Stats};
 use super::lag::ReceptionLag;
-use super::large::{are_slow_to_compress, put_texts, put_texts_uncompressed};
-use super::plan::{Plan, head_of};
+use super::large::{are_large, are_slow_to_compress, put_texts, put_texts_uncompressed};
+use super::plan::{Columns, Plan, head_of};
 use super::rows::OpenBlock;
 
 /// Row kinds in a columnar block's first payload column.
 pub const SPLIT: u8 = 0;
 /// The payload is in the column of whole payloads.
 pub const WHOLE: u8 = 1;
+
+/// This is enough for the header of a picture or a point cloud, and far from the limits of decoding a block.
+const MAX_BYTES_BESIDE_TEXTS: usize = 1024;
 
 /// An encoded block.
 #[derive(Clone, Debug)]
@@ -98,10 +101,28 @@ fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
     let stats = if covered { plan.stats(&columns) } else { Vec::new() };
     let sealed = seal(rows, rows.payloads().len(), Encoding::Columnar, data, stats);
     // What cannot be read back exactly is not allowed to replace what was received.
-    match decode::rows(&sealed.header, &sealed.data, Some(plan)) {
-        Ok(back) if same(rows, &back) => Some(sealed),
-        _ => None,
-    }
+    let is_exact = if whole_ends.is_empty() && are_mostly_large_texts(rows, &columns) {
+        joins_back(rows, plan, columns)
+    } else {
+        decode::rows(&sealed.header, &sealed.data, Some(plan)).is_ok_and(|back| same(rows, &back))
+    };
+    is_exact.then_some(sealed)
+}
+
+/// Whether the samples are like pictures: a few members beside bytes that are compressed just as in a raw block.
+fn are_mostly_large_texts(rows: &OpenBlock, columns: &Columns) -> bool {
+    let other_bytes = rows.payloads().len() - columns.text_bytes();
+    are_large(rows.len(), rows.payloads()) && other_bytes <= MAX_BYTES_BESIDE_TEXTS * rows.len()
+}
+
+/// Whether the columns give the payloads back. Unlike decoding the block, this decompresses nothing.
+fn joins_back(rows: &OpenBlock, plan: &Plan, columns: Columns) -> bool {
+    let mut reader = plan.reader_of(columns);
+    let mut joined = Vec::with_capacity(rows.payload(0).len());
+    (0..rows.len()).map(|row| rows.payload(row)).all(|payload| {
+        joined.clear();
+        reader.join(head_of(payload), &mut joined).is_ok() && joined == payload
+    })
 }
 
 fn same(rows: &OpenBlock, back: &Decoded) -> bool {

@@ -40,7 +40,7 @@ enum Redundancy {
     None,
 }
 
-fn are_large(count: usize, bytes: &[u8]) -> bool {
+pub fn are_large(count: usize, bytes: &[u8]) -> bool {
     count > 0 && bytes.len() / count >= MIN_LARGE_BYTES
 }
 

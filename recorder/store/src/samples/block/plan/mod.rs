@@ -284,6 +284,11 @@ impl Plan {
         }
     }
 
+    /// Reassembles payloads from columns that were never written.
+    pub fn reader_of(&self, columns: Columns) -> Reader<'_> {
+        Reader::new(self, columns.columns)
+    }
+
     pub fn stats(&self, columns: &Columns) -> Vec<Stats> {
         self.stats.iter().map(|named| columns.columns[named.column].stats()).collect()
     }

@@ -27,6 +27,11 @@ pub struct Columns {
 }
 
 impl Columns {
+    /// The bytes in all columns of texts.
+    pub fn text_bytes(&self) -> usize {
+        self.columns.iter().map(|column| column.mark().1).sum()
+    }
+
     /// Makes room for `rows` rows with texts like those of the one row that it has, up to `max_bytes` in all. Growing would copy them.
     pub fn reserve_texts(&mut self, rows: usize, max_bytes: usize) {
         let mut left = max_bytes;
