@@ -17,12 +17,13 @@ use super::{output, ros};
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Bus")]
 pub struct Bus {
+    // IMPORTANT: it comes before `domain`, because clap removes an argument from the matches when it fills its field.
+    #[command(flatten)]
+    pub domain_source: DomainSource,
+
     /// DDS domain, 0 to 232
     #[arg(long, value_name = "N", default_value_t = 0, env = "TIDEWIRE_DOMAIN", value_parser = clap::value_parser!(u16).range(0..=232))]
     pub domain: u16,
-
-    #[command(flatten)]
-    pub domain_source: DomainSource,
 
     /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types (repeatable)
     #[arg(long, value_name = "DIR")]
@@ -49,7 +50,8 @@ pub struct DomainSource {
 
 impl clap::FromArgMatches for DomainSource {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Ok(Self { is_named: matches.value_source("domain") != Some(ValueSource::DefaultValue) })
+        let source = matches.value_source("domain");
+        Ok(Self { is_named: source.is_some_and(|source| source != ValueSource::DefaultValue) })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
