@@ -17,6 +17,10 @@ use crate::sys::reason;
 /// Highest participant number on one host: a domain has 250 ports (RTPS 2.5, 9.6.2.3).
 const MAX_INDEX: u32 = 119;
 
+/// IMPORTANT: with more interfaces, the receive thread of Cyclone DDS 11.0.1 would wait for over eight descriptors. Its table then
+/// moves while epoll still points into it, and the process crashes. One socket for discovery and data keeps them at eight.
+const MAX_INTERFACES_WITH_DATA_SOCKET: usize = 3;
+
 /// Unacknowledged bytes at which a RELIABLE writer blocks: Cyclone's default maximum, used from the start.
 pub(crate) const WINDOW_BYTES: usize = 500_000;
 
@@ -121,6 +125,10 @@ fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> 
         general.push_str("</Interfaces>");
     }
     let mut discovery = format!("<ExternalDomainId>{}</ExternalDomainId>", options.domain);
+    if options.interfaces.len() > MAX_INTERFACES_WITH_DATA_SOCKET {
+        let offset = tidewire_transport::rtps::UNICAST_OFFSET;
+        let _ = write!(discovery, "<Ports><UnicastDataOffset>{offset}</UnicastDataOffset></Ports>");
+    }
     if is_local(range) {
         // A node that only multicasts is found at our next announcement. Fast DDS has the same period.
         discovery.push_str("<SPDPInterval>3 s</SPDPInterval>");

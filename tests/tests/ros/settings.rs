@@ -263,7 +263,7 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     let mut launcher = Child::spawn(&mut site.tidewire(&site.laptop, LOCALHOST, up));
 
     // These builds of Fast DDS have no DDS Security, so Tidewire is the reader that has the keys.
-    let echo = "topic echo --ros /secured --count 1";
+    let echo = "topic echo --ros /secured -n 1";
     CommandOutput::of(&mut site.tidewire(&site.robot, SECURED, echo)).succeeds();
     listeners.assert_hear_exactly(&expected);
     launcher.signal(libc::SIGINT);
@@ -316,6 +316,7 @@ fn only_launch_files_for_ros_obey_the_variables() {
 fn doctor_and_why_name_the_variables() {
     let Some(site) = Site::new() else { return };
     let server = "ROS_DISCOVERY_SERVER=127.0.0.1:11811";
+    // With its loopback the laptop has four interfaces, the most that Cyclone DDS takes.
     let checks = site.run(server, "doctor --json").json();
     let is_ros = |check: &&Value| check["name"] == "ROS 2";
     let check = checks.as_array().unwrap().iter().find(is_ros).unwrap();
