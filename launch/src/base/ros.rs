@@ -16,10 +16,16 @@ use super::error::Remedy;
 use super::output;
 
 static OBEYS: AtomicBool = AtomicBool::new(false);
+static ONLY_LISTENS: AtomicBool = AtomicBool::new(false);
 
 /// From now on the settings apply. They are checked when the bus is joined, so a command that works on files is never stopped.
 pub fn obey() {
     OBEYS.store(true, Ordering::Relaxed);
+}
+
+/// Declares that this process publishes nothing that a robot would act on, so that it may answer hosts that it has not named.
+pub fn only_listen() {
+    ONLY_LISTENS.store(true, Ordering::Relaxed);
 }
 
 /// Imposes the settings on all participants, if this process obeys them. It must come before the first participant.
@@ -54,7 +60,12 @@ pub fn choices(network: &Network, qos: Option<&str>) -> anyhow::Result<Choices> 
         Some(profile) => profile.security()?.is_some(),
         None => false,
     };
-    Ok(Choices { network: named_network(network), has_security, backend: Backend::chosen()? })
+    Ok(Choices {
+        network: named_network(network),
+        has_security,
+        backend: Backend::chosen()?,
+        only_listens: ONLY_LISTENS.load(Ordering::Relaxed),
+    })
 }
 
 fn named_network(network: &Network) -> NamedNetwork {

@@ -66,6 +66,11 @@ pub fn joins_bus(kind: &str) -> bool {
     kind != serve::KIND.name
 }
 
+/// Whether nodes of this kind publish nothing that a robot would act on.
+pub fn only_listens(kind: &str) -> bool {
+    kind == record::KIND.name
+}
+
 /// Runs a node until it ends or `stop` is set.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     crate::base::memory::manage_queues(spec.resources.memory);

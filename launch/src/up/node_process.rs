@@ -32,6 +32,9 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     if std::env::var_os(OBEY_ROS_ENV).is_some() {
         ros::obey();
     }
+    if kinds::only_listens(&spec.kind) {
+        ros::only_listen();
+    }
     await_priority()?;
     if spec.resources.deadline.is_some() {
         memory::lock();

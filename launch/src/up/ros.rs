@@ -85,7 +85,8 @@ fn check(plan: &Plan) -> anyhow::Result<()> {
         }
         let variables = node.env.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let settings = Settings::of_process().with(variables);
-        let choices = ros::choices(&spec.network, spec.qos.as_deref())?;
+        let mut choices = ros::choices(&spec.network, spec.qos.as_deref())?;
+        choices.only_listens = kinds::only_listens(&spec.kind);
         let resolved = ros::with_remedy(settings.resolve(choices))
             .with_context(|| format!("node `{}` cannot obey the variables of ROS 2", node.name))?;
         notes.extend(ros::unusual_reach(&resolved, choices).map(|reach| format!("note: {reach}")));

@@ -43,7 +43,9 @@ impl Scope {
             // RustDDS multicasts on every interface that it has.
             let needs_loopback = match self.range {
                 DiscoveryRange::Loopback => true,
-                DiscoveryRange::Localhost => backend == Backend::RustDds,
+                DiscoveryRange::OnlyPeers | DiscoveryRange::Localhost => {
+                    backend == Backend::RustDds
+                }
                 DiscoveryRange::Subnet => false,
             };
             if needs_loopback {

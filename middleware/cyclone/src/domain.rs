@@ -3,6 +3,7 @@
 
 use std::ffi::{CStr, CString, c_void};
 use std::fmt::Write as _;
+use std::net::IpAddr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -10,12 +11,19 @@ use cyclors::{
     DDS_LC_ERROR, DDS_LC_FATAL, DDS_RETCODE_PRECONDITION_NOT_MET, dds_entity_t, dds_log_data_t,
 };
 use tidewire_transport::dds::{DdsError, DdsOptions, DiscoveryRange};
+use tidewire_transport::rtps::{self, UNICAST_OFFSET};
 
 use crate::security::{self, Fault};
 use crate::sys::reason;
 
 /// Highest participant number on one host: a domain has 250 ports (RTPS 2.5, 9.6.2.3).
-const MAX_INDEX: u32 = 119;
+const MAX_INDEX: u16 = 119;
+
+/// ROS 2 nodes call this many participant numbers on the host of a static peer.
+const CALLED_INDEXES: u16 = 32;
+
+/// Each participant number has a port for discovery and one for data.
+const PORTS_PER_INDEX: u16 = 2;
 
 /// IMPORTANT: with more interfaces, the receive thread of Cyclone DDS 11.0.1 would wait for over eight descriptors. Its table then
 /// moves while epoll still points into it, and the process crashes. One socket for discovery and data keeps them at eight.
@@ -106,7 +114,35 @@ impl Drop for Domain {
 }
 
 fn is_local(range: Option<DiscoveryRange>) -> bool {
-    matches!(range, Some(DiscoveryRange::Loopback | DiscoveryRange::Localhost))
+    range.is_some_and(|range| range != DiscoveryRange::Subnet)
+}
+
+/// The lowest participant number that we may take. Above those that ROS 2 nodes call, only our own calls lead to other hosts.
+fn first_index(range: Option<DiscoveryRange>) -> u16 {
+    if range == Some(DiscoveryRange::OnlyPeers) { CALLED_INDEXES } else { 0 }
+}
+
+/// Cyclone DDS counts participants from 0, so the ports are shifted to make that `first_index`.
+fn ports(options: &DdsOptions, first_index: u16) -> String {
+    let has_data_socket = options.interfaces.len() <= MAX_INTERFACES_WITH_DATA_SOCKET;
+    if first_index == 0 && has_data_socket {
+        return String::new();
+    }
+    let discovery = UNICAST_OFFSET + PORTS_PER_INDEX * first_index;
+    let data = discovery + u16::from(has_data_socket);
+    format!(
+        "<Ports><UnicastMetaOffset>{discovery}</UnicastMetaOffset>\
+         <UnicastDataOffset>{data}</UnicastDataOffset></Ports>"
+    )
+}
+
+/// The addresses by which a host's participants are called. A bare address stands for the numbers from `first_index` on.
+fn peer_addresses(host: IpAddr, domain: u16, first_index: u16) -> Vec<String> {
+    let first_port = rtps::first_port(domain) + u32::from(UNICAST_OFFSET);
+    let lower_ports = (0..first_index).map(|index| first_port + u32::from(PORTS_PER_INDEX * index));
+    let mut addresses: Vec<String> = lower_ports.map(|port| format!("{host}:{port}")).collect();
+    addresses.push(host.to_string());
+    addresses
 }
 
 /// Cyclone's XML configuration. Each domain has a unique internal id, and announces the real one.
@@ -125,10 +161,8 @@ fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> 
         general.push_str("</Interfaces>");
     }
     let mut discovery = format!("<ExternalDomainId>{}</ExternalDomainId>", options.domain);
-    if options.interfaces.len() > MAX_INTERFACES_WITH_DATA_SOCKET {
-        let offset = tidewire_transport::rtps::UNICAST_OFFSET;
-        let _ = write!(discovery, "<Ports><UnicastDataOffset>{offset}</UnicastDataOffset></Ports>");
-    }
+    let first_index = first_index(range);
+    discovery.push_str(&ports(options, first_index));
     if is_local(range) {
         // A node that only multicasts is found at our next announcement. Fast DDS has the same period.
         discovery.push_str("<SPDPInterval>3 s</SPDPInterval>");
@@ -136,21 +170,24 @@ fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> 
     let peers_replace_multicast = range.is_none() && !options.peers.is_empty();
     if is_local(range) || peers_replace_multicast {
         general.push_str("<AllowMulticast>false</AllowMulticast>");
+        let max_index = MAX_INDEX - first_index;
         let _ = write!(
             discovery,
             "<ParticipantIndex>auto</ParticipantIndex>\
-             <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex>"
+             <MaxAutoParticipantIndex>{max_index}</MaxAutoParticipantIndex>"
         );
     }
     // Loopback has no multicast, so its participants are discovered by unicast.
     let loopback = options.interfaces.iter().find(|address| address.is_loopback());
     if loopback.is_some() || !options.peers.is_empty() {
         discovery.push_str("<Peers>");
-        for address in options.peers.iter().chain(loopback) {
+        for host in options.peers.iter().chain(loopback) {
             // By default Cyclone DDS gives up on a peer after 30 s, and would miss a robot that boots later.
-            let must_keep_asking = is_local(range) || options.peers.contains(address);
+            let must_keep_asking = is_local(range) || options.peers.contains(host);
             let pruning = if must_keep_asking { " PruneDelay=\"inf\"" } else { "" };
-            let _ = write!(discovery, "<Peer Address=\"{address}\"{pruning}/>");
+            for address in peer_addresses(*host, options.domain, first_index) {
+                let _ = write!(discovery, "<Peer Address=\"{address}\"{pruning}/>");
+            }
         }
         discovery.push_str("</Peers>");
     }
@@ -167,7 +204,7 @@ fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> 
 }
 
 pub(crate) fn joining(options: &DdsOptions, reason: String) -> DdsError {
-    let port = tidewire_transport::rtps::first_port(options.domain);
+    let port = rtps::first_port(options.domain);
     DdsError::Join { domain: options.domain, port, reason }
 }
 

@@ -22,6 +22,9 @@ const DOMAIN: &str = "ROS_DOMAIN_ID=010";
 
 const LOCALHOST: &str = "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST";
 
+/// The variables of the host that names the laptop.
+const CALLING: &str = "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST ROS_STATIC_PEERS=10.81.3.1";
+
 const SECURED: &str = "ROS_SECURITY_ENABLE=true ROS_SECURITY_STRATEGY=Enforce \
                        ROS_SECURITY_KEYSTORE=keystore ROS_SECURITY_ENCLAVE_OVERRIDE=/tidewire";
 
@@ -59,7 +62,7 @@ struct Site {
     robot: Namespace,
     /// Its listener keeps to localhost, so it hears only writers that name it.
     peer: Namespace,
-    /// Its listener keeps to localhost, and names the laptop.
+    /// Its listener keeps to localhost, and names the laptop. A robot that still calls a killed node sends the same packets.
     caller: Namespace,
     folder: TempDir,
     shared_memory: TempDir,
@@ -157,14 +160,21 @@ impl Site {
         Child::spawn(command.arg(root().join("tests/interop/ros/reach.py")).args(args))
     }
 
+    /// A command that only reads answers the host that calls it, as a node does.
+    fn assert_reader_hears_caller(&self, release: &str) {
+        let talk = ["talk".to_owned(), json!({ "called": {} }).to_string()];
+        let talker = self.rclpy(&self.caller, release, CALLING, &talk);
+        talker.event("ready", TIMEOUT);
+        self.run(LOCALHOST, "topic echo --ros /called -n 1").succeeds();
+    }
+
     fn listeners(&self, release: &str, topics: impl Iterator<Item = String>) -> Listeners {
         let args: Vec<String> = std::iter::once("listen".to_owned()).chain(topics).collect();
-        let calling = format!("{LOCALHOST} ROS_STATIC_PEERS=10.81.3.1");
         let hosts = [
             ("laptop", &self.laptop, "FASTDDS_BUILTIN_TRANSPORTS=UDPv4"),
             ("robot", &self.robot, ""),
             ("peer", &self.peer, LOCALHOST),
-            ("caller", &self.caller, calling.as_str()),
+            ("caller", &self.caller, CALLING),
         ];
         let listeners = hosts
             .map(|(name, host, variables)| (name, self.rclpy(host, release, variables, &args)));
@@ -215,6 +225,13 @@ fn localhost_only(release: &str) -> Case {
     ("localhost_only", "ROS_LOCALHOST_ONLY=1 ROS_STATIC_PEERS=10.81.2.2", audience)
 }
 
+/// The one difference from a node: in a local range, a replay does not answer a host that it has not named (decision 35).
+fn of_replay(variables: &str, audience: &'static str) -> &'static str {
+    let range = assignments(variables).remove("ROS_AUTOMATIC_DISCOVERY_RANGE");
+    let is_local = !matches!(range, None | Some("SYSTEM_DEFAULT"));
+    if is_local { audience.trim_start_matches("caller") } else { audience }
+}
+
 fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     let Some(site) = Site::new() else { return };
     site.make_keystore();
@@ -227,13 +244,15 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     // Each has a topic, variables, options and an audience.
     let replays = [
         ("localhost_only", localhost_only(release).1, "--ros", "laptop"),
-        ("without_ros", LOCALHOST, "", "caller laptop"),
+        ("without_ros", LOCALHOST, "", "laptop"),
         ("rustdds", LOCALHOST, "--ros --dds rustdds", "laptop"),
-        ("cyclonedds_uri", with_uri.as_str(), "--ros", "caller laptop"),
+        ("cyclonedds_uri", with_uri.as_str(), "--ros", "laptop"),
         ("option", "ROS_LOCALHOST_ONLY=1", "--ros --peer 10.81.2.2", "caller laptop peer"),
         ("secured", SECURED, "--ros", ""),
     ];
-    let common = CASES.map(|(topic, variables, audience)| (topic, variables, "--ros", audience));
+    let common = CASES.map(|(topic, variables, audience)| {
+        (topic, variables, "--ros", of_replay(variables, audience))
+    });
     let replays: Vec<_> = common.into_iter().chain(replays).collect();
 
     let mut expected = Audiences::new();
@@ -249,9 +268,10 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     for &(topic, _, _, audience) in &replays {
         expect(topic, audience);
     }
-    expect("launched", "caller laptop");
+    expect("launched", "laptop");
 
     let listeners = site.listeners(release, expected.keys().cloned());
+    site.assert_reader_hears_caller(release);
     let talk = ["talk".to_owned(), json!(environments).to_string()];
     let talker = site.rclpy(&site.laptop, release, "", &talk);
     talker.event("ready", TIMEOUT);

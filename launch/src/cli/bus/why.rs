@@ -31,6 +31,7 @@ pub struct Args {
 
 /// Prints every writer-reader pair of the topic, with its incompatibilities and their remedies.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    ros::only_listen();
     let participant = args.bus.participant("why")?;
     let name = args.names.on_bus(&args.topic);
     let both = |t: &TopicInfo| t.name == name && !t.writers.is_empty() && !t.readers.is_empty();

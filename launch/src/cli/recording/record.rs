@@ -7,7 +7,7 @@ use tidewire_qos::names::matches;
 
 use super::keyboard::Keyboard;
 use super::snapshot;
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output, ros};
 use crate::cli::bus::ros::Names;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::server::rules;
@@ -46,6 +46,7 @@ pub struct Args {
 
 /// Records until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    ros::only_listen();
     for filter in &args.params.filters {
         let wrong = filter.parse::<TopicFilter>().err();
         if let Some(wrong) = wrong {

@@ -27,7 +27,18 @@ pub(super) fn scope(
     } else {
         warnings.extend(overruled(settings, range, choices.network));
     }
+    let range = if choices.only_listens { range } else { without_callers(range, &peers) };
     Ok(Scope { range, peers, security: None })
+}
+
+/// A node in the range LOCALHOST answers every host that calls its port. But a robot goes on calling the port of a killed node for
+/// 20 s, and its packets are those of a static peer. Whoever may publish commands must not answer them (decision 35).
+fn without_callers(range: DiscoveryRange, peers: &[IpAddr]) -> DiscoveryRange {
+    match range {
+        DiscoveryRange::Localhost if peers.is_empty() => DiscoveryRange::Loopback,
+        DiscoveryRange::Localhost => DiscoveryRange::OnlyPeers,
+        other => other,
+    }
 }
 
 fn range(settings: &Settings, warnings: &mut Vec<String>) -> Result<DiscoveryRange, SettingsError> {
@@ -93,6 +104,6 @@ fn overruled(settings: &Settings, range: DiscoveryRange, named: NamedNetwork) ->
 fn range_assignment(settings: &Settings, range: DiscoveryRange) -> String {
     match range {
         DiscoveryRange::Loopback => settings.assignment(LOCALHOST_ONLY),
-        DiscoveryRange::Localhost | DiscoveryRange::Subnet => settings.assignment(DISCOVERY_RANGE),
+        _ => settings.assignment(DISCOVERY_RANGE),
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! let settings = Settings::default().with([("ROS_AUTOMATIC_DISCOVERY_RANGE", "LOCALHOST")]);
 //! let resolved = settings.resolve(Choices::default())?;
-//! assert_eq!(resolved.scope.range, DiscoveryRange::Localhost);
+//! assert_eq!(resolved.scope.range, DiscoveryRange::Loopback);
 //! # Ok::<(), tidewire_ros::settings::SettingsError>(())
 //! ```
 
@@ -75,6 +75,8 @@ pub struct Choices {
     /// Whether a QoS profile has credentials.
     pub has_security: bool,
     pub backend: Backend,
+    /// Whether the command publishes nothing that a robot would act on.
+    pub only_listens: bool,
 }
 
 /// Where the interfaces and peers that the user has named lead.
@@ -176,7 +178,10 @@ impl Resolved {
     pub fn reach(&self) -> String {
         let mut text = String::from(match self.scope.range {
             DiscoveryRange::Loopback => "this host only",
-            DiscoveryRange::Localhost => "this host and hosts that have it as a static peer",
+            DiscoveryRange::OnlyPeers => "this host",
+            DiscoveryRange::Localhost => {
+                "this host and, for reading, hosts that have it as a static peer"
+            }
             DiscoveryRange::Subnet => "the local network",
         });
         for peer in &self.scope.peers {

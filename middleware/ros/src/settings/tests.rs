@@ -4,8 +4,12 @@ use tidewire_qos::Security;
 
 use super::*;
 
-const ON_CYCLONE: Choices =
-    Choices { network: NamedNetwork::None, has_security: false, backend: Backend::Cyclone };
+const ON_CYCLONE: Choices = Choices {
+    network: NamedNetwork::None,
+    has_security: false,
+    backend: Backend::Cyclone,
+    only_listens: true,
+};
 
 /// Assignments, separated by spaces.
 fn settings(line: &str) -> Settings {
@@ -45,6 +49,16 @@ fn peers_count_only_in_the_ranges_that_have_them() {
         assert_eq!(resolved.scope, Scope { range, peers, security: None }, "{line}");
     }
     assert!(matches!(resolve("ROS_STATIC_PEERS=::1"), Err(SettingsError::UnknownPeer(_))));
+}
+
+#[test]
+fn whoever_publishes_on_localhost_answers_only_its_own_peers() {
+    let publishes = Choices { only_listens: false, ..ON_CYCLONE };
+    let range = |line| settings(line).resolve(publishes).unwrap().scope.range;
+    assert_eq!(range("ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST"), DiscoveryRange::Loopback);
+    let with_peer = "ROS_AUTOMATIC_DISCOVERY_RANGE=LOCALHOST ROS_STATIC_PEERS=10.0.0.7";
+    assert_eq!(range(with_peer), DiscoveryRange::OnlyPeers);
+    assert_eq!(range("ROS_STATIC_PEERS=10.0.0.7"), DiscoveryRange::Subnet);
 }
 
 #[test]

@@ -9,6 +9,8 @@ use tidewire_qos::Security;
 pub enum DiscoveryRange {
     /// It uses only the loopback interface.
     Loopback,
+    /// It looks on this host, and other hosts that have it as a peer do not find it.
+    OnlyPeers,
     /// It looks on this host, but answers other hosts that have it as a peer.
     Localhost,
     /// It looks by multicast, even if it has peers.

@@ -17,6 +17,8 @@ mod value;
 
 use std::time::Duration;
 
+use crate::base::ros;
+
 /// How long a peer may take to send the description of its type.
 const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -63,6 +65,9 @@ pub enum Command {
 }
 
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
+    if !matches!(command, Command::Pub(_)) {
+        ros::only_listen();
+    }
     match command {
         Command::List(args) => list::run(args, json),
         Command::Info(args) => info::run(args, json),
