@@ -39,8 +39,7 @@ impl WriteBatch {
 
     /// Sends what has been written so far. The batch goes on.
     pub fn flush(&self) {
-        #[cfg(feature = "cyclone")]
-        tidewire_cyclone::flush_burst();
+        flush_this_thread();
     }
 
     /// Whether some sample may not have left for other hosts yet.
@@ -51,6 +50,21 @@ impl WriteBatch {
         #[cfg(not(feature = "cyclone"))]
         false
     }
+}
+
+/// A field of each writer. A discovery thread may hold the rest of the writer for a moment, and then deletes it. Only the thread that
+/// has the batch can send it before that.
+pub(super) struct FlushOnDrop;
+
+impl Drop for FlushOnDrop {
+    fn drop(&mut self) {
+        flush_this_thread();
+    }
+}
+
+fn flush_this_thread() {
+    #[cfg(feature = "cyclone")]
+    tidewire_cyclone::flush_burst();
 }
 
 impl Drop for WriteBatch {

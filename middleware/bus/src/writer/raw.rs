@@ -7,6 +7,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
+use super::batch::FlushOnDrop;
 use super::core::WriterCore;
 use super::status::writer_statuses;
 use crate::backend::Backend;
@@ -17,6 +18,8 @@ use crate::support::{self, Role};
 
 /// Writes serialised samples, encapsulation header included, without knowing their type.
 pub struct RawWriter {
+    // It is dropped first.
+    _flush: FlushOnDrop,
     pub(super) core: Arc<WriterCore>,
 }
 
@@ -27,7 +30,7 @@ impl RawWriter {
         ty: Option<&TypeHandle>,
         qos: &Qos,
     ) -> Result<Self, BusError> {
-        Ok(Self { core: WriterCore::new(core, Self::spec(topic, ty, qos)?)? })
+        Ok(Self { _flush: FlushOnDrop, core: WriterCore::new(core, Self::spec(topic, ty, qos)?)? })
     }
 
     pub(crate) fn proxy(
@@ -45,7 +48,7 @@ impl RawWriter {
             checked.user_data.clear();
         }
         support::check(&spec.topic, &checked, Role::Writer, core.transports())?;
-        Ok(Self { core: WriterCore::open(core, spec)? })
+        Ok(Self { _flush: FlushOnDrop, core: WriterCore::open(core, spec)? })
     }
 
     fn spec(

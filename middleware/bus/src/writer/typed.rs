@@ -9,6 +9,7 @@ use tidewire_qos::Qos;
 use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::{EndpointSpec, now_ns};
 
+use super::batch::FlushOnDrop;
 use super::core::{State, WriterCore};
 use super::loan::Loan;
 use super::raw::writer_state;
@@ -18,6 +19,8 @@ use crate::participant::Core;
 
 /// Writes samples of `T`.
 pub struct Writer<T> {
+    // It is dropped first.
+    _flush: FlushOnDrop,
     pub(super) core: Arc<WriterCore>,
     of: PhantomData<fn(&T)>,
 }
@@ -27,7 +30,7 @@ impl<T: TypeSupport> Writer<T> {
         let mut spec = EndpointSpec::new(topic, T::TYPE_NAME, T::KEYED);
         spec.qos = qos.clone();
         spec.ty = Some(T::descriptor());
-        Ok(Self { core: WriterCore::new(core, spec)?, of: PhantomData })
+        Ok(Self { _flush: FlushOnDrop, core: WriterCore::new(core, spec)?, of: PhantomData })
     }
 
     /// Writes `value` with the current time.
