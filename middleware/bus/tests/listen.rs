@@ -218,9 +218,12 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
         write(2);
         assert_eq!(received.recv_timeout(TIMEOUT), Ok(2), "{way:?}");
         reader.no_listener();
+        // A call in progress may still take samples. The listener is dropped once it has returned.
+        let ended = received.recv_timeout(TIMEOUT);
+        assert_eq!(ended, Err(mpsc::RecvTimeoutError::Disconnected), "{way:?}");
         write(3);
         let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("for a plain take");
-        assert_eq!((sample.payload[4], received.try_recv().is_err()), (3, true), "{way:?}");
+        assert_eq!(sample.payload[4], 3, "{way:?}");
     }
 }
 
