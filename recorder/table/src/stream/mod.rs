@@ -7,8 +7,8 @@ mod compact;
 mod excerpt;
 mod fast;
 
-use pco::ChunkConfig;
 use pco::standalone::{simple_compress, simple_decompress_into};
+use pco::{ChunkConfig, DeltaSpec, ModeSpec};
 
 pub use compact::{put_floats, put_integers};
 pub use excerpt::{Frame, put_excerpts};
@@ -105,14 +105,38 @@ pub fn put_numbers<T: Num>(out: &mut Vec<u8>, values: &[T]) {
         first.put(&mut one);
         return put_stream(out, CONST, &one);
     }
+    if has_steady_step(values) {
+        // Sequence numbers and counters need none of pco's trials, which take most of its time.
+        let config = ChunkConfig::default()
+            .with_compression_level(0)
+            .with_mode_spec(ModeSpec::Classic)
+            .with_delta_spec(DeltaSpec::TryConsecutive(1));
+        return put_pco_with(out, values, &config);
+    }
     put_pco(out, values, PCO_LEVEL);
+}
+
+/// Whether the bits of each value, read as an integer, exceed those of the one before by the same amount.
+fn has_steady_step<T: Num>(values: &[T]) -> bool {
+    let mut bytes = Vec::with_capacity(size_of::<u64>());
+    let mut bits = |value: &T| {
+        bytes.clear();
+        value.put(&mut bytes);
+        bytes.resize(size_of::<u64>(), 0);
+        u64::get(&bytes)
+    };
+    let mut steps = values.windows(2).map(|pair| bits(&pair[1]).wrapping_sub(bits(&pair[0])));
+    steps.next().is_some_and(|first| steps.all(|step| step == first))
 }
 
 /// Writes numbers with pco, or uncompressed if that is no larger.
 fn put_pco<T: Num>(out: &mut Vec<u8>, values: &[T], level: usize) {
+    put_pco_with(out, values, &ChunkConfig::default().with_compression_level(level));
+}
+
+fn put_pco_with<T: Num>(out: &mut Vec<u8>, values: &[T], config: &ChunkConfig) {
     let plain_len = values.len() * T::SIZE;
-    let config = ChunkConfig::default().with_compression_level(level);
-    match simple_compress(values, &config) {
+    match simple_compress(values, config) {
         Ok(small) if small.len() < plain_len => put_stream(out, PCO, &small),
         _ => put_plain(out, values),
     }
@@ -405,6 +429,8 @@ mod tests {
         numbers(&[1.5f64]);
         assert!(numbers(&[7i64; 1000]) < 20);
         assert!(numbers(&(0..1000).map(|i| i * 1_000_000 + i % 7).collect::<Vec<i64>>()) < 1200);
+        assert!(numbers(&(0..1000).map(|i| 5 + i * 3).collect::<Vec<u64>>()) < 50);
+        assert!(numbers(&(0..1000).map(|i| -1 - i).collect::<Vec<i16>>()) < 50);
         let odd = [0.0, -0.0, f64::NAN, f64::INFINITY, f64::MIN_POSITIVE / 2.0, 1e300];
         numbers(&odd);
         let signalling = f64::from_bits(0x7ff0_0000_0000_0001);
