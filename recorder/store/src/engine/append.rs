@@ -1,4 +1,4 @@
-//! The write path of samples: one lock, one checksum and two copies, or for a large sample one copy outside the lock.
+//! The write path of samples: one lock and two copies, or for a large sample one copy outside the lock.
 
 use std::sync::atomic::Ordering;
 
@@ -118,7 +118,7 @@ impl Shared {
     fn push(&self, state: &mut State, head: &SampleHead, payload: &[u8]) -> bool {
         state.samples.push(&state.tables.volumes, self.options.block_bytes, head, payload);
         let full = full_batch_bytes(&self.options, state);
-        state.journal.push(head.seq, full, |out| record::put_sample(out, head, payload))
+        state.journal.push(head.seq, full, |out| record::put_unchecked_sample(out, head, payload))
     }
 
     /// As [`Self::push`], without a copy.

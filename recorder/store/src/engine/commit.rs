@@ -12,8 +12,7 @@ use super::state::State;
 use crate::base::{JOURNAL, Refusal, StoreOptions};
 use crate::catalog;
 use crate::files::{self, LogFile};
-use crate::journal::queue::{Batch, MARK, SpareBuffer};
-use crate::journal::record;
+use crate::journal::queue::{Batch, SpareBuffer};
 use crate::journal::segment::HEADER;
 use crate::journal::write::JournalWriter;
 use crate::recovery::RecoveredJournal;
@@ -156,9 +155,7 @@ impl Committer {
         }
         let durable = self.durable;
         let has_records = !work.batch.bytes.is_empty();
-        if has_records {
-            work.batch.bytes[..MARK].copy_from_slice(&record::mark(durable));
-        }
+        work.batch.complete(durable);
         let records = work.batch.records();
         loop {
             match self.write(&work.catalog, &records, work.batch.first_seq, durable) {

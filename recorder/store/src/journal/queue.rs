@@ -5,7 +5,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use super::record::{MARK_BODY, PREFIX, SampleHead, put_sample, sample_len};
+use super::record::{
+    MARK_BODY, PREFIX, SampleHead, add_sample_checksums, mark, put_sample, sample_len,
+};
 use crate::base::{Refusal, WorkerStatus};
 
 /// Space for the mark at the head of every group commit.
@@ -38,7 +40,15 @@ impl Batch {
         self.bytes.len() + self.shared_bytes
     }
 
-    /// The mark and all records, as the journal stores them.
+    /// Adds the mark and the checksums of samples. A batch that bypasses the journal needs neither.
+    pub fn complete(&mut self, durable: u64) {
+        if !self.bytes.is_empty() {
+            self.bytes[..MARK].copy_from_slice(&mark(durable));
+            add_sample_checksums(&mut self.bytes);
+        }
+    }
+
+    /// The mark and all records of a completed batch, as the journal stores them.
     pub fn records(&self) -> Cow<'_, [u8]> {
         if self.shared.is_empty() {
             return Cow::Borrowed(&self.bytes);

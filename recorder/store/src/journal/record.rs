@@ -91,7 +91,15 @@ impl Record<'_> {
 
 /// Appends a sample record; `head` and `payload` become one body.
 pub fn put_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
+    let start = out.len();
+    put_unchecked_sample(out, head, payload);
+    seal(out, start);
+}
+
+/// As [`put_sample`], but leaves the checksum to [`add_sample_checksums`].
+pub fn put_unchecked_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
     let mut fixed = [0u8; PREFIX + SAMPLE_FIXED];
+    fixed[..4].copy_from_slice(&((SAMPLE_FIXED + payload.len()) as u32).to_le_bytes());
     let body = &mut fixed[PREFIX..];
     body[0] = KIND_SAMPLE;
     body[1] = head.state as u8;
@@ -102,10 +110,19 @@ pub fn put_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
     body[32..40].copy_from_slice(&head.sequence.to_le_bytes());
     body[40..56].copy_from_slice(&head.writer.0);
     body[56..72].copy_from_slice(&head.key.0);
-    let start = out.len();
     out.extend_from_slice(&fixed);
     out.extend_from_slice(payload);
-    seal(out, start);
+}
+
+/// Completes the sample records among `records`, which are all whole.
+pub fn add_sample_checksums(mut records: &mut [u8]) {
+    while !records.is_empty() {
+        let (record, rest) = records.split_at_mut(PREFIX + u32_at(records, 0) as usize);
+        if record[PREFIX] == KIND_SAMPLE {
+            seal(record, 0);
+        }
+        records = rest;
+    }
 }
 
 /// The size of a rows record with a batch of this size.
