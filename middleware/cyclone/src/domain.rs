@@ -145,6 +145,23 @@ fn peer_addresses(host: IpAddr, domain: u16, first_index: u16) -> Vec<String> {
     addresses
 }
 
+/// In seconds, if it is not Cyclone's default. By that, a peer that starts later or misses our first call is called again after 30 s.
+fn announcement_period(
+    options: &DdsOptions,
+    range: Option<DiscoveryRange>,
+    theirs: &str,
+) -> Option<u32> {
+    const OF_FAST_DDS: u32 = 3;
+    const TO_KNOWN_PARTICIPANTS: u32 = 8;
+    if is_local(range) {
+        Some(OF_FAST_DDS)
+    } else if !options.peers.is_empty() && theirs.is_empty() {
+        Some(TO_KNOWN_PARTICIPANTS)
+    } else {
+        None
+    }
+}
+
 /// Cyclone's XML configuration. Each domain has a unique internal id, and announces the real one.
 /// `theirs`, the value of `CYCLONEDDS_URI`, applies where we set nothing.
 fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> String {
@@ -163,9 +180,8 @@ fn config(options: &DdsOptions, range: Option<DiscoveryRange>, theirs: &str) -> 
     let mut discovery = format!("<ExternalDomainId>{}</ExternalDomainId>", options.domain);
     let first_index = first_index(range);
     discovery.push_str(&ports(options, first_index));
-    if is_local(range) {
-        // A node that only multicasts is found at our next announcement. Fast DDS has the same period.
-        discovery.push_str("<SPDPInterval>3 s</SPDPInterval>");
+    if let Some(seconds) = announcement_period(options, range, theirs) {
+        let _ = write!(discovery, "<SPDPInterval>{seconds} s</SPDPInterval>");
     }
     let peers_replace_multicast = range.is_none() && !options.peers.is_empty();
     if is_local(range) || peers_replace_multicast {
@@ -236,6 +252,7 @@ mod tests {
         for part in [
             "<ExternalDomainId>42</ExternalDomainId>",
             "<AllowMulticast>false</AllowMulticast>",
+            "<SPDPInterval>8 s</SPDPInterval>",
             "<Peer Address=\"10.0.0.7\" PruneDelay=\"inf\"/>",
             "<Peer Address=\"127.0.0.1\"/>",
             "<NetworkInterface address=\"127.0.0.1\" priority=\"-1\"/>",
