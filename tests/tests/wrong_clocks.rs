@@ -2,11 +2,14 @@
 
 use std::fs::{self, File};
 
+use tidewire_bus::RawTopic;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
+use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::tables::{Retention, Rule};
 use tidewire_tests::{Child, Recording, TIMEOUT, participant, query, text, tidewire, until};
 use tidewire_types::line::{Cell, Row, Scalar};
+use tidewire_types::ros::CLOCK_TYPE;
 use tidewire_types::sensor::Temperature;
 
 /// 100 s after the start of a board without a clock battery.
@@ -14,15 +17,29 @@ const UNSET_TIME: i64 = 100_000_000_000;
 
 #[test]
 fn samples_and_rows_from_1970_outlive_a_retention_of_a_month() {
+    record_and_expire(&[]);
+}
+
+#[test]
+fn they_do_so_in_simulated_time_too() {
+    record_and_expire(&["--use-sim-time"]);
+}
+
+fn record_and_expire(options: &[&str]) {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run");
     let log = scratch.path().join("log");
     let domain = free_domain();
     let mut record =
         tidewire(&["record", "-d", text(&dir), "--keep", "30d", "--domain", &domain.to_string()]);
-    let mut recorder = Child::spawn(record.stderr(File::create(&log).unwrap()));
+    let mut recorder = Child::spawn(record.args(options).stderr(File::create(&log).unwrap()));
 
     let bus = participant(domain, "board");
+    let clock = RawTopic::new(ROS_CLOCK, CLOCK_TYPE, false);
+    let clock = bus.raw_writer(&clock, &Qos::reliable()).unwrap();
+    clock.wait_for_readers(1, TIMEOUT).unwrap();
+    let five_seconds = [0, 1, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0];
+    clock.write(&five_seconds, tidewire_bus::now_ns(), None).unwrap();
     let samples = bus.writer::<Temperature>("warm", &Qos::reliable()).unwrap();
     let rows = bus.writer::<Row>("cpu", &Qos::reliable()).unwrap();
     samples.wait_for_readers(1, TIMEOUT).unwrap();

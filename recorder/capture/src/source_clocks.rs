@@ -41,17 +41,17 @@ impl SourceClocks {
         }
     }
 
-    /// Looks at a sample that still has its real reception time.
+    /// Looks at a sample that still has its real reception time. With `is_simulated`, the recording will have another.
     #[inline]
-    pub fn observe(&mut self, info: &SampleInfo, is_durable: bool) {
+    pub fn observe(&mut self, info: &SampleInfo, is_durable: bool, is_simulated: bool) {
         if info.reception_time.abs_diff(info.source_time) > MAX_SKEW_NS {
-            self.observe_skewed(info, is_durable);
+            self.observe_skewed(info, is_durable, is_simulated);
         }
     }
 
-    fn observe_skewed(&mut self, info: &SampleInfo, is_durable: bool) {
+    fn observe_skewed(&mut self, info: &SampleInfo, is_durable: bool, is_simulated: bool) {
         let is_late = info.source_time < info.reception_time;
-        if is_late && self.has_rows {
+        if is_late && (self.has_rows || is_simulated) {
             self.late_rows.push(info.source_time);
             self.last_received = self.last_received.max(info.reception_time);
         }
@@ -86,7 +86,7 @@ impl SourceClocks {
         }
     }
 
-    /// Tells the store of the late rows. Unlike samples, rows do not keep their reception times.
+    /// Tells the store of the late rows. They do not keep their reception times, and neither do samples in simulated time.
     pub fn report_late_rows(&mut self, store: &Store, table: &TableName) {
         if !self.late_rows.is_empty() {
             store.note_late_rows(table, &self.late_rows, self.last_received);

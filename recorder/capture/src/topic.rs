@@ -433,7 +433,7 @@ impl TopicRecorder {
             }
             self.stats.received += 1;
             self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
-            self.clocks.observe(&sample.info, self.is_durable);
+            self.clocks.observe(&sample.info, self.is_durable, ros.clock.is_some());
             // The writer chooses the source time freely.
             last_received = sample.info.reception_time;
             self.latency.record(last_received.saturating_sub(sample.info.source_time));

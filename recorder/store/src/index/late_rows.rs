@@ -1,7 +1,8 @@
 //! `late-rows.json`: when rows were received that were already old by their own times.
 //!
 //! A row has no reception time. So the recorder notes here, by the hour, which times of a table have arrived late, and retention
-//! counts the age of all rows at those times from then. Each inexactness keeps rows longer, never shorter.
+//! counts the age of all rows at those times from then. Each inexactness keeps rows longer, never shorter. Samples whose reception times
+//! are simulated count as rows of their topic.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -93,10 +93,10 @@ impl Shared {
         Some(dates)
     }
 
-    /// Whether some of these rows may have been received within their retention.
+    /// Whether some of these rows or samples may have been received within their retention.
     pub(super) fn has_late_rows(&self, all: &[Expiring], now: i64) -> bool {
         let retention = self.state.lock().tables.keep.clone();
-        all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, .. }| {
+        all.iter().any(|Expiring { table, times, .. }| {
             let times = times.start..=times.end.saturating_sub(1);
             let received = self.late_rows.lock().received(table, &times);
             received.is_some_and(|received| received >= cutoff(self.age(&retention, table), now))
