@@ -9,7 +9,7 @@ use tidewire_qos::names::{dds_type, ros_type};
 /// use tidewire_ros::names_type;
 ///
 /// let image = "sensor_msgs::msg::dds_::Image_";
-/// for pattern in ["sensor_msgs/msg/Image", "sensor_msgs/Image", "sensor_msgs/*", "*/Image", image] {
+/// for pattern in ["sensor_msgs/msg/Image", "sensor_msgs/Image", "sensor_msgs/*", "*/Image", "Image", image] {
 ///     assert!(names_type(&[pattern.to_owned()], image));
 /// }
 /// assert!(!names_type(&["sensor_msgs/msg/Imu".to_owned()], image));
@@ -18,6 +18,13 @@ pub fn names_type(patterns: &[String], type_name: &str) -> bool {
     patterns.iter().any(|pattern| {
         fnmatch(pattern, type_name)
             || ros_type(type_name).is_some_and(|in_ros| fnmatch(pattern, &in_ros))
+            || is_last_name(pattern, type_name)
             || dds_type(pattern).is_some_and(|on_bus| fnmatch(&on_bus, type_name))
     })
+}
+
+/// Whether a pattern is the name of a type without its package or modules.
+fn is_last_name(pattern: &str, type_name: &str) -> bool {
+    let name = ros_type(type_name).unwrap_or_else(|| type_name.to_owned());
+    name.rsplit(['/', ':']).next() == Some(pattern)
 }

@@ -36,8 +36,12 @@ impl<'a> TopicSelection<'a> {
         })
     }
 
-    /// Fails if the selection by type finds nothing, and warns of services that are held back.
+    /// Fails if the selection by type finds nothing, and warns of an exclusion that does not, and of services that are held back.
     pub fn check(&self, recorded: &[RecordedSource]) -> Result<(), ReplayError> {
+        if let Some(topic) = self.types.iter().find(|name| name.starts_with('/')) {
+            let what = format!("`{topic}` is a topic, not a type: name topics before the types");
+            return Err(ReplayError::Option { option: "topic_types", what });
+        }
         if !self.types.is_empty()
             && !recorded.iter().any(|topic| names_type(self.types, type_name(topic)))
         {
@@ -46,6 +50,15 @@ impl<'a> TopicSelection<'a> {
                 type_names(recorded)
             );
             return Err(ReplayError::Option { option: "topic_types", what });
+        }
+        for pattern in self.excluded_types {
+            let is_named = |topic| names_type(std::slice::from_ref(pattern), type_name(topic));
+            if !recorded.iter().any(is_named) {
+                tracing::warn!(
+                    "the type {pattern:?} excludes nothing; the recording has {}",
+                    type_names(recorded)
+                );
+            }
         }
         let services =
             recorded.iter().filter(|it| self.is_asked_for(it) && self.is_held_back(&it.name));

@@ -138,6 +138,10 @@ impl Params {
     fn check(&self) -> Result<Policy, String> {
         self.replication.check()?;
         self.snapshots.options()?;
+        let mut types = self.topic_types.iter().chain(&self.exclude_topic_types);
+        if let Some(topic) = types.find(|name| name.starts_with('/')) {
+            return Err(format!("`{topic}` is a topic, not a type: name topics before the types"));
+        }
         self.retention.parse().map_err(|(_, what)| what)
     }
 
