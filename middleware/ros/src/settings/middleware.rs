@@ -3,8 +3,8 @@
 use tidewire_bus::Backend;
 
 use super::{
-    CYCLONEDDS_URI, DISCOVERY_SERVER, EASY_MODE, FASTDDS_PROFILES, FASTDDS_TRANSPORTS,
-    FASTRTPS_PROFILES, RMW_IMPLEMENTATION, Settings, SettingsError,
+    CYCLONEDDS_URI, DISCOVERY_SERVER, EASY_MODE, FASTDDS_ENVIRONMENT, FASTDDS_PROFILES,
+    FASTDDS_TRANSPORTS, FASTRTPS_PROFILES, RMW_IMPLEMENTATION, Settings, SettingsError,
 };
 
 /// Fast DDS 3 and 2 also load these files from the working directory.
@@ -12,7 +12,7 @@ const PROFILES_IN_WORKING_DIRECTORY: [&str; 2] =
     ["DEFAULT_FASTDDS_PROFILES.xml", "DEFAULT_FASTRTPS_PROFILES.xml"];
 
 /// The elements of a Fast DDS profile that can keep a participant from a host of its network.
-const NETWORK_ELEMENTS: [&str; 12] = [
+const NETWORK_ELEMENTS: [&str; 13] = [
     "<interfaceWhiteList",
     "<allowlist",
     "<blocklist",
@@ -25,6 +25,7 @@ const NETWORK_ELEMENTS: [&str; 12] = [
     "<static_edp_xml_config",
     "<portBase",
     "<domainIDGain",
+    "<partition",
 ];
 
 /// A file of Fast DDS that has a default profile, without comments and white space.
@@ -43,12 +44,27 @@ pub(super) fn check_is_reachable(settings: &Settings) -> Result<(), SettingsErro
     if !is_fast_dds(settings) {
         return Ok(());
     }
-    for name in [DISCOVERY_SERVER, EASY_MODE] {
-        if settings.get(name).is_some() {
-            return Err(SettingsError::DiscoveryServer { setting: settings.assignment(name) });
+    let setting =
+        [DISCOVERY_SERVER, EASY_MODE].into_iter().find_map(|name| of_fast_dds(settings, name));
+    setting.map_or(Ok(()), |setting| Err(SettingsError::DiscoveryServer { setting }))
+}
+
+/// The assignment of a variable of Fast DDS, if it has a value. Its environment file goes before the environment.
+fn of_fast_dds(settings: &Settings, name: &str) -> Option<String> {
+    match in_environment_file(settings, name) {
+        Some(value) if value.is_empty() => None,
+        Some(value) => {
+            Some(format!("{name}={value} in {}", settings.assignment(FASTDDS_ENVIRONMENT)))
         }
+        None => settings.get(name).map(|_| settings.assignment(name)),
     }
-    Ok(())
+}
+
+/// Like Fast DDS, it goes on without a file that cannot be read.
+fn in_environment_file(settings: &Settings, name: &str) -> Option<String> {
+    let bytes = std::fs::read(settings.get(FASTDDS_ENVIRONMENT)?).ok()?;
+    let variables: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
+    variables[name].as_str().map(str::to_owned)
 }
 
 /// Fails if the nodes may reach less than their subnet, in a way that `backend` would not follow.
@@ -60,8 +76,11 @@ pub(super) fn check_is_unrestricted(
     if follows_uri && settings.get(CYCLONEDDS_URI).is_some() && backend != Backend::Cyclone {
         return Err(SettingsError::NeedsCyclone { setting: settings.assignment(CYCLONEDDS_URI) });
     }
-    if is_fast_dds(settings) && !has_udp_transport(settings) {
-        return Err(SettingsError::Transport { setting: settings.assignment(FASTDDS_TRANSPORTS) });
+    if is_fast_dds(settings)
+        && !has_udp_transport(settings)
+        && let Some(setting) = of_fast_dds(settings, FASTDDS_TRANSPORTS)
+    {
+        return Err(SettingsError::Transport { setting });
     }
     for profile in fast_dds_profiles(settings) {
         if let Some(element) = profile.network_element() {
@@ -88,7 +107,8 @@ fn is_fast_dds(settings: &Settings) -> bool {
 }
 
 fn has_udp_transport(settings: &Settings) -> bool {
-    let value = settings.get(FASTDDS_TRANSPORTS).unwrap_or("DEFAULT");
+    let in_file = in_environment_file(settings, FASTDDS_TRANSPORTS);
+    let value = in_file.as_deref().or(settings.get(FASTDDS_TRANSPORTS)).unwrap_or("DEFAULT");
     // Options follow a question mark.
     matches!(value.split('?').next(), Some("DEFAULT" | "UDPv4"))
 }
@@ -115,7 +135,7 @@ impl FastDdsProfile {
         let bytes = std::fs::read(path).ok()?;
         let text = without_comments(&String::from_utf8_lossy(&bytes));
         let text: String = text.split_whitespace().collect();
-        // ROS 2 creates its participants from the default profile alone.
+        // ROS 2 creates its participants from the default profile, and so its endpoints unless a profile names their topic.
         text.contains("is_default_profile").then_some(Self { origin, text })
     }
 

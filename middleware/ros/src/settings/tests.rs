@@ -79,6 +79,20 @@ fn a_named_network_replaces_what_cannot_be_honoured() {
 }
 
 #[test]
+fn the_environment_file_of_fast_dds_goes_before_the_environment() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("variables.json");
+    let line = format!("FASTDDS_ENVIRONMENT_FILE={}", path.display());
+    assert!(resolve(&line).is_ok(), "there is no such file");
+    std::fs::write(&path, r#"{"ROS_DISCOVERY_SERVER": "10.0.0.9:11811"}"#).unwrap();
+    assert!(resolve(&line).unwrap_err().to_string().contains(&line));
+    std::fs::write(&path, r#"{"ROS_DISCOVERY_SERVER": ""}"#).unwrap();
+    assert!(resolve(&format!("{line} ROS_DISCOVERY_SERVER=10.0.0.9:11811")).is_ok());
+    std::fs::write(&path, r#"{"FASTDDS_BUILTIN_TRANSPORTS": "SHM"}"#).unwrap();
+    assert!(matches!(resolve(&line), Err(SettingsError::Transport { .. })));
+}
+
+#[test]
 fn each_middleware_reads_only_its_own_variables() {
     let on_rustdds = Choices { backend: Backend::RustDds, ..ON_CYCLONE };
     let cyclone = "RMW_IMPLEMENTATION=rmw_cyclonedds_cpp CYCLONEDDS_URI=robot.xml";
