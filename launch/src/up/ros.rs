@@ -24,7 +24,9 @@ fn applies_to(graph: &Graph) -> bool {
 
 fn is_for_ros(node: &Node) -> bool {
     let Some((kind, params)) = kinds::of(node) else { return false };
-    let mut topics = TOPIC_PARAMETERS.into_iter().flat_map(|key| texts(params, key));
+    let named = TOPIC_PARAMETERS.into_iter().flat_map(|key| texts(params, key));
+    let remaps = texts(params, "remap").into_iter().filter_map(|remap| remap.split_once(":="));
+    let mut topics = named.chain(remaps.map(|(_, target)| target.trim()));
     if params.get("ros") == Some(&Value::Bool(true))
         || topics.any(|topic| topic.starts_with('/') || ros::is_ros_name(topic))
         || node.writes.iter().any(|topic| ros::is_ros_name(topic))
