@@ -25,6 +25,7 @@ mod discovery;
 mod domain;
 mod endpoint;
 mod event;
+mod farewell;
 mod first_sample;
 mod lookahead;
 mod matches;

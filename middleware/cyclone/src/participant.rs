@@ -12,6 +12,7 @@ use crate::callback;
 use crate::discovery::Builtin;
 use crate::domain::{Domain, joining};
 use crate::event::EventThread;
+use crate::farewell;
 use crate::qos::CQos;
 use crate::reader::DdsReader;
 use crate::security;
@@ -36,10 +37,12 @@ impl Drop for Owner {
         let shared = self.shared.clone();
         callback::outside(move || {
             shared.throttles.leave();
+            let fast_dds: Vec<_> = shared.fast_dds.lock().values().flatten().copied().collect();
             // SAFETY: ours; with it go its discovery readers. Deleting waits for calls that use their
             // listener's argument, which goes after.
             unsafe { cyclors::dds_delete(entity) };
             drop(rest);
+            farewell::send(&shared.prefix, &fast_dds);
         });
     }
 }

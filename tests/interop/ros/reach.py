@@ -1,6 +1,6 @@
 """Nodes that show who hears whom.
 
-`reach.py listen TOPIC...` answers each line of its standard input with the number of messages on each topic.
+`reach.py listen TOPIC...` answers each line of its standard input with the numbers of messages and publishers on each topic.
 `reach.py talk JSON` publishes on each topic of that object, from a node that has the environment variables given for it.
 """
 
@@ -40,7 +40,8 @@ def listen(*topics):
     threading.Thread(target=executor.spin, daemon=True).start()
     emit("ready")
     for _ in sys.stdin:
-        emit("heard", counts=dict(counts))
+        publishers = {topic: node.count_publishers(topic) for topic in topics}
+        emit("heard", counts=dict(counts), publishers=publishers)
 
 
 def talk(environments):

@@ -15,7 +15,10 @@ use tidewire_tests::{
 
 use super::request;
 
-on_both_releases!(tidewire_reaches_the_hosts_that_rclpy_reaches);
+on_both_releases!(
+    tidewire_reaches_the_hosts_that_rclpy_reaches,
+    a_robot_forgets_a_replay_that_has_ended
+);
 
 /// Every program has it. It is octal, so a program that takes it for domain 10 reaches nobody.
 const DOMAIN: &str = "ROS_DOMAIN_ID=010";
@@ -212,8 +215,10 @@ impl Listeners {
 
     fn assert_hear_exactly(&self, expected: &Audiences) {
         for (topic, audience) in expected {
-            let what = format!("{audience:?} hear {topic}");
-            until(&what, || self.audiences(MESSAGES)[topic].is_superset(audience));
+            for listener in audience {
+                let what = format!("{listener} hears {topic}");
+                until(&what, || self.audiences(MESSAGES)[topic].contains(listener));
+            }
         }
         assert_eq!(&self.audiences(1), expected);
     }
@@ -290,6 +295,20 @@ fn tidewire_reaches_the_hosts_that_rclpy_reaches(release: &str) {
     launcher.wait(TIMEOUT);
 }
 
+/// Until then it would call the replay's port, and the next node on the laptop would answer in any range.
+fn a_robot_forgets_a_replay_that_has_ended(release: &str) {
+    let Some(site) = Site::new() else { return };
+    let listener = site.rclpy(&site.robot, release, "", &["listen".into(), "cmd_vel".into()]);
+    listener.event("ready", TIMEOUT);
+    let has_publishers =
+        |count: u64| request(&listener, "report", "heard")["publishers"]["cmd_vel"] == count;
+    let long_lease = "CYCLONEDDS_URI=<Discovery><LeaseDuration>1hr</LeaseDuration></Discovery>";
+    let mut replay = site.replay("cmd_vel", long_lease, "--ros --interface 10.81.1.1");
+    until("the robot knows the replay", || has_publishers(1));
+    replay.stop(libc::SIGINT);
+    until("the robot has forgotten the replay", || has_publishers(0));
+}
+
 #[test]
 fn a_setting_that_cannot_be_honoured_stops_a_command_before_it_sends() {
     let Some(site) = Site::new() else { return };
@@ -330,6 +349,12 @@ fn only_launch_files_for_ros_obey_the_variables() {
     site.run(zenoh, "up plant.yaml --for 1s").succeeds();
     site.run("", "init robot").succeeds();
     site.run(zenoh, "up robot.yaml").fails_with(1, &[zenoh]);
+
+    Recording::open(&site.folder.path().join("plain")).close().unwrap();
+    let remapped =
+        "nodes: {player: {kind: replay, params: {dir: plain, remap: ['cmd:=rt/cmd_vel']}}}";
+    std::fs::write(site.folder.path().join("remapped.yaml"), remapped).unwrap();
+    site.run(zenoh, "up remapped.yaml").fails_with(1, &[zenoh]);
 }
 
 #[test]

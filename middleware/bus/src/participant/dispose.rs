@@ -22,7 +22,7 @@ const SEND_COUNT: usize = 2;
 
 /// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if empty.
 pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
-    let message = message(dead);
+    let message = rtps::participant_dispose(dead);
     let all;
     let interfaces = match chosen {
         [] => {
@@ -42,7 +42,7 @@ pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
 /// Sends to every well-known port of this host, because multicast does not reach participants that
 /// use only loopback.
 pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> {
-    let message = message(dead);
+    let message = rtps::participant_dispose(dead);
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let first = rtps::first_port(domain) + u32::from(rtps::UNICAST_OFFSET);
     let ports = (0..MAX_PARTICIPANTS).map(|participant| first + 2 * participant);
@@ -62,39 +62,4 @@ fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()>
         u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?,
     );
     (0..SEND_COUNT).try_for_each(|_| socket.send_to(message, to).map(drop))
-}
-
-/// RTPS message with one DATA submessage: a key, disposed and unregistered.
-fn message(dead: &Prefix) -> Vec<u8> {
-    const PARTICIPANT: [u8; 4] = [0, 0, 1, 0xc1];
-    const READER: [u8; 4] = [0, 1, 0, 0xc7];
-    const WRITER: [u8; 4] = [0, 1, 0, 0xc2];
-    const DATA: u8 = 0x15;
-    // Little endian, with inline QoS, the payload is a key.
-    const FLAGS: u8 = 0x01 | 0x02 | 0x08;
-    const SENTINEL: [u8; 4] = [1, 0, 0, 0];
-    let guid = [&dead[..], &PARTICIPANT].concat();
-    let parameter = |id: u16, value: &[u8]| {
-        [&id.to_le_bytes(), &(value.len() as u16).to_le_bytes(), value].concat()
-    };
-    let body = [
-        // No extra flags; inline QoS begins 16 bytes on.
-        &[0, 0, 16, 0][..],
-        &READER,
-        &WRITER,
-        // A sequence number above all its announcements, of which it sends one every ten seconds.
-        &0_i32.to_le_bytes(),
-        &(1_u32 << 30).to_le_bytes(),
-        // PID_KEY_HASH, PID_STATUS_INFO
-        &parameter(0x0070, &guid),
-        &parameter(0x0071, &[0, 0, 0, 3]),
-        &SENTINEL,
-        // Parameter list, little endian: PID_PARTICIPANT_GUID
-        &[0, 3, 0, 0],
-        &parameter(0x0050, &guid),
-        &SENTINEL,
-    ]
-    .concat();
-    let length = (body.len() as u16).to_le_bytes();
-    [&rtps::header(3, dead)[..], &[DATA, FLAGS, length[0], length[1]], &body].concat()
 }
