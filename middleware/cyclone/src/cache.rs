@@ -130,6 +130,9 @@ impl Cache {
             }
             return;
         }
+        if !self.sink.acknowledges_early() {
+            return;
+        }
         // Races between receive threads only shift the next acknowledgment.
         let mut received =
             self.received_bytes.load(Ordering::Relaxed) + bytes + SAMPLE_OVERHEAD_BYTES;

@@ -49,6 +49,8 @@ pub(crate) struct Incoming {
     pub(super) gauge: Arc<PressureGauge>,
     /// Whether it has ever slowed down a writer, which is reported once.
     has_pressed: AtomicBool,
+    /// Whether its owner takes many samples at a time, as a recorder or a bridge does.
+    pub(super) is_taken_in_bulk: AtomicBool,
     topic: String,
     own_prefix: Prefix,
     has_shared_memory: bool,
@@ -127,6 +129,7 @@ impl Incoming {
             arrivals: Mutex::new(arrivals),
             gauge,
             has_pressed: AtomicBool::new(false),
+            is_taken_in_bulk: AtomicBool::new(false),
             topic: spec.topic.clone(),
             own_prefix: core.prefix,
             has_shared_memory: core.shm.is_some(),
@@ -512,6 +515,10 @@ impl Sink for Incoming {
     /// Under KEEP_LAST, a sample that is not taken at once may be replaced by the next. A listener is called without a wake-up.
     fn takes_batches(&self) -> bool {
         self.depth_by_key.is_none() && !self.listener.is_set()
+    }
+
+    fn acknowledges_early(&self) -> bool {
+        self.is_taken_in_bulk.load(Ordering::Relaxed)
     }
 
     fn pressure_on(&self, writer: &Guid) -> Option<&Arc<PressureGauge>> {

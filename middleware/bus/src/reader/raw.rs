@@ -1,6 +1,7 @@
 //! Reading serialised payloads.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidewire_filter::Filter;
@@ -51,6 +52,7 @@ impl RawReader {
     /// Like [`take_into`](Self::take_into), but it also stops once the samples have `max_bytes`.
     #[doc(hidden)]
     pub fn take_batch(&self, out: &mut Vec<Sample>, max: usize, max_bytes: usize) -> usize {
+        self.core.incoming.is_taken_in_bulk.store(true, Ordering::Relaxed);
         let before = out.len();
         let mut bytes = self.core.take_run(out, max, max_bytes);
         while out.len() - before < max && bytes < max_bytes {

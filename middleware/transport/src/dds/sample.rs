@@ -77,6 +77,10 @@ pub trait Sink: Send + Sync {
     fn takes_batches(&self) -> bool {
         false
     }
+    /// Whether to acknowledge before a writer asks. That costs both sides a wake-up, and pays only for bulk traffic.
+    fn acknowledges_early(&self) -> bool {
+        false
+    }
     /// The reader's gauge, if this writer of a delivered sample is to be slowed down now.
     fn pressure_on(&self, _writer: &Guid) -> Option<&std::sync::Arc<super::PressureGauge>> {
         None
