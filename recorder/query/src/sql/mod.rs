@@ -29,6 +29,7 @@ mod shift;
 mod shortcuts;
 mod show_tables;
 mod top_k;
+mod workarounds;
 pub(crate) mod zone;
 
 pub(crate) use buffer::{batch_bytes, buffer_start};

@@ -25,3 +25,4 @@ mod series;
 mod shards;
 mod shortcuts;
 mod sql;
+mod workarounds;
