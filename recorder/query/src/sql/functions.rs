@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::expressions::Literal;
 
 use crate::source::{TimeRange, time_type};
-use crate::sql::{anomaly, asof, decimal_sum, forecast, length, lists, robot, series, shift};
+use crate::sql::{aggregates, anomaly, asof, forecast, frames, length, lists, robot, series};
 
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
@@ -34,12 +34,14 @@ pub(crate) const OVER: [&str; 5] =
 const MAX_HOP_WINDOWS: i64 = 1000;
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    // The functions for durations wrap the corrected ones.
+    super::workarounds::functions::register(registry)?;
     series::register(registry)?;
     asof::register(registry)?;
     lists::register(registry)?;
     robot::register(registry)?;
-    decimal_sum::register(registry)?;
-    shift::register(registry)?;
+    aggregates::register(registry)?;
+    frames::register(registry)?;
 
     let signature = Signature::any(3, Volatility::Immutable);
     registry.register_udf(Arc::new(Hop { signature }.into()))?;

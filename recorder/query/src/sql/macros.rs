@@ -1,5 +1,5 @@
-//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, buckets with a time zone, and
-//! aggregates without their time.
+//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, `count_if`, buckets with a time
+//! zone, and aggregates without their time.
 //!
 //! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what they know.
 
@@ -13,7 +13,8 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::zone;
 
-const AGGREGATES: [&str; 5] = ["first", "last", "arg_min", "arg_max", "vwap"];
+const AGGREGATES: [&str; 7] = ["first", "last", "arg_min", "arg_max", "min_by", "max_by", "vwap"];
+const COUNT_IF: [&str; 2] = ["count_if", "countif"];
 const OVER_TIME: [&str; 4] = ["increase", "time_weighted_avg", "time_in_state", "last_before"];
 const BUCKETS: [&str; 4] = ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
 
@@ -39,7 +40,7 @@ pub(super) fn name_among(call: &Function, names: &[&'static str]) -> Option<&'st
 }
 
 pub(super) fn is_aggregate(call: &Function) -> bool {
-    name_among(call, &AGGREGATES).is_some()
+    name_among(call, &AGGREGATES).or(name_among(call, &COUNT_IF)).is_some()
 }
 
 /// Expands a call. `Ok(None)` if it is none of these functions.
@@ -50,18 +51,22 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
     if name_among(call, &OVER_TIME).is_some() && call.over.is_none() {
         return Ok(with_time(call));
     }
+    if let Some(name) = name_among(call, &COUNT_IF) {
+        let usage = || format!("{name} is written {name}(condition)");
+        return count_if(call).ok_or_else(usage).map(Some);
+    }
     let Some(name) = name_among(call, &AGGREGATES) else { return Ok(None) };
     let usage = || match name {
         "vwap" => "vwap is written vwap(price, size)".to_owned(),
         "first" | "last" => format!(
             "{name} is written {name}(value), {name}(value, time) or {name}(value) OVER (… ORDER BY time)"
         ),
-        _ => format!("{name} is written {name}(value, key) and takes no OVER"),
+        _ => format!("{name} is written {name}(value, key)"),
     };
     let args = plain_arguments(call).ok_or_else(usage)?;
     // Some arguments are copied, so nested calls would grow exponentially.
     let is_nested = |expr: &Expr| match expr {
-        Expr::Function(inner) if is_aggregate(inner) => ControlFlow::Break(()),
+        Expr::Function(inner) if name_among(inner, &AGGREGATES).is_some() => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
     if visit_expressions(&call.args, is_nested).is_break()
@@ -73,7 +78,8 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
             AGGREGATES.join(", ")
         ));
     }
-    let end = if matches!(name, "first" | "arg_min") { "first_value" } else { "last_value" };
+    let end =
+        if matches!(name, "first" | "arg_min" | "min_by") { "first_value" } else { "last_value" };
     let like_call = |name: &str, args| Function {
         args,
         name: ObjectName::from(vec![Ident::new(name)]),
@@ -111,6 +117,8 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
                 self::call("nullif", [sum(volume), Expr::value(Value::Number("0".into(), false))]);
             binary(sum(turnover), BinaryOperator::Divide, Expr::Function(volume))
         }
+        // The frame operator computes these.
+        ("arg_min" | "arg_max" | "min_by" | "max_by", [_, _], Some(_)) => return Ok(None),
         (_, [value, key], None) => {
             let has_key = Expr::IsNotNull(Expr::Nested((*key).clone().into()).into());
             // The filter would keep rollups and shortcuts from applying, and no table's time is NULL.
@@ -123,6 +131,21 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
             Expr::Function(Function { filter, ..value_by(value, Some((*key).clone())) })
         }
         _ => return Err(usage()),
+    }))
+}
+
+/// `count_if(condition)` is `count(1) FILTER (WHERE condition)`.
+fn count_if(call: &Function) -> Option<Expr> {
+    let [condition] = plain_arguments(call)?[..] else { return None };
+    let filter = match &call.filter {
+        Some(filter) => binary((**filter).clone(), BinaryOperator::And, condition.clone()),
+        None => condition.clone(),
+    };
+    Some(Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new("count")]),
+        args: arguments([Expr::value(Value::Number("1".into(), false))], Vec::new()),
+        filter: Some(filter.into()),
+        ..call.clone()
     }))
 }
 

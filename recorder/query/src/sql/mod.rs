@@ -1,13 +1,14 @@
 //! SQL on DataFusion: the table provider and its scan node, our functions and syntax, and the limits of a statement.
 
+mod aggregates;
 mod anomaly;
 pub(crate) mod asof;
 mod buffer;
-mod decimal_sum;
 pub(crate) mod decimals;
 mod error;
 pub(crate) mod events;
 mod forecast;
+mod frames;
 mod functions;
 mod hidden;
 mod interval;
@@ -25,7 +26,6 @@ mod robot;
 mod scan;
 pub(crate) mod series;
 mod session;
-mod shift;
 mod shortcuts;
 mod show_tables;
 mod top_k;
@@ -46,3 +46,4 @@ pub(crate) use session::Sessions;
 pub use shortcuts::Shortcut;
 pub(crate) use shortcuts::Shortcuts;
 pub(crate) use show_tables::show_tables;
+pub(crate) use workarounds::extremes::{max, min};

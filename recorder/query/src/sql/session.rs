@@ -12,6 +12,7 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 
+use super::frames::{EvaluateFrames, FrameCalls};
 use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
@@ -40,11 +41,14 @@ impl Sessions {
             .with_optimizer_rule(Arc::new(LargeValues))
             .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))
             .with_physical_optimizer_rule(Arc::new(CancellableJoins))
-            .with_physical_optimizer_rule(Arc::new(BoundedFanOut));
+            .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
+            .with_physical_optimizer_rule(Arc::new(EvaluateFrames));
         builder.expr_planners().get_or_insert_default().insert(0, Arc::new(ListAccess));
         let mut state = builder.build();
         limits::register(&mut state)?;
         functions::register(&mut state)?;
+        let frame_calls = FrameCalls::new(&state)?;
+        state.add_analyzer_rule(Arc::new(frame_calls));
         Ok(Self(Box::new(state)))
     }
 

@@ -8,6 +8,7 @@ mod continuous;
 mod distributed;
 mod errors;
 mod fixed;
+mod frames;
 mod functions;
 mod influxql;
 mod killed;

@@ -19,10 +19,10 @@ use datafusion::logical_expr::{
 };
 
 use super::measure::{Kind, Measure};
-use super::sliding_sum::SlidingSum;
 use super::window::Row;
 use super::{coerce, parameter, passed};
 use crate::source::time_type;
+use crate::sql::aggregates::{FloatSum, Sliding};
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct SeriesAggregate {
@@ -136,7 +136,7 @@ impl AggregateUDFImpl for SeriesAggregate {
             measure: Measure::new(self.function, parameter(own.exprs)?)?,
             is_summary: self.is_summary,
             rows: VecDeque::new(),
-            steps: SlidingSum::default(),
+            steps: Sliding::default(),
             sorted: true,
         }))
     }
@@ -149,7 +149,7 @@ struct SeriesAccumulator {
     is_summary: bool,
     rows: VecDeque<Row>,
     /// The contribution of each pair of neighbours.
-    steps: SlidingSum,
+    steps: Sliding<FloatSum>,
     sorted: bool,
 }
 
@@ -158,7 +158,7 @@ impl SeriesAccumulator {
         if let Some(before) = self.rows.back() {
             self.sorted &= before.0 <= row.0;
             if self.sorted {
-                self.steps.push(self.measure.between(*before, row));
+                self.steps.push(FloatSum::of(self.measure.between(*before, row)));
             }
         }
         self.rows.push_back(row);
@@ -177,7 +177,7 @@ impl SeriesAccumulator {
         if !self.sorted {
             let mut rows = std::mem::take(&mut self.rows);
             rows.make_contiguous().sort_by_key(|row| row.0);
-            (self.sorted, self.steps) = (true, SlidingSum::default());
+            (self.sorted, self.steps) = (true, Sliding::default());
             rows.into_iter().for_each(|row| self.push(row));
         }
     }
@@ -195,8 +195,11 @@ impl Accumulator for SeriesAccumulator {
     fn evaluate(&mut self) -> Result<ScalarValue> {
         self.sort();
         let ends = self.rows.front().zip(self.rows.back());
-        let summary =
-            ends.map(|(first, last)| Summary { first: *first, last: *last, sum: self.steps.sum() });
+        let summary = ends.map(|(first, last)| Summary {
+            first: *first,
+            last: *last,
+            sum: self.steps.total().sum,
+        });
         match summary {
             Some(summary) if self.is_summary => Ok(summary.to_scalar()),
             None if self.is_summary => DataType::Struct(Summary::fields()).try_into(),

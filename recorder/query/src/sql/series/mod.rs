@@ -6,10 +6,8 @@ mod aggregate;
 mod borders;
 mod bucket;
 mod durations;
-mod extremes;
 mod gapfill;
 mod measure;
-mod sliding_sum;
 mod window;
 
 use datafusion::arrow::datatypes::DataType;
@@ -41,7 +39,6 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     SeriesAggregate::all().try_for_each(|total| registry.register_udaf(total).map(drop))?;
     bucket::register(registry)?;
     durations::register(registry)?;
-    extremes::register(registry)?;
     registry.register_expr_planner(std::sync::Arc::new(Times))
 }
 

@@ -14,8 +14,8 @@ use datafusion::logical_expr::{
     PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
 
-use super::sliding_sum::SlidingSum;
 use super::{coerce, parameter, passed, unit};
+use crate::sql::aggregates::{FloatSum, Sliding};
 use crate::sql::length;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -206,10 +206,11 @@ fn change(before: Row, now: Row, unit: f64, counts: bool) -> Option<f64> {
 }
 
 fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Frame) -> Float64Array {
-    let (mut sums, mut times) = (SlidingSum::default(), VecDeque::new());
+    let mut sums = Sliding::default();
+    let mut times = VecDeque::new();
     rows.map(|row| {
         let (time, value) = row?;
-        sums.push(value);
+        sums.push(FloatSum::of(value));
         let is_whole = match newest {
             Frame::Rows(rows) => {
                 if sums.len() > rows {
@@ -226,7 +227,7 @@ fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Frame) -> Float64Array 
                 true
             }
         };
-        is_whole.then(|| sums.sum() / sums.len() as f64)
+        is_whole.then(|| sums.total().mean())
     })
     .collect()
 }

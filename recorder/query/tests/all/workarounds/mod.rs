@@ -2,6 +2,8 @@
 //!
 //! A test that fails after an upgrade means that the fault is gone: delete the test and the module that it names.
 
+mod aggregates;
+
 use datafusion::arrow::util::display::array_value_to_string;
 use datafusion::prelude::SessionContext;
 

@@ -18,7 +18,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 
-pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for (name, is_forward) in [("lag", false), ("lead", true)] {
         let builtin = registry.udwf(name)?;
         registry.register_udwf(Arc::new(Shift { builtin, is_forward }.into()))?;

@@ -1,0 +1,116 @@
+//! One of DataFusion's aggregates with other accumulators. Their states stay the same, since other releases merge them.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
+use datafusion::logical_expr::utils::AggregateOrderSensitivity;
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, Expr, GroupsAccumulator, Operator,
+    ReversedUDAF, Signature, StatisticsArgs,
+};
+
+/// Each method returns `None` where DataFusion's accumulator serves.
+pub(super) trait Correction: Debug + Eq + Hash + Send + Sync + 'static {
+    fn accumulator(&self, _: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
+        Ok(None)
+    }
+
+    fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>>;
+}
+
+pub(super) fn corrected(
+    builtin: Arc<AggregateUDF>,
+    correction: impl Correction,
+) -> Arc<AggregateUDF> {
+    Arc::new(Corrected { builtin, correction }.into())
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Corrected<C> {
+    builtin: Arc<AggregateUDF>,
+    correction: C,
+}
+
+impl<C: Correction> AggregateUDFImpl for Corrected<C> {
+    fn name(&self) -> &str {
+        self.builtin.name()
+    }
+
+    fn aliases(&self) -> &[String] {
+        self.builtin.aliases()
+    }
+
+    fn signature(&self) -> &Signature {
+        self.builtin.signature()
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        self.builtin.coerce_types(types)
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        self.builtin.return_type(types)
+    }
+
+    fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
+        self.builtin.state_fields(args)
+    }
+
+    fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        match self.correction.accumulator(&args)? {
+            Some(own) => Ok(own),
+            None => self.builtin.accumulator(args),
+        }
+    }
+
+    fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
+        self.correction.groups_accumulator(&args).is_some()
+            || self.builtin.groups_accumulator_supported(args)
+    }
+
+    fn create_groups_accumulator(
+        &self,
+        args: AccumulatorArgs<'_>,
+    ) -> Result<Box<dyn GroupsAccumulator>> {
+        match self.correction.groups_accumulator(&args) {
+            Some(own) => Ok(own),
+            None => self.builtin.create_groups_accumulator(args),
+        }
+    }
+
+    fn is_descending(&self) -> Option<bool> {
+        self.builtin.is_descending()
+    }
+
+    fn order_sensitivity(&self) -> AggregateOrderSensitivity {
+        self.builtin.order_sensitivity()
+    }
+
+    fn reverse_expr(&self) -> ReversedUDAF {
+        self.builtin.reverse_udf()
+    }
+
+    fn value_from_stats(&self, args: &StatisticsArgs<'_>) -> Option<ScalarValue> {
+        self.builtin.value_from_stats(args)
+    }
+
+    fn simplify_expr_op_literal(
+        &self,
+        call: &AggregateFunction,
+        arg: &Expr,
+        op: Operator,
+        literal: &Expr,
+        is_left: bool,
+    ) -> Result<Option<Expr>> {
+        self.builtin.inner().simplify_expr_op_literal(call, arg, op, literal, is_left)
+    }
+
+    fn documentation(&self) -> Option<&Documentation> {
+        self.builtin.documentation()
+    }
+}

@@ -1,0 +1,74 @@
+//! In groups, DataFusion's `min` and `max` forget the values before a NaN, and return the largest finite number for an infinity.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{ArrowPrimitiveType, DataType, Float32Type, Float64Type};
+use datafusion::common::Result;
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
+use datafusion::logical_expr::function::AccumulatorArgs;
+use datafusion::logical_expr::{AggregateUDF, Expr, GroupsAccumulator};
+use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
+
+use super::corrected::{Correction, corrected};
+
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    registry.register_udaf(Extreme::Min.function())?;
+    registry.register_udaf(Extreme::Max.function()).map(drop)
+}
+
+/// A call of the corrected `min`, for plans that are not made from SQL.
+pub(crate) fn min(value: Expr) -> Expr {
+    Extreme::Min.function().call(vec![value])
+}
+
+/// A call of the corrected `max`.
+pub(crate) fn max(value: Expr) -> Expr {
+    Extreme::Max.function().call(vec![value])
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Extreme {
+    Min,
+    Max,
+}
+
+impl Extreme {
+    fn function(self) -> Arc<AggregateUDF> {
+        let builtin = if self == Self::Max { max_udaf() } else { min_udaf() };
+        corrected(builtin, self)
+    }
+
+    fn of_floats<T: ArrowPrimitiveType + Send>(&self) -> Box<dyn GroupsAccumulator>
+    where
+        T::Native: From<f32> + Into<f64>,
+    {
+        if *self == Self::Max {
+            let keep =
+                |max: &mut T::Native, new| *max = if is_greater(new, *max) { new } else { *max };
+            let groups = PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, keep);
+            Box::new(groups.with_starting_value(f32::NEG_INFINITY.into()))
+        } else {
+            let keep =
+                |min: &mut T::Native, new| *min = if is_greater(*min, new) { new } else { *min };
+            let groups = PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, keep);
+            Box::new(groups.with_starting_value(f32::NAN.into()))
+        }
+    }
+}
+
+/// NaN is greater than any number, as in comparisons.
+fn is_greater(one: impl Into<f64>, other: impl Into<f64>) -> bool {
+    let one = one.into();
+    one > other.into() || one.is_nan()
+}
+
+impl Correction for Extreme {
+    fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
+        match args.return_type() {
+            DataType::Float32 => Some(self.of_floats::<Float32Type>()),
+            DataType::Float64 => Some(self.of_floats::<Float64Type>()),
+            _ => None,
+        }
+    }
+}

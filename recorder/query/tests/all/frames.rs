@@ -1,0 +1,202 @@
+//! An aggregate over a frame equals the aggregate of that frame's rows.
+
+use serde_json::{Value as Json, json};
+use tidewire_query::{Engine, Format};
+use tidewire_store::Store;
+
+use crate::common::rows;
+
+fn empty() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    Store::open(dir.path(), Default::default()).unwrap().close().unwrap();
+    dir
+}
+
+/// Two partitions with ties, pauses and NULLs in the key `k`. `n` numbers their rows, and `g` their peer groups.
+const ROWS: &str = "WITH r AS (SELECT value AS id, value % 2 AS p, nullif(value / 5 + value / 20 * 9, 2) AS k, \
+    CASE value WHEN 4 THEN 'NaN'::double WHEN 21 THEN 'inf'::double WHEN 30 THEN 1e17 \
+    ELSE nullif(value * 7 % 11, 3) END AS x, nullif(value * 5 % 7, 1) AS y FROM generate_series(0, 59)), \
+    t AS (SELECT *, row_number() OVER (PARTITION BY p ORDER BY k, id)::int AS n, \
+    dense_rank() OVER (PARTITION BY p ORDER BY k)::int AS g FROM r)";
+
+const AGGREGATES: [&str; 18] = [
+    "count(b.x)",
+    "sum(b.x)",
+    "sum(b.y) FILTER (WHERE b.x > 4)",
+    "avg(b.x)",
+    "min(b.x)",
+    "max('v' || b.y)",
+    "max_by(b.id, b.y * 100 + b.id)",
+    "stddev(b.x)",
+    "corr(b.x, b.y)",
+    "regr_slope(b.y, b.id)",
+    "median(b.y)",
+    "percentile_cont(b.x, 0.25)",
+    "percentile_disc(b.y, 0.9)",
+    "count(DISTINCT b.y)",
+    "sum(DISTINCT b.y)",
+    "bool_or(b.y > 4)",
+    "bit_or(b.id) FILTER (WHERE b.y > 2)",
+    "count_if(b.y = 2)",
+];
+
+fn is_close(one: &Json, other: &Json) -> bool {
+    let numbers = one.as_str().zip(other.as_str());
+    let numbers = numbers.and_then(|(a, b)| a.parse::<f64>().ok().zip(b.parse::<f64>().ok()));
+    one == other || numbers.is_some_and(|(a, b)| (a - b).abs() <= 1e-9 * a.abs().max(1.0))
+}
+
+#[test]
+fn each_frame_equals_a_join_of_its_rows() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    let among_nulls = "OR a.k IS NULL AND b.k IS NULL";
+    let frames = [
+        ("k, id ROWS 2 PRECEDING", "b.n BETWEEN a.n - 2 AND a.n".to_owned()),
+        ("k, id ROWS BETWEEN UNBOUNDED PRECEDING AND 2 PRECEDING", "b.n <= a.n - 2".to_owned()),
+        ("k, id ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING", "b.n > a.n".to_owned()),
+        ("k GROUPS BETWEEN 2 PRECEDING AND 1 FOLLOWING", "b.g - a.g BETWEEN -2 AND 1".to_owned()),
+        (
+            "k RANGE BETWEEN 3 PRECEDING AND 1 PRECEDING",
+            format!("a.k - b.k BETWEEN 1 AND 3 {among_nulls}"),
+        ),
+        (
+            "k DESC RANGE BETWEEN 1 FOLLOWING AND 2 FOLLOWING",
+            format!("a.k - b.k BETWEEN 1 AND 2 {among_nulls}"),
+        ),
+    ];
+    // As text, NaN and infinity differ from NULL.
+    let columns = |over: &str| {
+        let calls = AGGREGATES.iter().enumerate();
+        let calls = calls.map(|(at, call)| format!("CAST({call} {over} AS VARCHAR) AS c{at}"));
+        calls.collect::<Vec<_>>().join(", ")
+    };
+    for (frame, condition) in frames {
+        let sliding = format!(
+            "{ROWS} SELECT {} FROM t AS b WINDOW w AS (PARTITION BY p ORDER BY {frame}) ORDER BY id",
+            columns("OVER w")
+        );
+        let afresh = format!(
+            "{ROWS} SELECT {} FROM t AS a LEFT JOIN t AS b ON a.p = b.p AND ({condition}) GROUP BY a.id ORDER BY a.id",
+            columns("")
+        );
+        let sliding = rows(&engine, &sliding);
+        let afresh = rows(&engine, &afresh);
+        assert_eq!(sliding.as_array().unwrap().len(), 60);
+        for row in 0..60 {
+            for (at, call) in AGGREGATES.iter().enumerate() {
+                let (found, right) = (&sliding[row][at], &afresh[row][at]);
+                assert!(
+                    is_close(found, right),
+                    "{call} by {frame}, row {row}: {found}, not {right}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn frames_reach_across_batches() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    // The partitions are 0 to 16,999 and 17,000 to 17,999.
+    let (first, last) = ("value / 17000 * 17000", "least(value / 17000 * 17000 + 16999, 17999)");
+    for (frame, from, to) in [
+        ("ROWS BETWEEN 9000 PRECEDING AND 3 FOLLOWING", "value - 9000", "value + 3"),
+        ("RANGE BETWEEN 8200 FOLLOWING AND UNBOUNDED FOLLOWING", "value + 8200", "99999"),
+        ("GROUPS BETWEEN UNBOUNDED PRECEDING AND 8200 PRECEDING", "0", "value - 8200"),
+    ] {
+        let sql = format!(
+            "SELECT count(*), count_if(CASE WHEN a > b THEN n = 0 AND coalesce(total, low, head, tail) IS NULL \
+             ELSE n = b - a + 1 AND total = (a + b) * n / 2 AND low = a AND head = a AND tail = b AND middle = (a + b) / 2.0 END) \
+             FROM (SELECT greatest({from}, {first}) AS a, least({to}, {last}) AS b, count(*) OVER w AS n, sum(value) OVER w AS total, \
+             min(value) OVER w AS low, first_value(value) OVER w AS head, last_value(value) OVER w AS tail, median(value) OVER w AS middle \
+             FROM generate_series(0, 17999) WINDOW w AS (PARTITION BY value / 17000 ORDER BY value {frame}))"
+        );
+        assert_eq!(rows(&engine, &sql), json!([[18000, 18000]]), "{frame}");
+    }
+}
+
+/// The results of a call for the rows `i` = 1 to 5, with the given columns.
+fn results(engine: &Engine, call: &str, columns: &str) -> Json {
+    let table = format!("(SELECT i, {columns} FROM generate_series(1, 5) AS s(i))");
+    let found = rows(engine, &format!("SELECT {call} FROM {table} ORDER BY i"));
+    found.as_array().unwrap().iter().map(|row| row[0].clone()).collect()
+}
+
+#[test]
+fn known_results() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    let spike = "[999999999.0, 1, 2, 3, 3][i] AS x";
+    let gaps = "[NULL, 2, NULL, 4, 5][i] AS x";
+    // Clocks in Berlin go forward on 29 March 2026, so that these noons are 23 hours apart.
+    let noons = "to_timestamp(1774609200 + (i - 1) * 86400 - least(i / 3, 1) * 3600) AS t";
+    let days = "to_date('2026-01-01') + [0, 27, 31, 32, 59][i]::int AS d";
+    let cases = [
+        (
+            "var(x) OVER (ORDER BY i ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING)",
+            spike,
+            json!([0.5, 0.5, 0.0, null, null]),
+        ),
+        (
+            "corr(x, i) OVER (ORDER BY i ROWS 1 PRECEDING)",
+            spike,
+            json!([null, -1.0, 1.0, 1.0, null]),
+        ),
+        ("last(x) OVER (ORDER BY i)", gaps, json!([null, 2, 2, 4, 5])),
+        ("nth_value(x, 2) IGNORE NULLS OVER (ORDER BY i)", gaps, json!([null, null, null, 4, 4])),
+        ("first_value(x) OVER (ORDER BY i DESC ROWS 1 PRECEDING)", gaps, json!([2, null, 4, 5, 5])),
+        ("lag(i) OVER w + sum(x) OVER w + lead(i) OVER w", gaps, json!([null, 6, 8, 14, null])),
+        (
+            "string_agg(x::text, '') OVER (ORDER BY i ROWS 2 PRECEDING)",
+            gaps,
+            json!([null, "2", "2", "24", "45"]),
+        ),
+        ("count(*) OVER (ORDER BY i / 2.0 RANGE 0.5 PRECEDING)", gaps, json!([1, 2, 2, 2, 2])),
+        (
+            "count(*) OVER (ORDER BY d RANGE INTERVAL '1 month' PRECEDING)",
+            days,
+            json!([1, 2, 3, 3, 3]),
+        ),
+        (
+            "count(*) OVER (ORDER BY t RANGE BETWEEN INTERVAL '36 hours' PRECEDING AND INTERVAL '1 day' PRECEDING)",
+            noons,
+            json!([0, 1, 0, 1, 1]),
+        ),
+    ];
+    for (call, columns, right) in cases {
+        let call = call.replace("OVER w", "OVER (ORDER BY i)");
+        assert_eq!(results(&engine, &call, columns), right, "{call}");
+    }
+}
+
+#[test]
+fn results_are_not_taken_to_be_sorted() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    let sorted = |call: &str, order: &str| {
+        rows(&engine, &format!("SELECT {call} AS r FROM generate_series(1, 4) ORDER BY r {order}"))
+    };
+    let count = "count(*) OVER (PARTITION BY value / 3 ORDER BY value ROWS 2 PRECEDING)";
+    assert_eq!(sorted(count, ""), json!([[1], [1], [2], [2]]));
+    let min = "min(value) OVER (ORDER BY value ROWS 1 PRECEDING)";
+    assert_eq!(sorted(min, "DESC NULLS LAST"), json!([[3], [2], [1], [1]]));
+}
+
+#[test]
+fn memory_follows_the_frame_and_not_the_partition() {
+    let dir = empty();
+    let engine = Engine::open_within(dir.path(), 8 << 20).unwrap();
+    // 40 MB of rows.
+    let run = |frame: &str| {
+        let sql = format!(
+            "SELECT max(length(text) + n) FROM (SELECT text, count(text) OVER (ROWS {frame}) AS n \
+             FROM (SELECT repeat('x', 400) || value AS text FROM generate_series(1, 100000)))"
+        );
+        engine.write_blocking(&sql, Format::Csv, &mut Vec::new())
+    };
+    run("UNBOUNDED PRECEDING").unwrap();
+    let error = run("BETWEEN CURRENT ROW AND 99999 FOLLOWING").unwrap_err().to_string();
+    assert!(error.contains("--memory"), "{error}");
+}

@@ -1,0 +1,91 @@
+//! Faults of aggregates and window functions.
+
+use serde_json::{Value as Json, json};
+use tidewire_query::Engine;
+
+use super::{assert_still_needed, plain};
+use crate::common::{pumps, rows};
+
+fn ours(sql: &str) -> Result<Json, String> {
+    let dir = pumps();
+    let table = Engine::open(dir.path()).unwrap().sql_blocking(sql);
+    table.map(|table| table.rows().collect()).map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_sum_of_decimals_does_not_wrap() {
+    let large = "CAST('90000000000000000000000000000000000000' AS DECIMAL(38, 0))";
+    let sum = format!("SELECT sum({large}) OVER_ALL < 0 FROM generate_series(1, 2)");
+    assert_eq!(
+        plain(&sum.replace("OVER_ALL", "")).unwrap(),
+        "true",
+        "delete workarounds/decimal_sum"
+    );
+    for over in ["", "OVER (ROWS 1 PRECEDING)"] {
+        let error = ours(&sum.replace("OVER_ALL", over)).unwrap_err();
+        assert!(error.contains("more than 38 digits"), "{error}");
+    }
+}
+
+#[test]
+fn the_minimum_of_a_group_skips_nan() {
+    let sql =
+        "SELECT min(x) FROM (VALUES (1, 1.0), (1, 'NaN'::double), (1, 7.0)) AS t(k, x) GROUP BY k";
+    assert_still_needed("extremes", sql, "1.0");
+    assert_eq!(ours(sql), Ok(json!([[1.0]])));
+}
+
+#[test]
+fn equal_values_have_no_deviation() {
+    // Each branch of the union has a state of its own.
+    let branch = "SELECT 0.1 + value * 0 AS x FROM generate_series(1, 3)";
+    let sql = format!("SELECT stddev(x), covar_pop(x, x) FROM ({branch} UNION ALL {branch})");
+    assert_still_needed("moments", &sql, "0.0,0.0");
+    assert_eq!(ours(&sql), Ok(json!([[0.0, 0.0]])));
+}
+
+#[test]
+fn statistics_of_groups() {
+    let dir = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT var(x), var_pop(x), covar_samp(y, x), regr_slope(y, x), regr_intercept(y, x), regr_r2(y, x), \
+               regr_count(y, x), regr_avgx(y, x), regr_avgy(y, x), regr_sxx(y, x), regr_syy(y, x), corr(y, x) \
+               FROM (VALUES (1, 1, 8), (1, 3, 4), (1, NULL, 0)) AS t(k, x, y)";
+    let right = json!([[2.0, 1.0, -4.0, -2.0, 10.0, 1.0, 2, 2.0, 6.0, 2.0, 8.0, -1.0]]);
+    assert_eq!(rows(&engine, sql), right);
+    assert_eq!(rows(&engine, &format!("{sql} GROUP BY k")), right);
+}
+
+#[test]
+fn the_correlation_of_a_group_keeps_its_digits() {
+    let sql = "SELECT round(corr(1773064800 + value, 100000 + value / 100.0), 6) FROM generate_series(1, 8) GROUP BY value / 9";
+    assert_still_needed("correlation", sql, "1.0");
+    assert_eq!(ours(sql), Ok(json!([[1.0]])));
+}
+
+#[test]
+fn percentiles_are_interpolated_exactly() {
+    let sql = "SELECT round(percentile_cont(0.95) WITHIN GROUP (ORDER BY value * 10), 9) FROM generate_series(1, 4)";
+    assert_still_needed("percentile_cont", sql, "38.5");
+    assert_eq!(ours(sql), Ok(json!([[38.5]])));
+}
+
+#[test]
+fn windows_are_ordered_by_durations_and_times_need_units() {
+    let by_duration = "SELECT rank() OVER w, count(*) OVER w FROM generate_series(1, 3) \
+                       WINDOW w AS (ORDER BY to_timestamp(value / 2) - to_timestamp(0)) ORDER BY value";
+    assert!(plain(by_duration).is_err(), "delete that part of workarounds/range_keys");
+    assert_eq!(ours(by_duration), Ok(json!([[1, 1], [2, 3], [2, 3]])));
+
+    let no_unit = "SELECT count(*) OVER (ORDER BY to_timestamp(value * 60) RANGE 5 PRECEDING) FROM generate_series(1, 2)";
+    assert_eq!(plain(no_unit).unwrap(), "1 2", "delete that part of workarounds/range_keys");
+    assert!(ours(no_unit).unwrap_err().contains("INTERVAL '5 minutes'"));
+}
+
+#[test]
+fn lead_ignores_nulls() {
+    let sql = "SELECT lead(x, 2) IGNORE NULLS OVER (ORDER BY i) FROM \
+               (VALUES (1, 1), (2, NULL), (3, 3), (4, 4), (5, NULL), (6, 6), (7, NULL), (8, 8), (9, 9)) AS t(i, x) ORDER BY i";
+    assert_still_needed("shift", sql, "4 4 6 8 8 9 9  ");
+    assert_eq!(ours(sql), Ok(json!([[4], [4], [6], [8], [8], [9], [9], [null], [null]])));
+}
