@@ -4,13 +4,14 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::functions::expr_fn::{coalesce, greatest, isnan};
-use datafusion::functions_aggregate::expr_fn::{max, min, sum};
+use datafusion::functions_aggregate::expr_fn::sum;
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Expr, cast, col, lit, when};
 use tidewire_store::rollups::ROWS;
 
 use super::percentile::rollup_percentile;
 use crate::source::{ARRIVAL_COLUMN, time_type};
+use crate::sql::{max, min};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Function {
