@@ -2,6 +2,7 @@
 
 mod common;
 
+mod aggregates;
 mod borders;
 mod conformance;
 mod continuous;

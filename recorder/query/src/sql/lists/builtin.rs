@@ -24,7 +24,7 @@ const FUNCTIONS: [(Range<usize>, &str); 5] = [
         "array_any_value array_append array_compact array_dims array_distinct array_element array_has array_length array_max \
          array_min array_ndims array_normalize array_pop_back array_pop_front array_position array_positions array_remove \
          array_remove_all array_remove_n array_replace array_replace_all array_replace_n array_resize array_reverse array_slice \
-         array_sort array_to_string cardinality empty flatten",
+         array_sort array_to_string array_avg array_sum cardinality empty flatten",
     ),
     (1..2, "array_prepend"),
     (0..2, LOOKUP),

@@ -8,6 +8,7 @@ mod builtin;
 mod convert;
 mod pushdown;
 mod syntax;
+mod totals;
 
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ pub(crate) use syntax::{lateral_unnest, wants_lists, wrap_operands};
 
 /// Registers the functions that plans may have.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    totals::register(registry)?;
     registry.register_udf(convert::to_list())?;
     registry.register_udf(access::element()).map(drop)
 }
