@@ -19,72 +19,22 @@ import numpy as np
 import pyarrow as pa
 
 import loads
+from statements import DIALECTS, QUERIES, spell
 
-HOUR = "time >= {at(01:00:00)} AND time < {at(02:00:00)}"
-# Each statement ends in few rows, so that the engines are timed and not the transfer. {…} is what dialects spell differently.
-QUERIES = {
-    "plant: one machine, one hour, by minute": f"SELECT {{bin(60)}} AS t, avg(celsius) FROM plant WHERE machine = 'm7' AND {HOUR} GROUP BY t",
-    "plant: means by hour and machine": "SELECT {bin(3600)} AS t, machine, avg(celsius), avg(bar), max(amperes) FROM plant GROUP BY t, machine",
-    "plant: by line while running": "SELECT line, avg(amperes), count(*) FROM plant WHERE running GROUP BY line",
-    "plant: last value of each machine": "SELECT machine, {last(celsius)} FROM plant GROUP BY machine",
-    "plant: rare rows": "SELECT count(*), min(bar) FROM plant WHERE celsius > 85",
-    "plant: ten hottest": "SELECT celsius FROM plant ORDER BY celsius DESC LIMIT 10",
-    "plant: newest ten rows": "SELECT time FROM plant ORDER BY time DESC LIMIT 10",
-    "plant: deviation and correlation": "SELECT machine, {stddev}(bar), corr(celsius, amperes) FROM plant GROUP BY machine",
-    "plant: largest step of each machine": "SELECT machine, max(d) FROM (SELECT machine, bar - {lag(bar)} OVER (PARTITION BY machine ORDER BY time) AS d FROM plant) GROUP BY machine",
-    "market: bars of a minute": "SELECT {bin(60)} AS t, symbol, {first(price)}, max(price), min(price), {last(price)} FROM trades GROUP BY t, symbol",
-    "market: volume-weighted price": "SELECT symbol, sum(price * size) / sum(size) FROM trades GROUP BY symbol",
-    "market: trades beside their quotes": "SELECT trades.symbol, avg(price - bid) FROM trades {asof} GROUP BY trades.symbol",
-    "robot: greatest acceleration by second": "SELECT {bin(1)} AS t, max(sqrt({ax} * {ax} + {ay} * {ay} + {az} * {az})) FROM {imu} GROUP BY t",
-    "robot: mean of one value": "SELECT avg({gz}) FROM {imu}",
-    "robot: rare rows": "SELECT count(*) FROM {imu} WHERE {ax} > 1.2",
-    "robot: ten seconds": "SELECT count(*), avg({ax}) FROM {imu} WHERE time >= {at(00:05:00)} AND time < {at(00:05:10)}",
+# The peers get their best case: each table is sorted by series and time, and its tags are dictionaries.
+SERIES = {
+    "plant": "machine",
+    "quotes": "symbol",
+    "trades": "symbol",
+    "book": "symbol",
+    "fleet": "id",
+    "requests": "service",
+    "meters": "meter",
+    "imu": None,
 }
-ASOF = "ASOF JOIN quotes ON trades.symbol = quotes.symbol AND trades.time >= quotes.time"
-PLAIN = {"imu": "imu", "ax": "ax", "ay": "ay", "az": "az", "gz": "gz", "asof": ASOF}
-DIALECTS = {
-    "tidewire": {
-        "bin": "date_bin(INTERVAL '% seconds', time)",
-        "at": "'2026-03-01T%Z'",
-        "lag": "lag(%)",
-        "stddev": "stddev",
-        "first": "first_value(% ORDER BY time)",
-        "last": "last_value(% ORDER BY time)",
-        "imu": '"rt/imu"',
-        "asof": "ASOF JOIN quotes MATCH_CONDITION (trades.time >= quotes.time) ON trades.symbol = quotes.symbol",
-        "gz": "angular_velocity.z",
-        **{"a" + c: "linear_acceleration." + c for c in "xyz"},
-    },
-    "duckdb": {
-        "bin": "time_bucket(INTERVAL '% seconds', time)",
-        "at": "TIMESTAMP '2026-03-01 %'",
-        "lag": "lag(%)",
-        "stddev": "stddev",
-        "first": "arg_min(%, time)",
-        "last": "arg_max(%, time)",
-        **PLAIN,
-    },
-    "clickhouse": {
-        "bin": "toStartOfInterval(time, INTERVAL % SECOND)",
-        "at": "'2026-03-01 %'",
-        "lag": "lag(toNullable(%))",
-        "stddev": "stddevSamp",
-        "first": "argMin(%, time)",
-        "last": "argMax(%, time)",
-        **PLAIN,
-    },
-}
-TABLES = {"plant": "machine, time", "quotes": "symbol, time", "trades": "symbol, time", "imu": "time"}
+TAGS = {"plant": ("machine", "line"), "quotes": ("symbol",), "trades": ("symbol",), "book": ("symbol",), "requests": ("service",)}
+TOPICS = ("imu", "book", "fleet")
 Ask = Callable[[str], pa.Table]
-
-
-def spell(text: str, words: dict[str, str]) -> str:
-    while "{" in text:
-        start = text.index("{")
-        end = text.index("}", start)
-        name, _, argument = text[start + 1 : end].partition("(")
-        text = text[:start] + words[name].replace("%", argument[:-1]) + text[end + 1 :]
-    return text
 
 
 def size(path: Path) -> int:
@@ -106,8 +56,12 @@ def report(name: str, kind: str, ours: list[float], theirs: list[float]) -> None
         say({"name": name, "kind": kind, "ours": one, "theirs": other})
 
 
+def order_of(table: str) -> str:
+    return f"{SERIES[table]}, time" if SERIES[table] else "time"
+
+
 def load_tidewire(program: str, work: Path) -> None:
-    files = [work / name for name in ("plant.parquet", "quotes.parquet", "trades.parquet", "imu.mcap")]
+    files = [work / f"{name}.{'mcap' if name in TOPICS else 'parquet'}" for name in SERIES]
     for args in (["import", *map(str, files), "-d"], ["compact"]):
         done = subprocess.run([program, *args, work / "tidewire"], capture_output=True, text=True, check=False)
         if done.returncode:
@@ -116,7 +70,8 @@ def load_tidewire(program: str, work: Path) -> None:
 
 def load_duckdb(work: Path) -> Ask:
     db = duckdb.connect(str(work / "duckdb"))
-    for name, order in TABLES.items():
+    for name in SERIES:
+        order = order_of(name)
         db.execute(
             f"CREATE TABLE {name} AS SELECT * REPLACE (time::TIMESTAMP AS time) FROM '{work}/{name}.parquet' ORDER BY {order}"
         )
@@ -127,8 +82,9 @@ def load_duckdb(work: Path) -> Ask:
 def load_clickhouse(work: Path) -> Ask:
     db = importlib.import_module("chdb.session").Session(str(work / "clickhouse"))
     db.query("SET schema_inference_make_columns_nullable = 0")
-    for name, order in TABLES.items():
-        tags = {"plant": ("machine", "line"), "imu": ()}.get(name, ("symbol",))
+    for name in SERIES:
+        order = order_of(name)
+        tags = TAGS.get(name, ())
         replace = "REPLACE (" + ", ".join(f"toLowCardinality({t}) AS {t}" for t in tags) + ")" if tags else ""
         db.query(
             f"CREATE TABLE {name} ENGINE = MergeTree ORDER BY ({order}) AS SELECT * {replace} FROM file('{work}/{name}.parquet')"
@@ -174,8 +130,8 @@ def race(engines: dict[str, Ask], only: str, runs: int) -> None:
                 results[engine] = ask(spell(text, DIALECTS[engine]))
                 ms[engine].append((time.perf_counter() - start) * 1e3)
         found, wanted = fingerprint(results["tidewire"]), fingerprint(results["duckdb"])
-        # DuckDB has microseconds here, so an as-of join may take a neighbouring row.
-        if len(found) != len(wanted) or not np.allclose(found, wanted, rtol=1e-6, atol=1e-2 if "{asof}" in text else 1e-9):
+        # DuckDB has microseconds here, so an as-of join or a frame may take a neighbouring row.
+        if len(found) != len(wanted) or not np.allclose(found, wanted, rtol=1e-6, atol=1e-2 if "{asof}" in text or "{range" in text else 1e-9):
             sys.exit(f"{name}: the row count and column sums are {found}, and DuckDB's {wanted}")
         ours = ms.pop("tidewire")[1:]
         peer = min(ms, key=lambda engine: statistics.median(ms[engine][1:]))
@@ -188,12 +144,16 @@ def race(engines: dict[str, Ask], only: str, runs: int) -> None:
 
 def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
     if not any(only in name for name in QUERIES):
-        sys.exit(f"no statement has {only!r} in its name: they begin with plant, market or robot")
+        sys.exit(f"no statement has {only!r} in its name: they begin with plant, market, robot, fleet, requests or meters")
     work, rng = Path(__file__).parent, np.random.default_rng(1)
     say("generating the data")
     loads.plant(work, rows, rng)
     loads.market(work, rows // 2, rng)
     loads.robot(work, rows // 5, rng)
+    loads.book(work, rows // 20, rng)
+    loads.fleet(work, rows // 5, rng)
+    loads.requests(work, rows // 4, rng)
+    loads.meters(work, rows // 5, rng)
     say("loading")
     start = time.perf_counter()
     load_tidewire(program, work)

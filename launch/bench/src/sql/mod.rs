@@ -1,4 +1,4 @@
-//! The same SQL on Tidewire, DuckDB and ClickHouse, over the data of a plant, a market and a robot.
+//! The same SQL on Tidewire, DuckDB and ClickHouse, over the data of a plant, a market, robots, a request log and meters.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::{BenchError, Figure};
 
 const SCRIPT: Script = Script {
     name: "sql",
-    files: &[("measure.py", include_str!("measure.py")), ("loads.py", include_str!("loads.py"))],
+    files: &[("measure.py", include_str!("measure.py")), ("loads.py", include_str!("loads.py")), ("statements.py", include_str!("statements.py"))],
     kinds: &[
         ("duckdb", "ms", "DuckDB"),
         ("clickhouse", "ms", "ClickHouse"),
