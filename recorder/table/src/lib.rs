@@ -18,6 +18,7 @@ mod run;
 mod schema;
 mod series;
 pub mod stream;
+mod tag_values;
 mod view;
 mod watch;
 pub mod wire;

@@ -103,6 +103,7 @@ impl Table {
         found.unwrap_or_else(|| {
             let mut series = self.series.write();
             let series = Arc::make_mut(&mut series);
+            series.reserve(all.size_hint().0);
             all.map(|tags| series.add(tags)).collect()
         })
     }

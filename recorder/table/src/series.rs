@@ -1,9 +1,16 @@
 //! The series index of a table: its distinct tag sets.
 
+use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use hashbrown::{DefaultHashBuilder, HashTable};
+use smallvec::SmallVec;
+
+use crate::tag_values::TagValues;
+
+/// The tags that a series has, with the numbers of their values.
+type TagSet = SmallVec<[(u32, u32); 16]>;
 
 /// The series of a table that this process has seen, numbered from 0 in order of arrival.
 ///
@@ -32,9 +39,7 @@ struct Tag {
     name: Arc<str>,
     /// The value number of each series. Trailing zeros may be omitted.
     of: Vec<u32>,
-    /// Number 0 is no value.
-    values: Vec<Arc<str>>,
-    numbers: HashMap<Arc<str>, u32>,
+    values: TagValues,
 }
 
 impl Tag {
@@ -71,19 +76,13 @@ impl Series {
     /// A series' value of a tag; empty if it has none.
     pub fn value(&self, series: u32, tag: usize) -> &str {
         let tag = &self.tags[tag];
-        &tag.values[tag.number(series) as usize]
+        tag.values.get(tag.number(series))
     }
 
     /// The series with this value of a tag, ascending.
     pub fn with(&self, tag: usize, value: &str) -> Vec<u32> {
         let tag = &self.tags[tag];
-        let number = match value {
-            "" => 0,
-            value => match tag.numbers.get(value) {
-                Some(number) => *number,
-                None => return Vec::new(),
-            },
-        };
+        let Some(number) = tag.values.find(value) else { return Vec::new() };
         let mut found: Vec<u32> =
             (0..).zip(&tag.of).filter(|(_, of)| **of == number).map(|(series, _)| series).collect();
         if number == 0 {
@@ -94,10 +93,10 @@ impl Series {
 
     /// The number of the series with these tags, if it is known.
     pub fn find<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<u32> {
-        let mut set: Vec<(u32, u32)> = Vec::with_capacity(16);
+        let mut set = TagSet::new();
         for (name, value) in tags.into_iter().filter(|(_, value)| !value.is_empty()) {
             let at = self.tag_at(set.len(), name)?;
-            set.push((at as u32, *self.tags[at].numbers.get(value)?));
+            set.push((at as u32, self.tags[at].values.find(value)?));
         }
         set.sort_unstable();
         let hash = hash(&self.hasher, set.iter().copied());
@@ -107,20 +106,13 @@ impl Series {
 
     /// The number of the series with these tags, which is created if it is missing.
     pub fn add<'a>(&mut self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> u32 {
-        let mut set: Vec<(u32, u32)> = Vec::with_capacity(16);
+        let mut set = TagSet::new();
         for (name, value) in tags {
             if value.is_empty() {
                 continue;
             }
             let at = self.tag_at(set.len(), name).unwrap_or_else(|| self.place(name));
-            let tag = &mut self.tags[at];
-            let number = tag.numbers.get(value).copied().unwrap_or_else(|| {
-                let (value, number): (Arc<str>, _) = (value.into(), tag.values.len() as u32);
-                tag.values.push(value.clone());
-                tag.numbers.insert(value, number);
-                number
-            });
-            set.push((at as u32, number));
+            set.push((at as u32, self.tags[at].values.add(value)));
         }
         set.sort_unstable();
         let (tags, hasher) = (&mut self.tags, &self.hasher);
@@ -141,6 +133,12 @@ impl Series {
         series
     }
 
+    /// Makes room for a total of this many series, so that the index is not rebuilt while they are added.
+    pub(crate) fn reserve(&mut self, total: usize) {
+        let more = total.saturating_sub(self.len());
+        self.known.reserve(more, |series| hash(&self.hasher, set_of(&self.tags, *series)));
+    }
+
     /// Declares tags that may have no value yet.
     pub fn declare<'a>(&mut self, tags: impl Iterator<Item = &'a str>) {
         for name in tags {
@@ -151,8 +149,7 @@ impl Series {
     /// The index of a tag, which is created if it is missing.
     fn place(&mut self, name: &str) -> usize {
         self.tag(name).unwrap_or_else(|| {
-            let (name, values) = (name.into(), vec!["".into()]);
-            self.tags.push(Tag { name, of: Vec::new(), values, numbers: HashMap::new() });
+            self.tags.push(Tag { name: name.into(), of: Vec::new(), values: TagValues::new() });
             self.tags.len() - 1
         })
     }
@@ -161,25 +158,17 @@ impl Series {
     pub fn sort(&self, series: &mut [u32]) {
         let mut tags: Vec<&Tag> = self.tags.iter().collect();
         tags.sort_by(|a, b| a.name.cmp(&b.name));
-        let ranks: Vec<(&Tag, Vec<u32>)> = tags
-            .into_iter()
-            .map(|tag| {
-                let mut order: Vec<u32> = (0..tag.values.len() as u32).collect();
-                order.sort_unstable_by_key(|number| &tag.values[*number as usize]);
-                let mut ranks = vec![0; order.len()];
-                (0..).zip(order).for_each(|(rank, number)| ranks[number as usize] = rank);
-                (tag, ranks)
+        series.sort_unstable_by(|one, other| {
+            let differing = tags.iter().find(|tag| tag.number(*one) != tag.number(*other));
+            differing.map_or(Ordering::Equal, |tag| {
+                tag.values.get(tag.number(*one)).cmp(tag.values.get(tag.number(*other)))
             })
-            .collect();
-        let rank =
-            |series: u32| ranks.iter().map(move |(tag, ranks)| ranks[tag.number(series) as usize]);
-        series.sort_unstable_by(|a, b| rank(*a).cmp(rank(*b)));
+        });
     }
 
     /// Approximate bytes in memory.
     pub fn bytes(&self) -> usize {
-        let tag =
-            |tag: &Tag| 4 * tag.of.len() + tag.values.iter().map(|v| 64 + v.len()).sum::<usize>();
+        let tag = |tag: &Tag| 4 * tag.of.len() + tag.values.bytes();
         self.tags.iter().map(tag).sum::<usize>() + 5 * self.len()
     }
 }
