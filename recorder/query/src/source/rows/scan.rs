@@ -7,8 +7,10 @@ use std::sync::{Arc, OnceLock};
 use datafusion::arrow::array::{ArrayRef, StringArray};
 use datafusion::catalog::Session;
 use datafusion::error::Result;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::expr::InList;
+use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use tidewire_store::{Piece, TableView, Value, Want};
+use tidewire_table::Series;
 use tidewire_table::part::ColumnStats;
 
 use super::batch::RowBatchBuilder;
@@ -17,6 +19,9 @@ use crate::source::{
     BatchScan, BatchSink, BlockSummary, Bound, ColumnSummary, Diagnostics, Extent, Filter,
     Partition, Run, ScanRequest, depends_only_on, matching_rows,
 };
+
+/// So few series are read without checking first that they have rows in the range, which takes a pass over all series.
+const MAX_NAMED_SERIES: usize = 16;
 
 /// How a scan applies a filter.
 pub(super) enum Pushed {
@@ -80,7 +85,9 @@ impl RowScan {
             }
         }
         let view = open(&filter.times())?;
-        let (all, mut series) = (view.all_series(), view.series_in(&filter.times()));
+        let all = view.all_series();
+        let named = on_tags.iter().find_map(|expr| few_named_series(all, layout, expr));
+        let mut series = named.unwrap_or_else(|| view.series_in(&filter.times()));
         for expr in &on_tags {
             let values = |column: &str| tag_values(&view, layout.source(column), &series);
             series =
@@ -273,6 +280,35 @@ impl BatchScan for RowScan {
         }
         self.diagnostics.check()
     }
+}
+
+/// The series that a condition such as `meter = 'e7'` allows, if they are few. The index finds them without comparing the strings of all.
+fn few_named_series(all: &Series, layout: &RowSchema, condition: &Expr) -> Option<Vec<u32>> {
+    let (column, values) = named_values(condition)?;
+    let ColumnSource::Tag(name) = layout.source(column)? else { return None };
+    let tag = all.tag(name).filter(|_| values.len() <= MAX_NAMED_SERIES)?;
+    let mut series: Vec<u32> = values.iter().flat_map(|value| all.with(tag, value)).collect();
+    series.sort_unstable();
+    series.dedup();
+    (series.len() <= MAX_NAMED_SERIES).then_some(series)
+}
+
+/// The column and the strings of `=`, `IN`, or a disjunction of these.
+fn named_values(condition: &Expr) -> Option<(&str, Vec<&str>)> {
+    let (column, values) = match condition {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
+            let (column, some) = named_values(left)?;
+            let (other_column, others) = named_values(right)?;
+            return (column == other_column).then(|| (column, [some, others].concat()));
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
+            (left, std::slice::from_ref(&**right))
+        }
+        Expr::InList(InList { expr, list, negated: false }) => (expr, &list[..]),
+        _ => return None,
+    };
+    let strings = values.iter().map(|value| value.as_literal()?.try_as_str()?);
+    Some((&column.try_as_col()?.name, strings.collect::<Option<_>>()?))
 }
 
 /// The values of a tag. A series without it has NULL.
