@@ -80,6 +80,14 @@ impl Texts {
         &self.text[self.start(row)..self.ends[row] as usize]
     }
 
+    /// The strings of some rows as one, and where each ends in it.
+    #[doc(hidden)]
+    pub fn joined(&self, rows: Range<usize>) -> (&str, impl Iterator<Item = usize>) {
+        let start = self.start(rows.start);
+        let text = &self.text[start..self.start(rows.end)];
+        (text, self.ends[rows].iter().map(move |end| *end as usize - start))
+    }
+
     fn start(&self, row: usize) -> usize {
         if row == 0 { 0 } else { self.ends[row - 1] as usize }
     }

@@ -10,11 +10,12 @@ use datafusion::arrow::array::{
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
-use tidewire_store::{Cells, Kind, Piece, TableView, Value, Values};
+use tidewire_store::{Cells, Kind, Piece, TableView, Values};
 use tidewire_table::arrival;
 
 use super::decimals::{self, DecimalBuilder};
 use super::schema::{ColumnSource, data_type};
+use super::texts::{TextBuilder, text_bytes};
 use crate::error::QueryError;
 
 /// A batch ends when its strings exceed this size.
@@ -43,7 +44,7 @@ enum Builder {
     Integer(Int64Builder),
     Unsigned(UInt64Builder),
     Boolean(BooleanBuilder),
-    Text(StringBuilder),
+    Text(TextBuilder),
 }
 
 impl RowBatchBuilder {
@@ -140,18 +141,16 @@ impl RowBatchBuilder {
         if texts.is_empty() {
             return rows;
         }
-        for row in 0..rows {
-            let text = |cells: &&Cells| match cells.get(piece.rows.start + from + row) {
-                Some(Value::Text(text)) => text.len(),
-                _ => 0,
-            };
-            let bytes: usize = texts.iter().map(text).sum();
-            if self.rows + row > 0 && self.bytes + bytes > MAX_BATCH_BYTES {
-                return row;
-            }
-            self.bytes += bytes;
-        }
-        rows
+        let start = piece.rows.start + from;
+        let bytes_of = |rows: usize| -> usize {
+            texts.iter().map(|cells| text_bytes(cells, start..start + rows)).sum()
+        };
+        let fits = |rows: &usize| self.bytes + bytes_of(*rows) <= MAX_BATCH_BYTES;
+        let least = rows.min(usize::from(self.rows == 0));
+        let fitting =
+            if fits(&rows) { rows } else { (1..rows).take_while(fits).count().max(least) };
+        self.bytes += bytes_of(fitting);
+        fitting
     }
 
     /// For each column that is a field with statistics, its index among those that are read.
@@ -186,9 +185,8 @@ impl RowBatchBuilder {
         let finish = |column: &mut Column| -> ArrayRef {
             match column {
                 Column::Time(times) => Arc::new(times.finish()),
-                Column::Tag(_, texts) | Column::Field(_, Builder::Text(texts)) => {
-                    Arc::new(texts.finish())
-                }
+                Column::Tag(_, texts) => Arc::new(texts.finish()),
+                Column::Field(_, Builder::Text(texts)) => Arc::new(texts.finish()),
                 Column::Field(_, Builder::Float(values)) => Arc::new(values.finish()),
                 Column::Decimal(values) => values.finish(),
                 Column::Field(_, Builder::Integer(values)) | Column::Arrival(_, values) => {
@@ -213,7 +211,7 @@ impl Builder {
             Kind::Integer => Self::Integer(Int64Builder::new()),
             Kind::Unsigned => Self::Unsigned(UInt64Builder::new()),
             Kind::Boolean => Self::Boolean(BooleanBuilder::new()),
-            Kind::Text => Self::Text(StringBuilder::new()),
+            Kind::Text => Self::Text(TextBuilder::new()),
         }
     }
 
@@ -244,14 +242,7 @@ impl Builder {
                 }
                 _ => builder.append_nulls(rows.len()),
             },
-            Self::Text(builder) => {
-                for row in rows {
-                    builder.append_option(match cells.and_then(|cells| cells.get(row)) {
-                        Some(Value::Text(text)) => Some(text),
-                        _ => None,
-                    });
-                }
-            }
+            Self::Text(builder) => builder.append(cells, rows),
         }
     }
 }

@@ -6,6 +6,7 @@ mod decimals;
 mod scan;
 mod schema;
 mod series;
+mod texts;
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, OnceLock};
