@@ -8,7 +8,11 @@ use crate::{BenchError, Figure};
 
 const SCRIPT: Script = Script {
     name: "sql",
-    files: &[("measure.py", include_str!("measure.py")), ("loads.py", include_str!("loads.py")), ("statements.py", include_str!("statements.py"))],
+    files: &[
+        ("measure.py", include_str!("measure.py")),
+        ("loads.py", include_str!("loads.py")),
+        ("statements.py", include_str!("statements.py")),
+    ],
     kinds: &[
         ("duckdb", "ms", "DuckDB"),
         ("clickhouse", "ms", "ClickHouse"),

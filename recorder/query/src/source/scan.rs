@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::error::Result;
@@ -132,6 +132,12 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// Each run of a batch, with its rows.
+    pub fn with_rows(runs: &[Self]) -> impl Iterator<Item = (&Self, Range<usize>)> {
+        let mut start = 0;
+        runs.iter().map(move |run| (run, std::mem::replace(&mut start, run.end)..run.end))
+    }
+
     /// Ends the current run of a batch at row `end`, unless it is empty.
     pub fn close(runs: &mut Vec<Self>, series: u32, end: usize) {
         if end > runs.last().map_or(0, |run| run.end) {

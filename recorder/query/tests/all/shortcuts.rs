@@ -8,12 +8,18 @@ use std::process::Command;
 use serde_json::{Value as Json, json};
 use tidewire_idl::{Encoding, TypeRegistry, encode};
 use tidewire_query::{Encoder, Engine, Shortcut, Table};
-use tidewire_store::{Store, StoreOptions, TableName, TopicMeta, Value};
+use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
 
 use crate::common::{MS, NOON, sample};
 
-const ALL: [Shortcut; 5] =
-    [Shortcut::Runs, Shortcut::Statistics, Shortcut::Ends, Shortcut::TopK, Shortcut::Order];
+const ALL: [Shortcut; 6] = [
+    Shortcut::Runs,
+    Shortcut::Statistics,
+    Shortcut::Ends,
+    Shortcut::TopK,
+    Shortcut::Order,
+    Shortcut::Substring,
+];
 
 const STATEMENTS: usize = 400;
 
@@ -143,6 +149,7 @@ fn condition(random: &mut Random, table: &str) -> String {
     let times = random.of(&["true", "true", "true", &times[0], &times[1], &times[2]]);
     let others = [
         "T.point = 'p1'",
+        "T.point IN ('p0', 'p2', 'p0', 'none')",
         "T.point <> 'p0'",
         "T.up",
         "T.x > 9",
@@ -176,6 +183,9 @@ fn aggregate(random: &mut Random, table: &str) -> String {
         "last_value(x ORDER BY time)",
         "first_value(n ORDER BY time DESC)",
         "last(x + n)",
+        "last(x) FILTER (WHERE n > 990)",
+        "first(n) FILTER (WHERE NOT up)",
+        "max(time)",
     ];
     let others = [
         "sum(x * n)",
@@ -205,9 +215,9 @@ fn aggregate(random: &mut Random, table: &str) -> String {
         "time_bucket_gapfill(INTERVAL '2 hours', time)",
     ]);
     let is_rows = TABLES[..3].contains(&table);
-    let tag =
-        random.of(&["point", "upper(point)", "up", "site", if is_rows { "site" } else { "unit" }]);
-    let second = if is_rows || tag == "site" || random.below(2) == 0 { None } else { Some("site") };
+    let key_member = if is_rows { "site" } else { "unit" };
+    let tag = random.of(&["point", "upper(point)", "up", "abs(n) % 7", "site", key_member]);
+    let second = if tag == "site" || random.below(2) == 0 { None } else { Some("site") };
     let keys: Vec<&str> =
         [tag, bucket].into_iter().filter(|_| random.below(2) == 0).chain(second).collect();
     let group =
@@ -217,10 +227,25 @@ fn aggregate(random: &mut Random, table: &str) -> String {
     format!("SELECT {} FROM {table} WHERE {} {group}", columns.join(", "), condition(random, table))
 }
 
+/// The first or last rows of each group.
+fn end_rows(random: &mut Random, table: &str, condition: &str) -> String {
+    let key = random.of(&["point", "point", "site", "up"]);
+    let order = random.of(&["time", "time DESC"]);
+    let rows = format!("FROM {table} WHERE {condition}");
+    if random.below(3) == 0 {
+        return format!("SELECT DISTINCT ON ({key}) {key}, x, n {rows} ORDER BY {key}, {order}");
+    }
+    let rank = random.of(&["row_number()", "rank()"]);
+    let limit = random.of(&["= 1", "= 2", "<= 40", "< 3"]);
+    let ranked = format!("SELECT *, {rank} OVER (PARTITION BY {key} ORDER BY {order}) AS r {rows}");
+    format!("SELECT time, x, n, r FROM ({ranked}) WHERE r {limit}")
+}
+
 fn statement(random: &mut Random) -> String {
     let table = random.of(&TABLES);
     let condition = condition(random, table);
-    match random.below(8) {
+    match random.below(9) {
+        8 => end_rows(random, table, &condition),
         0..4 => aggregate(random, table),
         4 | 5 => {
             let (key, rows) = (random.of(&["x", "n", "time"]), random.of(&[1, 10, 300]));
@@ -343,6 +368,13 @@ fn plans_use_the_shortcuts_for_tables_and_topics() {
             ),
             ("SELECT site, last(x), avg(n) FROM T GROUP BY site", "RunAggregate"),
             ("SELECT point, last(x) FROM T GROUP BY point", "blocks=ends"),
+            ("SELECT point, last(x), max(time) FROM T WHERE up GROUP BY point", "blocks=ends"),
+            ("SELECT DISTINCT ON (point) * FROM T ORDER BY point, time DESC", "blocks=ends"),
+            (
+                "SELECT * FROM T QUALIFY row_number() OVER (PARTITION BY point ORDER BY time DESC) <= 2",
+                "SeriesEnds: last=2",
+            ),
+            ("SELECT point, count(DISTINCT n) FROM T GROUP BY point", "RunAggregate"),
             ("SELECT * FROM T ORDER BY time DESC LIMIT 10", "top=10 by time"),
             ("SELECT time FROM T ORDER BY x LIMIT 10", "top=10 by x"),
             ("SELECT lag(x) OVER (PARTITION BY point ORDER BY time) FROM T", " order=["),
@@ -361,4 +393,77 @@ fn plans_use_the_shortcuts_for_tables_and_topics() {
     }
     let late = plan(&all, "SELECT lag(x) OVER (PARTITION BY point ORDER BY time) FROM late");
     assert!(late.contains("SortExec"), "{late}");
+}
+
+/// Runs a statement with all shortcuts and with none, and checks that its plan has this mark only with them.
+fn assert_same_with_shortcut(dir: &Path, sql: &str, mark: &str) {
+    let all = Engine::open(dir).unwrap();
+    let none = Engine::open(dir).unwrap().without(&ALL);
+    let has_mark = |engine| result(engine, &format!("EXPLAIN {sql}")).concat().contains(mark);
+    assert!(has_mark(&all) && !has_mark(&none), "{sql}");
+    assert_eq!(result(&all, sql), result(&none, sql), "{sql}");
+}
+
+#[test]
+fn a_search_through_all_strings_finds_the_rows_that_like_finds() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    // Short strings of few letters, so that many occurrences reach from one row into the next.
+    for (table, letters) in [("ascii", ["a", "b", "B", "%"]), ("unicode", ["a", "b", "ß", "É"])] {
+        let mut random = Random::new();
+        let mut batch = store.batch();
+        let rows = batch.rows(&TableName::new(table));
+        let series = rows.series([("host", "edge")]);
+        let (text, number) = (rows.column("text", Kind::Text), rows.column("n", Kind::Integer));
+        for row in 0..9000 {
+            let word: String = (0..random.below(6)).map(|_| random.of(&letters)).collect();
+            if random.below(10) > 0 {
+                rows.set(text, Value::Text(&word));
+            }
+            rows.set(number, Value::Integer(row));
+            rows.end(series, NOON + row);
+        }
+        store.write(batch).unwrap();
+    }
+    store.close().unwrap();
+    for table in ["ascii", "unicode"] {
+        for operator in ["LIKE", "NOT LIKE", "ILIKE", "NOT ILIKE"] {
+            for pattern in ["%aB%", "%%aab%", "%a_ba%", "%ab%b%"] {
+                let like = format!("text {operator} '{pattern}'");
+                let rows =
+                    format!("SELECT count(text), sum(n) FROM {table} WHERE ({like}) IS NOT FALSE");
+                assert_same_with_shortcut(dir.path(), &rows, "search(");
+            }
+        }
+    }
+}
+
+#[test]
+fn aggregates_of_unnested_lists_do_not_depend_on_shortcuts() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let mut types = TypeRegistry::new();
+    let idl = "struct Level { long price; long size; };
+        struct Book { @key string symbol; long spread; sequence<long> bids; sequence<long> asks; sequence<Level> levels; };";
+    types.add_str("book.idl", idl).unwrap();
+    let mut random = Random::new();
+    let books = (0..3000).map(|at| {
+        let mut list = |max| Vec::from_iter((0..random.below(max)).map(|level| at % 50 + level));
+        let (bids, asks) = (list(16), list(4));
+        let levels: Vec<Json> = asks.iter().map(|it| json!({ "price": it, "size": at })).collect();
+        let symbol = format!("s{}", at % 3);
+        let book = json!({ "symbol": symbol, "spread": at % 4, "bids": bids, "asks": asks, "levels": levels });
+        (NOON + at * 100 * MS, book)
+    });
+    crate::common::publish(&store, "book", &types.get("Book").unwrap(), books);
+    store.close().unwrap();
+    for sql in [
+        "SELECT count(*), sum(bid) FROM (SELECT unnest(bids) AS bid FROM book)",
+        "SELECT symbol, count(*), count(ask), sum(bid * ask) FROM (SELECT symbol, unnest(bids) AS bid, unnest(asks) AS ask FROM book) GROUP BY 1",
+        "SELECT date_bin('1 minute', time), spread, max(bid) FROM book, unnest(bids) AS bid WHERE bid > 20 GROUP BY 1, 2",
+        "SELECT bid % 5, count(*) FROM book, unnest(bids) AS bid WHERE spread = 1 GROUP BY 1",
+        "SELECT symbol, sum(l.price * l.size) FROM book, unnest(levels) AS l GROUP BY 1",
+    ] {
+        assert_same_with_shortcut(dir.path(), sql, "unnest=");
+    }
 }

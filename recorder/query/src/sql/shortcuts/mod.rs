@@ -4,8 +4,11 @@
 //! `docs/decisions/0025-sql-shortcuts.md`.
 
 mod aggregate;
+mod ends;
 mod order;
 mod pipeline;
+mod ranks;
+mod substring;
 
 use std::sync::Arc;
 
@@ -15,6 +18,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion_distributed::NetworkCoalesceExec;
 
@@ -32,6 +36,8 @@ pub enum Shortcut {
     TopK,
     /// A scan in the order of series and time replaces a sort.
     Order,
+    /// `LIKE` searches all strings of a batch at once.
+    Substring,
 }
 
 /// Applies all shortcuts but these.
@@ -49,6 +55,9 @@ impl Shortcuts {
         if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
             return self.has(Shortcut::Runs).then(|| aggregate::by_runs(aggregate, self))?;
         }
+        if node.is::<FilterExec>() {
+            return self.has(Shortcut::Ends).then(|| ranks::from_ends(node))?;
+        }
         let sort = node.downcast_ref::<SortExec>()?;
         match sort.fetch() {
             Some(_) => self.has(Shortcut::TopK).then(|| order::top_k(sort))?,
@@ -63,17 +72,12 @@ impl PhysicalOptimizerRule for Shortcuts {
         plan: Arc<dyn ExecutionPlan>,
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_down(|node| {
-            // Peers of other releases know only DataFusion's operators.
-            if node.is::<NetworkCoalesceExec>() {
-                return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
-            }
-            Ok(match self.replace(&node) {
-                Some(new) => Transformed::new(new, true, TreeNodeRecursion::Jump),
-                None => Transformed::no(node),
-            })
-        })
-        .data()
+        let mut plan = plan;
+        // This comes first, since the other shortcuts take over the conditions of filters.
+        if self.has(Shortcut::Substring) {
+            plan = replace_local(plan, TreeNodeRecursion::Continue, substring::in_filter)?;
+        }
+        replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))
     }
 
     fn name(&self) -> &str {
@@ -83,4 +87,23 @@ impl PhysicalOptimizerRule for Shortcuts {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+/// Replaces nodes that run on this recorder, from the top. `below_replaced` says whether to go on below a new node.
+fn replace_local(
+    plan: Arc<dyn ExecutionPlan>,
+    below_replaced: TreeNodeRecursion,
+    replace: impl Fn(&Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>>,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    plan.transform_down(|node| {
+        // Peers of other releases know only DataFusion's operators.
+        if node.is::<NetworkCoalesceExec>() {
+            return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
+        }
+        Ok(match replace(&node) {
+            Some(new) => Transformed::new(new, true, below_replaced),
+            None => Transformed::no(node),
+        })
+    })
+    .data()
 }

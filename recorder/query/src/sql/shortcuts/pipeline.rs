@@ -1,7 +1,12 @@
-//! Recognises a scan below filters, projections and repartitions.
+//! Recognises a scan below filters, projections, repartitions and `unnest`.
 
 use std::sync::Arc;
 
+use datafusion::arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
+use datafusion::arrow::buffer::BooleanBuffer;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
+use datafusion::common::Result;
+use datafusion::common::cast::as_boolean_array;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, LambdaExpr};
@@ -11,6 +16,7 @@ use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 
 use crate::source::Role;
@@ -31,19 +37,38 @@ pub(super) struct Pipeline<'p> {
     pub hash: Option<Vec<Expr>>,
     /// The filter and the projections, from the scan upwards.
     pub steps: Vec<&'p Arc<dyn ExecutionPlan>>,
+    /// Its expressions refer to the elements of these lists as further columns, after those of the scan.
+    pub unnested: Vec<UnnestedList>,
+}
+
+pub(super) struct UnnestedList {
+    pub list: Expr,
+    pub element: FieldRef,
 }
 
 impl<'p> Pipeline<'p> {
     pub fn of(plan: &'p Arc<dyn ExecutionPlan>) -> Option<Self> {
+        Self::with_unnest(plan).filter(|pipeline| pipeline.unnested.is_empty())
+    }
+
+    /// The same, also if it has a row for each element of some lists.
+    pub fn with_unnest(plan: &'p Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(scan) = plan.downcast_ref::<ScanExec>() {
             let schema = scan.schema();
             let columns = schema.fields().iter().enumerate();
             let columns =
                 columns.map(|(at, it)| Arc::new(Column::new(it.name(), at)) as _).collect();
-            let pipeline = Self { scan, columns, filter: None, hash: None, steps: Vec::new() };
+            let pipeline = Self {
+                scan,
+                columns,
+                filter: None,
+                hash: None,
+                steps: Vec::new(),
+                unnested: Vec::new(),
+            };
             return scan.is_plain().then_some(pipeline);
         }
-        let input = || Self::of(plan.children().pop().filter(|_| plan.fetch().is_none())?);
+        let input = || Self::with_unnest(plan.children().pop().filter(|_| plan.fetch().is_none())?);
         if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
             let mut own = input()?;
             let columns = projection.expr().iter();
@@ -68,11 +93,41 @@ impl<'p> Pipeline<'p> {
                 _ => None,
             };
             Some(own)
+        } else if let Some(unnest) = plan.downcast_ref::<UnnestExec>() {
+            input()?.unnest(unnest)
         } else if plan.is::<CoalescePartitionsExec>() {
             Some(Self { hash: None, ..input()? })
         } else {
             plan.is::<CooperativeExec>().then(input)?
         }
+    }
+
+    /// Adds an `unnest` of plain lists by one level.
+    fn unnest(mut self, unnest: &UnnestExec) -> Option<Self> {
+        let input_schema = unnest.input().schema();
+        let is_plain = self.unnested.is_empty()
+            && !unnest.options().preserve_nulls
+            && unnest.struct_column_indices().is_empty()
+            && unnest.schema().fields().len() == self.columns.len();
+        if !is_plain {
+            return None;
+        }
+        for list in unnest.list_column_indices() {
+            let at = list.index_in_input_schema;
+            let DataType::List(element) = input_schema.field(at).data_type() else { return None };
+            let index = self.scan.request.projection.len() + self.unnested.len();
+            // Columns are later found by their names.
+            let name = format!("unnest({index})");
+            if list.depth != 1 || self.scan.schema().index_of(&name).is_ok() {
+                return None;
+            }
+            let column: Expr = Arc::new(Column::new(&name, index));
+            self.unnested.push(UnnestedList {
+                list: std::mem::replace(&mut self.columns[at], column),
+                element: Arc::new(Field::new(name, element.data_type().clone(), true)),
+            });
+        }
+        Some(self)
     }
 
     /// Translates an expression on the output into one on the scan. `None` if it must not be moved or copied.
@@ -93,12 +148,24 @@ impl<'p> Pipeline<'p> {
     /// The columns of the table that a resolved expression refers to.
     pub fn table_columns(&self, expr: &Expr) -> Vec<usize> {
         let columns = collect_columns(expr).into_iter();
-        columns.map(|column| self.scan.request.projection[column.index()]).collect()
+        columns.filter_map(|column| self.table_column(&column)).collect()
+    }
+
+    /// `None` for the elements of a list.
+    fn table_column(&self, column: &Column) -> Option<usize> {
+        self.scan.request.projection.get(column.index()).copied()
+    }
+
+    /// Whether each column of a resolved expression has one of these roles.
+    pub fn depends_only_on(&self, expr: &Expr, roles: &[Role]) -> bool {
+        collect_columns(expr).iter().all(|column| {
+            self.table_column(column).is_some_and(|at| roles.contains(&self.scan.table.role_at(at)))
+        })
     }
 
     /// The column of the table that a resolved expression is, if it has this role.
     pub fn column_with(&self, role: Role, expr: &Expr) -> Option<usize> {
-        let column = self.scan.request.projection[expr.downcast_ref::<Column>()?.index()];
+        let column = self.table_column(expr.downcast_ref::<Column>()?)?;
         (self.scan.table.role_at(column) == role).then_some(column)
     }
 
@@ -118,4 +185,28 @@ fn is_small(expr: &Expr) -> bool {
         Ok(TreeNodeRecursion::Continue)
     });
     nodes <= MAX_INLINED_NODES
+}
+
+pub(super) fn evaluate_all(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    exprs.iter().map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
+}
+
+/// The rows for which a condition is true.
+pub(super) fn passing_rows(condition: &Expr, batch: &RecordBatch) -> Result<BooleanBuffer> {
+    let results = condition.evaluate(batch)?.into_array(batch.num_rows())?;
+    let results = as_boolean_array(&results)?;
+    Ok(match results.nulls() {
+        Some(known) => results.values() & known.inner(),
+        None => results.values().clone(),
+    })
+}
+
+/// A batch that may have no columns.
+pub(super) fn new_batch(
+    schema: SchemaRef,
+    columns: Vec<ArrayRef>,
+    rows: usize,
+) -> Result<RecordBatch> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
 }

@@ -2,20 +2,25 @@
 
 use std::collections::HashMap;
 
-use super::Aggregation;
 use super::function::End;
+use super::plan::Aggregation;
 use crate::source::{BlockSummary, Partition};
 use crate::sql::limits::Cancellation;
+use crate::sql::shortcuts::ends::Side;
 
 /// By series: a time at or before which each first value lies, and one at or after which each last value lies.
-pub(super) struct Ends {
+pub(super) struct EndBlocks {
     times: HashMap<u32, (i64, i64)>,
     needs_first: bool,
     needs_last: bool,
 }
 
-impl Ends {
-    pub fn new(plan: &Aggregation, partition: &Partition) -> Self {
+impl EndBlocks {
+    /// `None` if the statistics do not tell which rows count.
+    pub fn new(plan: &Aggregation, partition: &Partition) -> Option<Self> {
+        if plan.filter.is_some() || plan.functions.iter().any(|it| it.filter.is_some()) {
+            return None;
+        }
         let ends = || plan.functions.iter().filter_map(|function| function.end.as_ref());
         let mut times = HashMap::new();
         plan.input.scan.summaries(partition, &plan.columns, &mut |block| {
@@ -31,9 +36,8 @@ impl Ends {
             }
             !Cancellation::is_requested()
         });
-        let (needs_first, needs_last) =
-            (ends().any(|it| it.is_first), ends().any(|it| !it.is_first));
-        Self { times, needs_first, needs_last }
+        let needs = |side| ends().any(|end| end.side == side);
+        Some(Self { times, needs_first: needs(Side::First), needs_last: needs(Side::Last) })
     }
 
     pub fn excludes(&self, block: &BlockSummary) -> bool {

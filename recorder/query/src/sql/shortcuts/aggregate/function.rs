@@ -14,7 +14,8 @@ use datafusion::physical_expr::expressions::{
 };
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 
-use crate::source::{BlockSummary, Number};
+use crate::source::{BlockSummary, Number, Role};
+use crate::sql::shortcuts::ends::Side;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
 
 pub(super) struct Function {
@@ -45,10 +46,48 @@ enum Part {
 /// A function that returns the first or last value by time.
 #[derive(Clone)]
 pub(super) struct End {
-    pub is_first: bool,
+    pub side: Side,
     pub ignores_nulls: bool,
     /// Among the columns that are read: a row has a value if it has all of these. `None` if that is not known.
     pub columns: Option<Vec<usize>>,
+}
+
+impl End {
+    /// `args` are those of [`Function::args`].
+    fn of(
+        call: &AggregateFunctionExpr,
+        args: &[Expr],
+        input: &Pipeline<'_>,
+        run_keys: &[Expr],
+    ) -> Option<Self> {
+        let (value, keys) = args.split_first()?;
+        let takes_last = match call.fun().name() {
+            "first_value" | "min" => false,
+            "last_value" | "max" => true,
+            _ => return None,
+        };
+        let is_descending = match call.fun().name() {
+            "min" | "max" if input.is_time(value) => false,
+            "min" | "max" => return None,
+            _ => {
+                // `DISTINCT ON (machine) … ORDER BY machine, time` sorts by the group's keys first, which do not matter within a run.
+                let is_constant = |key: &Expr| {
+                    input.depends_only_on(key, &[Role::Tag])
+                        || run_keys.contains(key) && input.depends_only_on(key, &[Role::Key])
+                };
+                let mut order =
+                    keys.iter().zip(call.order_bys()).skip_while(|(key, _)| is_constant(key));
+                let (_, time) = order.next().filter(|(key, _)| input.is_time(key))?;
+                let is_descending = time.options.descending;
+                let ties_follow_arrival = order.all(|(key, tie)| {
+                    input.is_arrival(key) && tie.options.descending == is_descending
+                });
+                ties_follow_arrival.then_some(is_descending)?
+            }
+        };
+        let side = Side::at_start_of_order(takes_last != is_descending);
+        Some(Self { side, ignores_nulls: call.ignore_nulls(), columns: None })
+    }
 }
 
 impl Function {
@@ -56,6 +95,7 @@ impl Function {
         call: &Arc<AggregateFunctionExpr>,
         filter: Option<&Expr>,
         input: &Pipeline<'_>,
+        run_keys: &[Expr],
     ) -> Option<Self> {
         let order = call.order_bys();
         let args = call.expressions().into_iter().chain(order.iter().map(|it| it.expr.clone()));
@@ -64,17 +104,7 @@ impl Function {
             Some(filter) => Some(input.resolve(filter)?),
             None => None,
         };
-        let end = match (call.fun().name(), &args[..], order) {
-            (name @ ("first_value" | "last_value"), [_, time, ties @ ..], [order, more @ ..])
-                if input.is_time(time)
-                    && ties.iter().all(|it| input.is_arrival(it))
-                    && more.iter().all(|it| it.options.descending == order.options.descending) =>
-            {
-                let is_first = (name == "first_value") != order.options.descending;
-                Some(End { is_first, ignores_nulls: call.ignore_nulls(), columns: None })
-            }
-            _ => None,
-        };
+        let end = End::of(call, &args, input, run_keys);
         Some(Self { call: call.clone(), args, filter, statistic: None, end })
     }
 
@@ -82,17 +112,24 @@ impl Function {
         self.args.iter().chain(&self.filter)
     }
 
+    pub fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        self.args.iter_mut().chain(&mut self.filter)
+    }
+
     /// Makes its expressions refer to the columns that are read, and decides on its shortcuts.
     pub fn bind(&mut self, schema: &Schema, by_statistics: bool, by_ends: bool) -> Option<()> {
-        for expr in self.args.iter_mut().chain(&mut self.filter) {
+        for expr in self.exprs_mut() {
             *expr = reassign_expr_columns(expr.clone(), schema).ok()?;
         }
         let is_plain = self.filter.is_none() && !self.call.is_distinct();
         self.statistic = (is_plain && by_statistics).then(|| self.as_statistic(schema)).flatten();
         let value = self.args.first().filter(|value| is_null_only_by_columns(value));
         let columns = value.map(|it| collect_columns(it).iter().map(Column::index).collect());
-        self.end =
-            self.end.take().filter(|_| is_plain && by_ends).map(|end| End { columns, ..end });
+        self.end = self
+            .end
+            .take()
+            .filter(|_| by_ends && !self.call.is_distinct())
+            .map(|end| End { columns, ..end });
         Some(())
     }
 

@@ -1,31 +1,33 @@
 //! Aggregates the rows of one partition.
 
-use std::iter::repeat_n;
+use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, TimestampNanosecondArray,
-    UInt32Array,
+    Array, ArrayRef, AsArray, BooleanArray, RecordBatch, TimestampNanosecondArray, UInt32Array,
 };
-use datafusion::arrow::compute::{FilterBuilder, prep_null_mask_filter, take_arrays};
-use datafusion::arrow::datatypes::{SchemaRef, TimestampNanosecondType};
-use datafusion::common::cast::as_boolean_array;
+use datafusion::arrow::buffer::BooleanBuffer;
+use datafusion::arrow::compute::{FilterBuilder, take_arrays};
+use datafusion::arrow::datatypes::TimestampNanosecondType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use datafusion::logical_expr::EmitTo;
-use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
-use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use tokio::sync::mpsc::Sender;
 
-use super::ends::Ends;
+use super::buckets;
+use super::ends::EndBlocks;
 use super::function::{Accumulator, End};
-use super::{Aggregation, TIME, buckets};
+use super::groups::Groups;
+use super::plan::{Aggregation, TIME};
 use crate::source::{BatchSink, BlockSummary, Partition, Run, time_type};
-use crate::sql::shortcuts::pipeline::Expr;
+use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, Side};
+use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
 
 /// With more groups, their states go to the final aggregate, which can spill.
 const MAX_GROUPS: usize = 1 << 16;
+
+/// The same for groups by fields. Such a group recurs all over the scan, so sending it early would multiply the final aggregate's work.
+const MAX_GROUPS_BY_FIELDS: usize = 1 << 20;
 
 pub(super) struct AggregateSink<'p> {
     plan: &'p Aggregation,
@@ -33,7 +35,9 @@ pub(super) struct AggregateSink<'p> {
     batch_rows: usize,
     state: State,
     reservation: MemoryReservation,
-    ends: Option<Ends>,
+    end_blocks: Option<EndBlocks>,
+    /// While the series are read from one end: the functions of that end, each with how many values it has found in each series.
+    searching: Vec<(usize, SeriesCounts)>,
     /// Blocks that are not merged yet: series, first time, and the states of all functions.
     blocks: Vec<(u32, i64, Vec<ScalarValue>)>,
     /// The group of each row of a batch.
@@ -41,28 +45,20 @@ pub(super) struct AggregateSink<'p> {
 }
 
 struct State {
-    /// `None` without `GROUP BY`.
-    groups: Option<Box<dyn GroupValues>>,
+    groups: Groups,
     accumulators: Vec<Accumulator>,
 }
 
 impl State {
     fn new(plan: &Aggregation) -> Result<Self> {
-        let is_grouped = !plan.keys.is_empty();
-        let keys = Arc::new(plan.schema.project(&Vec::from_iter(0..plan.keys.len()))?);
-        let groups =
-            is_grouped.then(|| new_group_values(keys, &GroupOrdering::None)).transpose()?;
-        let accumulators = plan.functions.iter().map(|it| Accumulator::new(&it.call, is_grouped));
+        let groups = Groups::new(&plan.schema, &plan.is_row_key)?;
+        let accumulators =
+            plan.functions.iter().map(|it| Accumulator::new(&it.call, plan.is_grouped()));
         Ok(Self { groups, accumulators: accumulators.collect::<Result<_>>()? })
     }
 
-    fn len(&self) -> usize {
-        self.groups.as_ref().map_or(1, |groups| groups.len())
-    }
-
     fn size(&self) -> usize {
-        let groups = self.groups.as_ref().map_or(0, |groups| groups.size());
-        groups + self.accumulators.iter().map(Accumulator::size).sum::<usize>()
+        self.groups.bytes() + self.accumulators.iter().map(Accumulator::size).sum::<usize>()
     }
 }
 
@@ -72,14 +68,15 @@ impl<'p> AggregateSink<'p> {
         context: &TaskContext,
         sender: Sender<Result<RecordBatch>>,
     ) -> Result<Self> {
-        let consumer = MemoryConsumer::new("RunAggregate").with_can_spill(!plan.keys.is_empty());
+        let consumer = MemoryConsumer::new("RunAggregate").with_can_spill(plan.is_grouped());
         Ok(Self {
             plan,
             sender,
             batch_rows: context.session_config().batch_size(),
             state: State::new(plan)?,
             reservation: consumer.register(context.memory_pool()),
-            ends: None,
+            end_blocks: None,
+            searching: Vec::new(),
             blocks: Vec::new(),
             row_groups: Vec::new(),
         })
@@ -87,29 +84,62 @@ impl<'p> AggregateSink<'p> {
 
     pub fn run(mut self, partition: &Partition) -> Result<()> {
         let plan = self.plan;
-        self.ends = plan.needs_only_ends().then(|| Ends::new(plan, partition));
-        plan.input.scan.read(partition, &plan.columns, &mut self)?;
+        if plan.needs_only_ends() && plan.run_keys.key_members.is_empty() {
+            self.read_ends(partition)?;
+        } else {
+            plan.input.scan.read(partition, &plan.columns, &mut self)?;
+        }
         self.merge_blocks()?;
         self.emit()
+    }
+
+    /// Reads each series from its ends until each function has a value. It does not matter to these functions if a row comes twice.
+    fn read_ends(&mut self, partition: &Partition) -> Result<()> {
+        let plan = self.plan;
+        let scan = &*plan.input.scan;
+        self.end_blocks = EndBlocks::new(plan, partition);
+        let Some(search) = EndSearch::new(scan, partition, 1) else {
+            return scan.read(partition, &plan.columns, self);
+        };
+        for side in [Side::First, Side::Last] {
+            let is_of_side =
+                |at: &usize| plan.functions[*at].end.as_ref().is_some_and(|end| end.side == side);
+            let functions = (0..plan.functions.len()).filter(is_of_side);
+            self.searching = functions.map(|at| (at, SeriesCounts::new(partition))).collect();
+            if !self.searching.is_empty() {
+                search.read(side, &plan.columns, self)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn filter_and_update(
+        &mut self,
+        batch: RecordBatch,
+        runs: &[Run],
+        keys: &[ArrayRef],
+    ) -> Result<()> {
+        let (batch, runs) = self.filtered(batch, runs)?;
+        if batch.num_rows() > 0 {
+            self.update(&batch, runs, keys)?;
+        }
+        Ok(())
     }
 
     /// The rows that pass the filter, with their runs.
     fn filtered(&self, batch: RecordBatch, runs: &[Run]) -> Result<(RecordBatch, Vec<Run>)> {
         let Some(filter) = &self.plan.filter else { return Ok((batch, runs.to_vec())) };
-        let passes = evaluate(filter, &batch)?;
-        let passes = match as_boolean_array(&passes)? {
-            passes if passes.null_count() > 0 => prep_null_mask_filter(passes),
-            passes => passes.clone(),
-        };
-        let (mut kept, mut start, mut rows) = (Vec::new(), 0, 0);
-        for run in runs {
-            rows += passes.values().slice(start, run.end - start).count_set_bits();
-            if rows > kept.last().map_or(0, |last: &Run| last.end) {
+        let passes = passing_rows(filter, &batch)?;
+        let mut kept = Vec::new();
+        let mut rows = 0;
+        for (run, own) in Run::with_rows(runs) {
+            let passing = passes.slice(own.start, own.len()).count_set_bits();
+            rows += passing;
+            if passing > 0 {
                 kept.push(Run { end: rows, ..*run });
             }
-            start = run.end;
         }
-        let passes = FilterBuilder::new(&passes).build();
+        let passes = FilterBuilder::new(&BooleanArray::new(passes, None)).build();
         let columns = batch.columns().iter().zip(&self.plan.is_kept).map(|(column, is_kept)| {
             // Nothing reads the values of the other columns.
             if *is_kept { passes.filter(column) } else { Ok(column.slice(0, rows)) }
@@ -119,15 +149,17 @@ impl<'p> AggregateSink<'p> {
 
     /// Splits runs at the ends of buckets. Also returns the first time of each.
     fn split(&self, batch: &RecordBatch, runs: Vec<Run>) -> (Vec<Run>, Vec<i64>) {
-        if self.plan.buckets.is_empty() {
+        if self.plan.run_keys.buckets.is_empty() {
             return (runs, Vec::new());
         }
         let times = batch.column(0).as_primitive::<TimestampNanosecondType>().values();
         let (mut pieces, mut first_times, mut start) = (Vec::new(), Vec::new(), 0);
         for run in runs {
             while start < run.end {
-                let (own, last) =
-                    (&times[start..run.end], buckets::last(&self.plan.buckets, times[start]));
+                let (own, last) = (
+                    &times[start..run.end],
+                    buckets::last(&self.plan.run_keys.buckets, times[start]),
+                );
                 debug_assert!(own.len() < 2 || own[0] <= own[1], "a run ascends by time");
                 // Buckets may be short or long, so the search begins near the start.
                 let mut bound = 1;
@@ -142,56 +174,59 @@ impl<'p> AggregateSink<'p> {
         (pieces, first_times)
     }
 
-    /// The groups of some series at some times. `times` may be empty if no key depends on them. `keys` are the run keys.
-    fn groups_of(
+    /// Numbers the run keys of some series at some times. `times` may be empty if no key depends on them.
+    fn number_runs(
         &mut self,
         series: &[u32],
         times: Vec<i64>,
-        keys: &[ArrayRef],
+        key_members: &[ArrayRef],
     ) -> Result<Vec<usize>> {
-        let (plan, mut found) = (self.plan, Vec::new());
-        let Some(groups) = &mut self.state.groups else { return Ok(vec![0; series.len()]) };
+        let keys = &self.plan.run_keys;
         let times: ArrayRef =
             Arc::new(TimestampNanosecondArray::from(times).with_data_type(time_type()));
-        let columns = plan.key_columns.iter().map(|column| match *column {
+        let columns = keys.columns.iter().map(|column| match *column {
             TIME => times.clone(),
-            column => match plan.run_keys.binary_search(&column) {
-                Ok(key) => keys[key].clone(),
-                Err(_) => plan.input.scan.tag(column, series),
+            column => match keys.key_members.binary_search(&column) {
+                Ok(member) => key_members[member].clone(),
+                Err(_) => self.plan.input.scan.tag(column, series),
             },
         });
-        let batch = new_batch(plan.key_schema.clone(), columns.collect(), series.len())?;
-        groups.intern(&evaluate_all(&plan.keys, &batch)?, &mut found)?;
-        Ok(found)
+        let batch = new_batch(keys.schema.clone(), columns.collect(), series.len())?;
+        self.state.groups.number_runs(&evaluate_all(&keys.exprs, &batch)?, series.len())
     }
 
     fn update(&mut self, batch: &RecordBatch, runs: Vec<Run>, keys: &[ArrayRef]) -> Result<()> {
+        let plan = self.plan;
         let (runs, times) = self.split(batch, runs);
         let series: Vec<u32> = runs.iter().map(|run| run.series).collect();
-        let keys = take_arrays(
-            keys,
-            &UInt32Array::from_iter_values(runs.iter().map(|run| run.key)),
-            None,
-        )?;
-        let groups = self.groups_of(&series, times, &keys)?;
-        let total = self.state.len();
-        self.row_groups.clear();
-        if self.state.groups.is_some() && self.plan.functions.iter().any(|it| it.end.is_none()) {
-            for (run, group) in runs.iter().zip(&groups) {
-                self.row_groups.extend(repeat_n(*group, run.end - self.row_groups.len()));
-            }
+        let key_rows = UInt32Array::from_iter_values(runs.iter().map(|run| run.key));
+        let run_numbers = self.number_runs(&series, times, &take_arrays(keys, &key_rows, None)?)?;
+        let reads_all_rows = plan.functions.iter().any(|it| it.end.is_none());
+        if !plan.row_keys.is_empty() || plan.is_grouped() && reads_all_rows {
+            let row_keys = evaluate_all(&plan.row_keys, batch)?;
+            self.state.groups.number_rows(&row_keys, &runs, &run_numbers, &mut self.row_groups)?;
         }
-        for (function, accumulator) in self.plan.functions.iter().zip(&mut self.state.accumulators)
-        {
+        let total = self.state.groups.len();
+        for (at, function) in plan.functions.iter().enumerate() {
             let args = evaluate_all(&function.args, batch)?;
-            if let Some(end) = &function.end {
-                let args = take_arrays(&args, &end_rows(end, &args[0], &runs), None)?;
-                accumulator.update(&args, None, &groups, total)?;
+            let passes = function.filter.as_ref().map(|it| passing_rows(it, batch)).transpose()?;
+            let accumulator = &mut self.state.accumulators[at];
+            let Some(end) = &function.end else {
+                let passes = passes.map(|passes| BooleanArray::new(passes, None));
+                accumulator.update(&args, passes.as_ref(), &self.row_groups, total)?;
                 continue;
+            };
+            let rows = end_rows(end, &args[0], passes, &runs);
+            let has_value: BooleanArray = rows.iter().map(|row| Some(row.is_some())).collect();
+            let places =
+                UInt32Array::from_iter_values(rows.iter().map(|row| row.unwrap_or(0) as u32));
+            let args = take_arrays(&args, &places, None)?;
+            accumulator.update(&args, Some(&has_value), &run_numbers, total)?;
+            if let Some((_, found)) = self.searching.iter_mut().find(|(own, _)| *own == at) {
+                for (series, row) in series.iter().zip(&rows) {
+                    found.add(*series, row.is_some().into());
+                }
             }
-            let passes = function.filter.as_ref().map(|it| evaluate(it, batch)).transpose()?;
-            let passes = passes.as_deref().map(as_boolean_array).transpose()?;
-            accumulator.update(&args, passes, &self.row_groups, total)?;
         }
         self.limit_memory()
     }
@@ -202,8 +237,8 @@ impl<'p> AggregateSink<'p> {
             return Ok(());
         }
         let (series, times): (Vec<u32>, Vec<i64>) = blocks.iter().map(|it| (it.0, it.1)).unzip();
-        let groups = self.groups_of(&series, times, &[])?;
-        let (total, mut next) = (self.state.len(), 0);
+        let groups = self.number_runs(&series, times, &[])?;
+        let (total, mut next) = (self.state.groups.len(), 0);
         for (function, accumulator) in self.plan.functions.iter().zip(&mut self.state.accumulators)
         {
             let fields = next..next + function.call.state_fields()?.len();
@@ -216,9 +251,10 @@ impl<'p> AggregateSink<'p> {
     }
 
     fn limit_memory(&mut self) -> Result<()> {
+        let max = if self.plan.row_keys.is_empty() { MAX_GROUPS } else { MAX_GROUPS_BY_FIELDS };
         match self.reservation.try_resize(self.state.size()) {
-            Ok(()) if self.state.len() < MAX_GROUPS => Ok(()),
-            Err(error) if self.state.groups.is_none() => Err(error),
+            Ok(()) if self.state.groups.len() < max => Ok(()),
+            Err(error) if !self.plan.is_grouped() => Err(error),
             _ => self.emit(),
         }
     }
@@ -226,10 +262,9 @@ impl<'p> AggregateSink<'p> {
     /// Sends the states of all groups, and starts again.
     fn emit(&mut self) -> Result<()> {
         let mut state = std::mem::replace(&mut self.state, State::new(self.plan)?);
-        let rows = state.len();
+        let rows = state.groups.len();
         if rows > 0 {
-            let keys = state.groups.as_mut().map(|groups| groups.emit(EmitTo::All));
-            let mut columns = keys.transpose()?.unwrap_or_default();
+            let mut columns = state.groups.into_columns()?;
             for accumulator in &mut state.accumulators {
                 columns.extend(accumulator.state()?);
             }
@@ -252,13 +287,15 @@ impl BatchSink for AggregateSink<'_> {
     }
 
     fn run_keys(&self) -> &[usize] {
-        &self.plan.run_keys
+        &self.plan.run_keys.key_members
     }
 
     fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool> {
-        let (batch, runs) = self.filtered(batch, runs)?;
-        if batch.num_rows() > 0 {
-            self.update(&batch, runs, keys)?;
+        match &self.plan.unnesting {
+            Some(unnesting) => unnesting.expand(&batch, runs, &mut |batch, runs| {
+                self.filter_and_update(batch, runs, keys)
+            })?,
+            None => self.filter_and_update(batch, runs, keys)?,
         }
         Ok(!self.is_closed())
     }
@@ -268,14 +305,14 @@ impl BatchSink for AggregateSink<'_> {
     }
 
     fn takes_summaries(&self) -> bool {
-        self.ends.is_some() || self.plan.uses_statistics()
+        self.end_blocks.is_some() || self.plan.uses_statistics()
     }
 
     fn offer(&mut self, block: &BlockSummary) -> Result<bool> {
-        if let Some(ends) = &self.ends {
-            return Ok(ends.excludes(block));
+        if let Some(end_blocks) = &self.end_blocks {
+            return Ok(end_blocks.excludes(block));
         }
-        if buckets::last(&self.plan.buckets, block.first) < block.last {
+        if buckets::last(&self.plan.run_keys.buckets, block.first) < block.last {
             return Ok(false);
         }
         let states = self.plan.functions.iter().map(|it| it.statistic.as_ref()?.state(block));
@@ -288,28 +325,27 @@ impl BatchSink for AggregateSink<'_> {
     }
 }
 
-/// The row of each run that has its first or last value.
-fn end_rows(end: &End, values: &ArrayRef, runs: &[Run]) -> UInt32Array {
-    let nulls = values.logical_nulls().filter(|_| end.ignores_nulls);
-    let counts = |row: &usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row));
-    let mut start = 0;
-    let rows = runs.iter().map(|run| {
-        let mut rows = std::mem::replace(&mut start, run.end)..run.end;
-        let row = if end.is_first { rows.find(counts) } else { rows.rfind(counts) };
-        row.unwrap_or(run.end - 1) as u32
-    });
-    UInt32Array::from_iter_values(rows)
+impl EndSink for AggregateSink<'_> {
+    fn has_enough(&self, series: u32) -> bool {
+        self.searching.iter().all(|(_, found)| found.get(series) > 0)
+    }
 }
 
-fn evaluate(expr: &Expr, batch: &RecordBatch) -> Result<ArrayRef> {
-    expr.evaluate(batch)?.into_array(batch.num_rows())
-}
-
-fn evaluate_all(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-    exprs.iter().map(|expr| evaluate(expr, batch)).collect()
-}
-
-fn new_batch(schema: SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
-    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
+/// The row of each run that has its first or last value, among those that pass a function's filter.
+fn end_rows(
+    end: &End,
+    values: &ArrayRef,
+    passes: Option<BooleanBuffer>,
+    runs: &[Run],
+) -> Vec<Option<usize>> {
+    let nulls = if end.ignores_nulls { values.logical_nulls() } else { None };
+    let counts = |row: &usize| {
+        nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row))
+            && passes.as_ref().is_none_or(|passes| passes.value(*row))
+    };
+    let end_of = |mut rows: Range<usize>| match end.side {
+        Side::First => rows.find(counts),
+        Side::Last => rows.rfind(counts),
+    };
+    Run::with_rows(runs).map(|(_, rows)| end_of(rows)).collect()
 }
