@@ -162,6 +162,7 @@ impl Shared {
             }
         }
 
+        names::inner(&mut statement).map(crate::sql::settle_frames).transpose()?;
         let mut logical = state.statement_to_plan(statement).await.map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;

@@ -29,6 +29,7 @@ mod session;
 mod shortcuts;
 mod show_tables;
 mod top_k;
+mod unframed;
 mod workarounds;
 pub(crate) mod zone;
 
@@ -46,4 +47,5 @@ pub(crate) use session::Sessions;
 pub use shortcuts::Shortcut;
 pub(crate) use shortcuts::Shortcuts;
 pub(crate) use show_tables::show_tables;
+pub(crate) use unframed::settle_frames;
 pub(crate) use workarounds::extremes::{max, min};
