@@ -8,7 +8,7 @@ use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, Signature, Volatility};
 
-pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for (name, alias) in [("arg_min", "min_by"), ("arg_max", "max_by")] {
         let signature = Signature::any(2, Volatility::Immutable);
         let function = ArgExtreme { name, aliases: vec![alias.to_owned()], signature };

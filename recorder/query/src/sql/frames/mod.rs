@@ -14,8 +14,16 @@ mod changes;
 mod exec;
 mod functions;
 mod range;
+mod shift_default;
 mod stream;
 
-pub(super) use arg_extreme::register;
+use datafusion::common::Result;
+use datafusion::execution::registry::FunctionRegistry;
+
 pub(super) use call::FrameCalls;
 pub(super) use exec::EvaluateFrames;
+
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    arg_extreme::register(registry)?;
+    shift_default::register(registry)
+}
