@@ -8,10 +8,23 @@ mod sliding;
 mod summary;
 mod sums;
 
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::logical_expr::AggregateUDF;
+
 pub(super) use keys::{Key, float_ordinal, keys, ordinals};
 pub(super) use moments::{CoMoments, Moments, Relation, Spread};
-pub(super) use ordered_set::{OrderedSet, register};
+pub(super) use ordered_set::OrderedSet;
 pub(super) use quantile::{Quantile, fraction};
 pub(super) use sliding::Sliding;
 pub(super) use summary::{Summarise, Summary, counted_rows, floats, summarise_rows};
 pub(super) use sums::{Count, FloatSum, FloatTotal, IntegerTotal};
+
+/// Registers the aggregates and the names that DataFusion lacks.
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    let variance = AggregateUDF::clone(&*registry.udaf("var")?).with_aliases(["variance"]);
+    registry.register_udaf(Arc::new(variance))?;
+    ordered_set::register(registry)
+}

@@ -24,7 +24,7 @@ use super::keys::{Key, keys};
 use super::quantile::{Quantile, fraction};
 use super::summary::floats;
 
-pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let signature = Signature::user_defined(Volatility::Immutable);
     let discrete = OrderedSet {
         function: SetFunction::PercentileDisc,
