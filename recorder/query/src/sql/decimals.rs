@@ -19,7 +19,7 @@ use tidewire_table::Decimal;
 use super::hidden::rewrite_expressions;
 
 /// Aggregates and window functions whose result is exact.
-const EXACT: [&str; 14] = [
+const EXACT: [&str; 18] = [
     "sum",
     "min",
     "max",
@@ -27,6 +27,10 @@ const EXACT: [&str; 14] = [
     "first_value",
     "last_value",
     "nth_value",
+    "arg_min",
+    "arg_max",
+    "percentile_disc",
+    "mode",
     "array_agg",
     "approx_distinct",
     "grouping",
