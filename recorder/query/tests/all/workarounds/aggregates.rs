@@ -1,10 +1,14 @@
 //! Faults of aggregates and window functions.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde_json::{Value as Json, json};
 use tidewire_query::Engine;
+use tidewire_query::rollup::{Builder, Spec};
 
 use super::{assert_still_needed, plain};
-use crate::common::{pumps, rows};
+use crate::common::{MS, NOON, open, publish, pumps, rows};
 
 fn ours(sql: &str) -> Result<Json, String> {
     let dir = pumps();
@@ -33,6 +37,31 @@ fn the_minimum_of_a_group_skips_nan() {
         "SELECT min(x) FROM (VALUES (1, 1.0), (1, 'NaN'::double), (1, 7.0)) AS t(k, x) GROUP BY k";
     assert_still_needed("extremes", sql, "1.0");
     assert_eq!(ours(sql), Ok(json!([[1.0]])));
+}
+
+#[test]
+fn the_extremes_of_rollups_are_those_of_the_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(open(dir.path()));
+    let mut types = tidewire_idl::TypeRegistry::new();
+    types.add_str("gauge.idl", "struct Gauge { double v; };").unwrap();
+    let values = [json!(9), json!(8), json!(9), json!(1), json!("NaN"), json!(7)];
+    let times = (0..).map(|at| NOON + at * 20_000 * MS);
+    publish(
+        &store,
+        "gauge",
+        &types.get("Gauge").unwrap(),
+        times.zip(values.map(|v| json!({ "v": v }))),
+    );
+    store.sync().unwrap();
+    let spec = Spec { tables: "gauge".into(), every: Duration::from_secs(60), keep: None };
+    assert!(Builder::new(store.clone(), vec![spec]).run_once().unwrap() > 0);
+
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql =
+        "SELECT min(v), isnan(max(v)) FROM gauge WHERE time < '2026-01-31 12:01:50' GROUP BY point";
+    assert!(rows(&engine, &format!("EXPLAIN {sql}")).to_string().contains("rollup_1m"));
+    assert_eq!(rows(&engine, sql), json!([[1.0, true]]));
 }
 
 #[test]
