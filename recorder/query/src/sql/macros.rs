@@ -5,8 +5,9 @@
 
 use std::ops::ControlFlow;
 
+use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg,
+    BinaryOperator, CaseWhen, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg,
     FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident,
     NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value, WindowType, visit_expressions,
 };
@@ -102,7 +103,13 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
         {
             return Err(usage());
         }
-        ("first" | "last", [value], Some(_)) => Expr::Function(value_by(value, None)),
+        ("first" | "last", [value], Some(_)) => match &call.filter {
+            // Only aggregates have FILTER, but these skip NULL anyway.
+            Some(filter) if call.null_treatment != Some(NullTreatment::RespectNulls) => {
+                Expr::Function(Function { filter: None, ..value_by(&only_if(filter, value), None) })
+            }
+            _ => Expr::Function(value_by(value, None)),
+        },
         ("first" | "last", [value], None) => {
             Expr::Function(value_by(value, Some(Expr::Identifier("time".into()))))
         }
@@ -190,6 +197,17 @@ fn arguments(
     let args =
         args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
     FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses })
+}
+
+/// `CASE WHEN condition THEN value END`.
+fn only_if(condition: &Expr, value: &Expr) -> Expr {
+    Expr::Case {
+        case_token: AttachedToken::empty(),
+        end_token: AttachedToken::empty(),
+        operand: None,
+        conditions: vec![CaseWhen { condition: condition.clone(), result: value.clone() }],
+        else_result: None,
+    }
 }
 
 fn double(expr: &Expr) -> Expr {

@@ -144,6 +144,15 @@ fn known_results() {
             spike,
             json!([null, -1.0, 1.0, 1.0, null]),
         ),
+        ("last(i) FILTER (WHERE x < 5) OVER (ORDER BY i)", gaps, json!([null, 2, 2, 4, 4])),
+        ("lag(x, 1, -i) OVER (ORDER BY i)", gaps, json!([-1, null, 2, null, 4])),
+        ("lead(x, 1, -i) IGNORE NULLS OVER (ORDER BY i)", gaps, json!([2, 4, 4, 5, -5])),
+        ("sum(i * (1 + 1)) OVER () + sum(i * 2) OVER ()", gaps, json!([60, 60, 60, 60, 60])),
+        (
+            "variance(x) OVER (ORDER BY i ROWS 1 PRECEDING)",
+            gaps,
+            json!([null, null, null, null, 0.5]),
+        ),
         ("last(x) OVER (ORDER BY i)", gaps, json!([null, 2, 2, 4, 5])),
         ("nth_value(x, 2) IGNORE NULLS OVER (ORDER BY i)", gaps, json!([null, null, null, 4, 4])),
         ("first_value(x) OVER (ORDER BY i DESC ROWS 1 PRECEDING)", gaps, json!([2, null, 4, 5, 5])),
@@ -168,6 +177,42 @@ fn known_results() {
     for (call, columns, right) in cases {
         let call = call.replace("OVER w", "OVER (ORDER BY i)");
         assert_eq!(results(&engine, &call, columns), right, "{call}");
+    }
+}
+
+#[test]
+fn a_derivative_of_groups_goes_from_row_to_row() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    let of_groups = |frame: &str| {
+        let groups = "SELECT to_timestamp(value) AS t, max(value * value) AS x FROM generate_series(1, 3) GROUP BY 1";
+        rows(
+            &engine,
+            &format!("SELECT derivative(x) OVER (ORDER BY t {frame}) FROM ({groups}) ORDER BY t"),
+        )
+    };
+    assert_eq!(of_groups(""), json!([[null], [3.0], [5.0]]));
+    assert_eq!(of_groups("ROWS UNBOUNDED PRECEDING"), json!([[null], [3.0], [4.0]]));
+}
+
+#[test]
+fn refusals_name_a_remedy() {
+    let dir = empty();
+    let engine = Engine::open(dir.path()).unwrap();
+    for (call, remedy) in [
+        ("ewma(i, 0.5) OVER (ORDER BY t ROWS 1 PRECEDING)", "ewma takes no frame"),
+        ("sum(i) OVER (ORDER BY i::text RANGE 1 PRECEDING)", "ROWS or GROUPS"),
+        ("sum(i) FILTER (WHERE i) OVER (ORDER BY i)", "needs a condition"),
+        ("lag(i, i) OVER (ORDER BY i)", "constant offset"),
+        ("nth_value(i, i) OVER (ORDER BY i)", "constant position"),
+        (
+            "sum(i) OVER (ORDER BY t RANGE BETWEEN '1 hour' PRECEDING AND '1 day' PRECEDING)",
+            "earlier bound",
+        ),
+    ] {
+        let sql = format!("SELECT {call} FROM (SELECT 1 AS i, to_timestamp(1) AS t)");
+        let error = engine.sql_blocking(&sql).unwrap_err().to_string();
+        assert!(error.contains(remedy), "{call}: {error}");
     }
 }
 

@@ -54,7 +54,7 @@ impl FrameCalls {
         }
     }
 
-    fn mark(&self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    fn mark(&self, expr: Expr, schema: &DFSchema, number: usize) -> Result<Transformed<Expr>> {
         let Expr::WindowFunction(mut call) = expr else { return Ok(Transformed::no(expr)) };
         let WindowFunction { fun, params } = &mut *call;
         let Some(kind) = self.kind_of(fun) else {
@@ -69,7 +69,7 @@ impl FrameCalls {
             params.args.push(condition(*filter, schema)?);
         }
         let signature = Signature::variadic_any(Volatility::Immutable);
-        let marked = FrameCall { function: fun.clone(), kind, has_filter, signature };
+        let marked = FrameCall { function: fun.clone(), kind, has_filter, number, signature };
         *fun = WindowFunctionDefinition::AggregateUDF(Arc::new(marked.into()));
         Ok(Transformed::yes(Expr::WindowFunction(call)))
     }
@@ -81,13 +81,15 @@ impl AnalyzerRule for FrameCalls {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let mut number = 0;
         let marked = plan.transform_up_with_subqueries(|node| {
             let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
             let schema = window.input.schema().clone();
             let names = NamePreserver::new(&node);
             node.map_expressions(|expr| {
                 let name = names.save(&expr);
-                let marked = expr.transform_up(|expr| self.mark(expr, &schema))?;
+                number += 1;
+                let marked = expr.transform_up(|expr| self.mark(expr, &schema, number))?;
                 Ok(marked.update_data(|expr| name.restore(expr)))
             })
         });
@@ -143,6 +145,8 @@ pub(super) struct FrameCall {
     pub kind: FunctionKind,
     /// The last argument is the condition of `FILTER`. DataFusion's physical plan does not show its own.
     pub has_filter: bool,
+    /// No two calls are equal. DataFusion would move those that become so to a projection, which cannot compute them.
+    number: usize,
     signature: Signature,
 }
 

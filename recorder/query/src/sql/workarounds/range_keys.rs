@@ -1,5 +1,5 @@
 //! DataFusion refuses a window that is ordered by a duration or a time of day, since its default frame is a `RANGE`. And it reads the
-//! number in `ORDER BY time RANGE 300 PRECEDING` as months.
+//! number in `ORDER BY time RANGE 300 PRECEDING` as months, and accepts an offset for text.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl FunctionRewrite for RangeKeys {
             }
             return Ok(Transformed::no(expr));
         }
-        if ty.is_numeric() || ty.is_string() || matches!(ty, DataType::Dictionary(..)) {
+        if ty.is_numeric() || matches!(ty, DataType::Dictionary(..)) {
             return Ok(Transformed::no(expr));
         }
         if !frame.can_accept_multi_orderby() {
