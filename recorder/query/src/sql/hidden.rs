@@ -139,8 +139,13 @@ pub(super) fn rewrite_expressions(
     mut replace: impl FnMut(Expr) -> Result<Transformed<Expr>>,
 ) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&node);
-    node.map_expressions(|expr| {
+    let mut rewrite = |expr: Expr| {
         let name = names.save(&expr);
         Ok(expr.transform_up(&mut replace)?.update_data(|expr| name.restore(expr)))
+    };
+    node.map_expressions(|expr| match expr {
+        // Each of its keys is a column with a name of its own.
+        Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
+        _ => rewrite(expr),
     })
 }
