@@ -62,7 +62,10 @@ impl ContinuousQuery {
         let times =
             || (0..schema.fields().len()).filter(|at| is_time(schema.field(*at).data_type()));
         // Prefer the window to the time of a row in it.
-        let time = times().find(|at| is_key(plan, *at)).or_else(|| times().next());
+        // Other times, such as `now()`, may come before it.
+        let own_times = || times().filter(|at| is_own_time(plan, *at));
+        let time = own_times().find(|at| is_key(plan, *at)).or_else(|| own_times().next());
+        let time = time.or_else(|| times().next());
         let time = time.ok_or_else(|| {
             no("a continuous query needs the time of its rows: select it, too, such as date_bin(INTERVAL '1 minute', time) AS time")
         })?;

@@ -113,11 +113,14 @@ fn unsupported_queries_are_rejected() {
         ),
         ("SELECT time FROM pmp", "no topic or table \"pmp\""),
         ("SHOW TABLES", "only SELECT"),
-        ("SELECT now() AS time", "needs the time"),
+        ("SELECT 1 AS time", "needs the time"),
+        ("SELECT now() AS time", "that of the sample"),
     ] {
         let error = engine.continuous(sql).unwrap_err().to_string();
         assert!(error.contains(why), "{sql}: {error}");
     }
+    let stamped = engine.continuous("SELECT now() AS seen, time, celsius FROM pump").unwrap();
+    assert_eq!(stamped.columns, ["seen", "celsius"]);
     let error = engine.sql_blocking("SELECT hop(time, 1, 2) FROM pump").unwrap_err().to_string();
     assert!(error.contains("two intervals"), "{error}");
 }
