@@ -18,7 +18,9 @@ use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
-use crate::sql::{Provider, decimals, limits, lists, names, rewrite, show_tables, zone};
+use crate::sql::{
+    Provider, decimals, limits, lists, names, rewrite, show_tables, statement_to_plan, temporal,
+};
 
 /// A statement before any row is read.
 pub(super) enum Planned {
@@ -100,7 +102,7 @@ impl Shared {
         let (mut wants_lists, mut notes) = (false, Vec::new());
         if let Some(sql) = names::inner(&mut statement) {
             rewrite::translate(sql)?;
-            zone::check(sql)?;
+            temporal::prepare(sql)?;
             wants_lists = lists::wants_lists(sql, &mut notes)?;
         }
         let mut patterns = Vec::new();
@@ -143,9 +145,8 @@ impl Shared {
         let is_decimal = |field: &FieldRef| field.data_type().is_decimal();
         let has_decimals =
             tables.iter().any(|table| table.schema().fields().iter().any(is_decimal));
-        if has_decimals {
-            names::inner(&mut statement).into_iter().for_each(decimals::keep_digits);
-        }
+        let decimals =
+            names::inner(&mut statement).and_then(|sql| decimals::prepare(sql, has_decimals));
         if has_lists {
             lists::accept_text(&mut state).map_err(failed)?;
             names::inner(&mut statement).into_iter().for_each(lists::wrap_operands);
@@ -163,7 +164,7 @@ impl Shared {
         }
 
         names::inner(&mut statement).map(crate::sql::settle_frames).transpose()?;
-        let mut logical = state.statement_to_plan(statement).await.map_err(failed)?;
+        let mut logical = statement_to_plan(&state, statement).await.map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;
         }
@@ -173,8 +174,8 @@ impl Shared {
             .with_allow_statements(false)
             .verify_plan(&logical)
             .map_err(|_| read_only(sql))?;
-        if has_decimals {
-            logical = decimals::coerce(logical).map_err(failed)?;
+        if let Some(origin) = decimals {
+            logical = decimals::coerce(logical, origin).map_err(failed)?;
         }
         if wants_lists {
             logical = lists::with_lists(logical).map_err(failed)?;

@@ -73,8 +73,45 @@ pub(crate) fn check_digits(stream: SendableRecordBatchStream) -> SendableRecordB
     Box::pin(RecordBatchStreamAdapter::new(schema, stream.map(check)))
 }
 
+/// Where the decimals of a statement come from.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum DecimalOrigin {
+    Columns,
+    /// Only from casts. Their quotients and statistics stay decimals, as whoever casts to a decimal asks for.
+    Casts,
+}
+
+/// Keeps the digits of a statement's numbers, if it has decimals. The result is for [`coerce`].
+pub(crate) fn prepare(
+    statement: &mut ast::Statement,
+    has_decimal_columns: bool,
+) -> Option<DecimalOrigin> {
+    let origin = if has_decimal_columns {
+        DecimalOrigin::Columns
+    } else if has_decimal_cast(statement) {
+        DecimalOrigin::Casts
+    } else {
+        return None;
+    };
+    keep_digits(statement);
+    Some(origin)
+}
+
+fn has_decimal_cast(statement: &ast::Statement) -> bool {
+    let found = ast::visit_expressions(statement, |expr| match expr {
+        ast::Expr::Cast { data_type, .. }
+        | ast::Expr::TypedString(ast::TypedString { data_type, .. })
+            if matches!(data_type, ast::DataType::Decimal(_) | ast::DataType::Numeric(_)) =>
+        {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
+}
+
 /// Turns numbers with more digits than a float has into decimals.
-pub(crate) fn keep_digits(statement: &mut ast::Statement) {
+fn keep_digits(statement: &mut ast::Statement) {
     let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
         if let ast::Expr::Value(value) = expr
             && let ast::Value::Number(text, _) = &value.value
@@ -99,11 +136,14 @@ pub(crate) fn keep_digits(statement: &mut ast::Statement) {
 }
 
 /// Gives the operands of each expression the types in which it is computed.
-pub(crate) fn coerce(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<LogicalPlan> {
     let coerced = plan.transform_up_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
         let node = rewrite_expressions(node, |mut expr| {
-            coerce_operands(&mut expr, &schema);
+            align_operands(&mut expr, &schema);
+            if origin == DecimalOrigin::Columns {
+                compute_in_floats(&mut expr, &schema);
+            }
             Ok(Transformed::yes(expr))
         })?;
         node.data.recompute_schema().map(Transformed::yes)
@@ -111,13 +151,13 @@ pub(crate) fn coerce(plan: LogicalPlan) -> Result<LogicalPlan> {
     coerced.data()
 }
 
-fn coerce_operands(expr: &mut Expr, schema: &DFSchema) {
-    let is_in = |names: &[&str], name: &str| names.contains(&name);
+fn is_in(names: &[&str], name: &str) -> bool {
+    names.contains(&name)
+}
+
+fn align_operands(expr: &mut Expr, schema: &DFSchema) {
     match expr {
-        Expr::BinaryExpr(it) if it.op == Operator::Divide => {
-            to_floats(vec![&mut it.left, &mut it.right], schema)
-        }
-        Expr::BinaryExpr(it) if !it.op.is_logic_operator() => {
+        Expr::BinaryExpr(it) if it.op != Operator::Divide && !it.op.is_logic_operator() => {
             to_one_type(vec![&mut it.left, &mut it.right], schema)
         }
         Expr::Between(it) => to_one_type(vec![&mut it.expr, &mut it.low, &mut it.high], schema),
@@ -132,6 +172,15 @@ fn coerce_operands(expr: &mut Expr, schema: &DFSchema) {
         }
         Expr::ScalarFunction(it) if is_in(&CHOICES, it.name()) => {
             to_one_type(it.args.iter_mut().collect(), schema)
+        }
+        _ => {}
+    }
+}
+
+fn compute_in_floats(expr: &mut Expr, schema: &DFSchema) {
+    match expr {
+        Expr::BinaryExpr(it) if it.op == Operator::Divide => {
+            to_floats(vec![&mut it.left, &mut it.right], schema)
         }
         Expr::ScalarFunction(it) if is_in(&INEXACT, it.name()) => {
             to_floats(it.args.iter_mut().collect(), schema)
@@ -161,29 +210,59 @@ fn to_floats(operands: Vec<&mut Expr>, schema: &DFSchema) {
 }
 
 /// Beside a decimal, numbers that are written out become decimals. Other floats make all operands floats.
-fn to_one_type(mut operands: Vec<&mut Expr>, schema: &DFSchema) {
+fn to_one_type(operands: Vec<&mut Expr>, schema: &DFSchema) {
     if !operands.iter().any(|it| has_type(it, schema, DataType::is_decimal)) {
         return;
     }
-    if operands.iter().any(|it| exact(it).is_none() && has_type(it, schema, DataType::is_floating))
-    {
+    if !operands.iter().all(|it| can_be_exact(it, schema)) {
         return to_floats(operands, schema);
     }
-    for operand in &mut operands {
-        if let Some(number) = exact(operand) {
-            **operand = lit(ScalarValue::Decimal128(
-                Some(number.units),
-                number.digits().max(1),
-                number.scale as i8,
-            ));
+    operands.into_iter().for_each(make_exact);
+}
+
+fn keeps_decimals_exact(operator: Operator) -> bool {
+    matches!(operator, Operator::Plus | Operator::Minus | Operator::Multiply | Operator::Modulo)
+}
+
+/// Whether the only floats in the value of an expression are numbers that are written out, as in `9.8 + 0.3` or `lots * 0.1`.
+fn can_be_exact(expr: &Expr, schema: &DFSchema) -> bool {
+    match expr {
+        Expr::Literal(ScalarValue::Float64(Some(number)), _) => {
+            Decimal::from_f64(*number).is_some()
         }
+        Expr::Negative(inner) => can_be_exact(inner, schema),
+        Expr::BinaryExpr(it) if keeps_decimals_exact(it.op) => {
+            can_be_exact(&it.left, schema) && can_be_exact(&it.right, schema)
+        }
+        Expr::Case(it) => {
+            let results = it.when_then_expr.iter().map(|(_, result)| result);
+            results.chain(&it.else_expr).all(|result| can_be_exact(result, schema))
+        }
+        _ => !has_type(expr, schema, DataType::is_floating),
     }
 }
 
-fn exact(expr: &Expr) -> Option<Decimal> {
+/// Turns the numbers that [`can_be_exact`] has found into decimals.
+fn make_exact(expr: &mut Expr) {
     match expr {
-        Expr::Literal(ScalarValue::Float64(Some(number)), _) => Decimal::from_f64(*number),
-        Expr::Negative(inner) => exact(inner).map(|it| Decimal { units: -it.units, ..it }),
-        _ => None,
+        Expr::Literal(ScalarValue::Float64(Some(number)), _) => {
+            if let Some(exact) = Decimal::from_f64(*number) {
+                *expr = decimal_literal(exact);
+            }
+        }
+        Expr::Negative(inner) => make_exact(inner),
+        Expr::BinaryExpr(it) if keeps_decimals_exact(it.op) => {
+            make_exact(&mut it.left);
+            make_exact(&mut it.right);
+        }
+        Expr::Case(it) => {
+            let results = it.when_then_expr.iter_mut().map(|(_, result)| result);
+            results.chain(&mut it.else_expr).for_each(|result| make_exact(result));
+        }
+        _ => {}
     }
+}
+
+pub(super) fn decimal_literal(number: Decimal) -> Expr {
+    lit(ScalarValue::Decimal128(Some(number.units), number.digits().max(1), number.scale as i8))
 }

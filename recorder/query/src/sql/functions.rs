@@ -42,6 +42,9 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     robot::register(registry)?;
     aggregates::register(registry)?;
     frames::register(registry)?;
+    super::signs::register(registry)?;
+    super::temporal::register(registry)?;
+    super::workarounds::types::register(registry)?;
 
     let signature = Signature::any(3, Volatility::Immutable);
     registry.register_udf(Arc::new(Hop { signature }.into()))?;

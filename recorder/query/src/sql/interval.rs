@@ -3,6 +3,8 @@
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 
+use super::temporal::constant_interval;
+
 pub(crate) const SECOND: i64 = 1_000_000_000;
 
 /// The length of a literal interval in ns. Months have no constant length.
@@ -11,7 +13,7 @@ pub(crate) fn interval(expr: &Expr) -> Option<i64> {
         Expr::Literal(value, _) => length(value),
         Expr::Cast(cast) => interval(&cast.expr),
         Expr::Alias(alias) => interval(&alias.expr),
-        _ => None,
+        other => length(&ScalarValue::IntervalMonthDayNano(constant_interval(other))),
     }
 }
 

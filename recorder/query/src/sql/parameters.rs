@@ -168,8 +168,9 @@ fn literal(values: &dyn Array, row: usize) -> Planned<String> {
             let bytes = as_type(&DataType::Binary)?.to_array()?;
             format!("X'{}'", tidewire_text::hex(bytes.as_binary::<i32>().value(0)))
         }
+        DataType::Date32 => format!("DATE '{value}'"),
         // A time without a zone is in UTC.
-        DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => {
+        DataType::Timestamp(..) | DataType::Date64 => {
             format!("arrow_cast({}, {})", as_type(&time_type())?, quoted(&time_type().to_string()))
         }
         DataType::Duration(_) => {

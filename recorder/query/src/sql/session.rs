@@ -16,6 +16,7 @@ use super::frames::{EvaluateFrames, FrameCalls};
 use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
+use super::workarounds::types;
 use super::{functions, names};
 use crate::source::TimeRange;
 
@@ -44,9 +45,11 @@ impl Sessions {
             .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
             .with_physical_optimizer_rule(Arc::new(EvaluateFrames));
         builder.expr_planners().get_or_insert_default().insert(0, Arc::new(ListAccess));
+        types::configure(&mut builder);
         let mut state = builder.build();
         limits::register(&mut state)?;
         functions::register(&mut state)?;
+        types::complete(&mut state)?;
         let frame_calls = FrameCalls::new(&state)?;
         state.add_analyzer_rule(Arc::new(frame_calls));
         Ok(Self(Box::new(state)))

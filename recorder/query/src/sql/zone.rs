@@ -3,22 +3,55 @@
 use std::ops::ControlFlow;
 
 use datafusion::arrow::array::timezone::Tz;
-use datafusion::sql::sqlparser::ast::{Expr, Statement, Value, visit_expressions};
+use datafusion::sql::sqlparser::ast::{Expr, Statement, visit_expressions_mut};
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
 
+use super::temporal::literals::quoted;
 use crate::error::QueryError;
 
-/// Rejects an unknown zone, for which the planner would silently use UTC.
-pub(crate) fn check(statement: &Statement) -> Result<(), QueryError> {
-    let unknown = visit_expressions(statement, |expr| match of(expr) {
-        Some(zone) if zone.parse::<Tz>().is_err() => ControlFlow::Break(zone.to_owned()),
-        _ => ControlFlow::Continue(()),
+/// Abbreviations that are no names of zones, with PostgreSQL's offsets. They do not follow daylight saving.
+const ABBREVIATIONS: [(&str, &str); 20] = [
+    ("Z", "UTC"),
+    ("EDT", "-04:00"),
+    ("CST", "-06:00"),
+    ("CDT", "-05:00"),
+    ("MDT", "-06:00"),
+    ("PST", "-08:00"),
+    ("PDT", "-07:00"),
+    ("AKST", "-09:00"),
+    ("AKDT", "-08:00"),
+    ("BST", "+01:00"),
+    ("CEST", "+02:00"),
+    ("EEST", "+03:00"),
+    ("MSK", "+03:00"),
+    ("HKT", "+08:00"),
+    ("JST", "+09:00"),
+    ("KST", "+09:00"),
+    ("AEST", "+10:00"),
+    ("AEDT", "+11:00"),
+    ("NZST", "+12:00"),
+    ("NZDT", "+13:00"),
+];
+
+/// Spells the zones of `AT TIME ZONE` as Arrow does. Rejects an unknown zone, for which the planner would silently use UTC.
+pub(super) fn resolve(statement: &mut Statement) -> Result<(), QueryError> {
+    let problem = visit_expressions_mut(statement, |expr| {
+        let Expr::AtTimeZone { time_zone, .. } = expr else { return ControlFlow::Continue(()) };
+        let Some(name) = quoted(time_zone) else {
+            return ControlFlow::Break(format!(
+                "AT TIME ZONE takes a zone in quotes, not {time_zone}"
+            ));
+        };
+        match arrow_name(name) {
+            Some(known) => *name = known,
+            None => return ControlFlow::Break(format!("there is no time zone '{name}'")),
+        }
+        ControlFlow::Continue(())
     });
-    let ControlFlow::Break(zone) = unknown else { return Ok(()) };
+    let ControlFlow::Break(problem) = problem else { return Ok(()) };
     Err(QueryError::Plan(format!(
-        "there is no time zone '{zone}'\n  hint: write its name as 'Europe/Berlin' or 'UTC' is written, \
-         or an offset such as '+05:30'"
+        "{problem}\n  hint: write its name as 'Europe/Berlin' or 'UTC' is written, or an offset such as '+05:30'"
     )))
 }
 
@@ -30,11 +63,16 @@ pub(crate) fn named(name: &str) -> Option<TimeZone> {
     }
 }
 
-fn of(expr: &Expr) -> Option<&str> {
-    let Expr::AtTimeZone { time_zone, .. } = expr else { return None };
-    let Expr::Value(value) = &**time_zone else { return None };
-    match &value.value {
-        Value::SingleQuotedString(zone) => Some(zone),
-        _ => None,
+fn arrow_name(name: &str) -> Option<String> {
+    if name.parse::<Tz>().is_ok() {
+        return Some(name.to_owned());
     }
+    if let Some((_, offset)) =
+        ABBREVIATIONS.iter().find(|(short, _)| short.eq_ignore_ascii_case(name))
+    {
+        return Some((*offset).to_owned());
+    }
+    // Arrow minds the case of a name, and jiff does not.
+    let zone = TimeZone::get(name).ok()?;
+    zone.iana_name().filter(|name| name.parse::<Tz>().is_ok()).map(str::to_owned)
 }

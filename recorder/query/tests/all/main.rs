@@ -27,4 +27,5 @@ mod series;
 mod shards;
 mod shortcuts;
 mod sql;
+mod times;
 mod workarounds;

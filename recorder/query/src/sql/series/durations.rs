@@ -1,16 +1,13 @@
-//! Percentiles and deviations of durations, which DataFusion has only for numbers, and their length in seconds.
+//! Percentiles and deviations of durations, which DataFusion has only for numbers.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
-use datafusion::common::tree_node::Transformed;
-use datafusion::common::{DFSchema, Result, ScalarValue};
-use datafusion::config::ConfigOptions;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::expr::AggregateFunction;
-use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
 use datafusion::logical_expr::function::{
     AccumulatorArgs, AggregateFunctionSimplification, StateFieldsArgs,
 };
@@ -18,8 +15,8 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, Expr, ExprSchemable,
-    GroupsAccumulator, Signature, Volatility, cast as cast_to, lit,
+    Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, Expr, GroupsAccumulator, Signature,
+    Volatility,
 };
 use datafusion::physical_expr::expressions::Column;
 
@@ -38,43 +35,7 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
             (registry.udaf(name)?, Signature::user_defined(Volatility::Immutable));
         registry.register_udaf(Arc::new(WithDurations { inner, signature }.into()))?;
     }
-    registry.register_function_rewrite(Arc::new(Seconds))
-}
-
-/// DataFusion's `extract(epoch FROM duration)` drops the fraction from 2³¹ ns on.
-#[derive(Debug)]
-struct Seconds;
-
-impl FunctionRewrite for Seconds {
-    fn name(&self) -> &str {
-        "seconds of durations"
-    }
-
-    fn rewrite(
-        &self,
-        expr: Expr,
-        schema: &DFSchema,
-        _: &ConfigOptions,
-    ) -> Result<Transformed<Expr>> {
-        if let Expr::ScalarFunction(call) = &expr
-            && let ("date_part", [Expr::Literal(part, _), value]) = (call.name(), &call.args[..])
-            && part
-                .try_as_str()
-                .flatten()
-                .is_some_and(|it| it.trim_matches(['\'', '"']).eq_ignore_ascii_case("epoch"))
-            && let Ok(DataType::Duration(unit)) = value.get_type(schema)
-        {
-            let per_second = match unit {
-                TimeUnit::Second => 1.0,
-                TimeUnit::Millisecond => 1e3,
-                TimeUnit::Microsecond => 1e6,
-                TimeUnit::Nanosecond => 1e9,
-            };
-            let count = cast_to(cast_to(value.clone(), DataType::Int64), DataType::Float64);
-            return Ok(Transformed::yes(count / lit(per_second)));
-        }
-        Ok(Transformed::no(expr))
-    }
+    Ok(())
 }
 
 /// Is DataFusion's function, unless the first argument is a duration.

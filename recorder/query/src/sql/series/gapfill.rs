@@ -23,6 +23,7 @@ use datafusion::logical_expr::{
 use super::borders::Borders;
 use super::bucket::{GAPFILL, bucket_type, buckets, constant, no_length};
 use super::{FILL_FUNCTIONS, usage_error};
+use crate::sql::temporal::clock::reads_local_clock;
 
 /// The most empty buckets that a query may add.
 const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
@@ -160,6 +161,7 @@ fn gaps(own: &Aggregate, rows: LogicalPlan) -> Result<(LogicalPlan, Filled)> {
     let (mut from, mut until) = bounds(&own.input, &args[1]);
     // WHERE may also bound the time before `AT TIME ZONE`. Then its constants are in that time's zone.
     if let Expr::Cast(local) = &args[1]
+        && !reads_local_clock(local)
         && let plain @ DataType::Timestamp(_, Some(_)) = local.expr.get_type(own.input.schema())?
     {
         let (more_from, more_until) = bounds(&own.input, &local.expr);

@@ -12,3 +12,4 @@ mod moments;
 mod percentile_cont;
 mod range_keys;
 mod shift;
+pub(super) mod types;

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 
 use crate::source::time_type;
 use crate::sql::asof::ASOF;
+use crate::sql::temporal::clock::reads_local_clock;
 
 pub(super) struct TimeRange {
     time: Expr,
@@ -164,6 +165,7 @@ fn tightest(bounds: &[(Operator, Expr)], of: fn(Vec<Expr>) -> Expr) -> Expr {
 pub(super) fn in_any_zone(mut time: &Expr) -> &Expr {
     while let Expr::Cast(cast) = time
         && matches!(cast.field.data_type(), DataType::Timestamp(..))
+        && !reads_local_clock(cast)
     {
         time = &cast.expr;
     }

@@ -1,0 +1,107 @@
+//! PostgreSQL's patterns for `to_char`, such as `YYYY-MM-DD HH24:MI`. DataFusion knows only those of `strftime`.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement, visit_expressions_mut,
+};
+
+use super::literals::quoted;
+use crate::error::QueryError;
+use crate::sql::macros;
+
+/// The formats of durations, which have no `%` either.
+const OF_DURATIONS: [&str; 2] = ["pretty", "ISO8601"];
+
+/// These may be in any case. One that begins another comes after it.
+const NUMBERS: [(&str, &str); 15] = [
+    ("YYYY", "%Y"),
+    ("YY", "%y"),
+    ("IYYY", "%G"),
+    ("IW", "%V"),
+    ("ID", "%u"),
+    ("MM", "%m"),
+    ("DDD", "%j"),
+    ("DD", "%d"),
+    ("HH24", "%H"),
+    ("HH12", "%I"),
+    ("HH", "%I"),
+    ("MI", "%M"),
+    ("SS", "%S"),
+    ("MS", "%3f"),
+    ("US", "%6f"),
+];
+
+/// The case of these is that of their result.
+const NAMES: [(&str, &str); 8] = [
+    ("FMMonth", "%B"),
+    ("FMDay", "%A"),
+    ("Mon", "%b"),
+    ("Dy", "%a"),
+    ("AM", "%p"),
+    ("PM", "%p"),
+    ("am", "%P"),
+    ("pm", "%P"),
+];
+
+/// Replaces the patterns of a statement, which DataFusion would return as they are.
+pub(super) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
+    let failure = visit_expressions_mut(statement, |expr| {
+        if let Some(pattern) = pattern_of(expr) {
+            match strftime_format(pattern) {
+                Ok(format) => *pattern = format,
+                Err(error) => return ControlFlow::Break(error),
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    failure.break_value().map_or(Ok(()), Err)
+}
+
+fn pattern_of(expr: &mut Expr) -> Option<&mut String> {
+    let Expr::Function(call) = expr else { return None };
+    macros::name_among(call, &["to_char"])?;
+    let FunctionArguments::List(list) = &mut call.args else { return None };
+    let [_, FunctionArg::Unnamed(FunctionArgExpr::Expr(format))] = &mut list.args[..] else {
+        return None;
+    };
+    quoted(format).filter(|text| !text.contains('%') && !OF_DURATIONS.contains(&text.as_str()))
+}
+
+fn strftime_format(pattern: &str) -> Result<String, QueryError> {
+    let mut format = String::new();
+    // Every second part is between double quotes, and stands for itself.
+    for (index, mut part) in pattern.split('"').enumerate() {
+        if index % 2 == 1 {
+            format.push_str(part);
+            continue;
+        }
+        while let Some(next) = part.chars().next() {
+            if let Some((field, specifier)) = leading_field(part) {
+                format.push_str(specifier);
+                part = &part[field.len()..];
+            } else if next.is_ascii_alphabetic() {
+                return Err(QueryError::Plan(format!(
+                    "to_char does not know the pattern at '{part}' in '{pattern}'\n  hint: put plain text in double quotes, \
+                     or write the format as for strftime: '%Y-%m-%d %H:%M'"
+                )));
+            } else {
+                format.push(next);
+                part = &part[next.len_utf8()..];
+            }
+        }
+    }
+    Ok(format)
+}
+
+fn leading_field(text: &str) -> Option<(&'static str, &'static str)> {
+    let begins_with = |field: &str| {
+        text.get(..field.len()).is_some_and(|start| start.eq_ignore_ascii_case(field))
+    };
+    // The seconds since midnight must not be taken for the seconds twice.
+    if begins_with("SSSS") {
+        return None;
+    }
+    let number = NUMBERS.into_iter().find(|(field, _)| begins_with(field));
+    number.or_else(|| NAMES.into_iter().find(|(field, _)| text.starts_with(field)))
+}

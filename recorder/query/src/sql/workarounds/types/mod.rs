@@ -1,0 +1,142 @@
+//! Corrections of how DataFusion casts, compares and adds times, spans and decimals. `temporal` explains the terms.
+//!
+//! They apply at three stages. What decides the type of a column is settled while the statement is read, so that clients are told
+//! the right type. [`BeforeCoercion`] then gives operands their types before DataFusion picks others, and [`AfterCoercion`] treats
+//! the operators that order, group and sum.
+
+mod calendar_addition;
+mod casts;
+mod decimal_rounding;
+mod instants;
+mod interval_order;
+mod interval_sums;
+mod operands;
+mod span_aggregates;
+mod span_parts;
+mod time_arithmetic;
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::common::{DFSchema, Result};
+use datafusion::config::ConfigOptions;
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::execution::{SessionState, SessionStateBuilder};
+
+use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDFImpl};
+use datafusion::optimizer::AnalyzerRule;
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
+
+pub(crate) use self::interval_sums::statement_to_plan;
+use self::span_aggregates::SpanAggregates;
+use crate::sql::hidden::rewrite_expressions;
+
+/// Registers what the corrected plans call. Other recorders need these, too.
+pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    let kernels = [
+        &calendar_addition::ADD,
+        &casts::CAST,
+        &casts::TRY_CAST,
+        &decimal_rounding::TRUNCATE,
+        &interval_order::KEY,
+        &interval_order::PACK,
+        &interval_order::UNPACK,
+        &interval_order::NULL_IF,
+        &span_aggregates::FIELD,
+        &span_aggregates::TOTAL,
+        &span_parts::SECONDS,
+        &time_arithmetic::ADD_TO_TIME_OF_DAY,
+    ];
+    for kernel in kernels {
+        registry.register_udf(Arc::new(kernel.function()))?;
+    }
+    instants::register(registry)?;
+    registry.register_expr_planner(Arc::new(time_arithmetic::TimeArithmetic))
+}
+
+/// Adds what must be there when a session is built.
+pub(crate) fn configure(builder: &mut SessionStateBuilder) {
+    instants::use_utc(builder.config().get_or_insert_default().options_mut());
+    let rules = &mut builder.analyzer().get_or_insert_default().rules;
+    // The rule before it matches the arguments of `grouping` with the keys as they were written.
+    let coercion = rules.iter().position(|rule| rule.name() == TypeCoercion::new().name());
+    rules.insert(coercion.unwrap_or_default(), Arc::new(BeforeCoercion));
+}
+
+/// Adds what needs the session's final aggregate functions.
+pub(crate) fn complete(state: &mut SessionState) -> Result<()> {
+    let aggregates = SpanAggregates::new(state)?;
+    state.add_analyzer_rule(Arc::new(AfterCoercion(aggregates)));
+    Ok(())
+}
+
+/// Rewrites the nodes of a plan from its leaves up, and keeps the schemas above a change current.
+fn rewrite_nodes(
+    plan: LogicalPlan,
+    rewrite: impl Fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>,
+) -> Result<LogicalPlan> {
+    let mut has_changed = false;
+    let rewritten = plan.transform_up_with_subqueries(|node| {
+        let node = rewrite(node)?;
+        has_changed |= node.transformed;
+        if has_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
+    });
+    rewritten.data()
+}
+
+/// The sides of an as-of join are analysed twice, so this rule and the next must be right on their own results.
+#[derive(Debug)]
+struct BeforeCoercion;
+
+impl AnalyzerRule for BeforeCoercion {
+    fn name(&self) -> &str {
+        "operand_types"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        rewrite_nodes(plan, |node| {
+            // The filters of a scan have been corrected before they were pushed there.
+            if matches!(node, LogicalPlan::TableScan(_)) {
+                return Ok(Transformed::no(node));
+            }
+            let schema = match node.inputs()[..] {
+                [input] => input.schema().clone(),
+                ref inputs => Arc::new(merge_schema(inputs)),
+            };
+            rewrite_expressions(node, |expr| correct(expr, &schema))?
+                .transform_data(operands::align_inputs)
+        })
+    }
+}
+
+/// An expression that has no type is left for DataFusion to report.
+fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    operands::align(expr, schema)?
+        .transform_data(|expr| Ok(casts::correct(expr, schema)))?
+        .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?
+        .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
+        .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
+        .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
+        .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
+}
+
+fn calls<F: ScalarUDFImpl>(call: &ScalarFunction) -> bool {
+    call.func.inner().is::<F>()
+}
+
+#[derive(Debug)]
+struct AfterCoercion(SpanAggregates);
+
+impl AnalyzerRule for AfterCoercion {
+    fn name(&self) -> &str {
+        "span_operators"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        rewrite_nodes(plan, |node| {
+            interval_order::order_by_length(node)?.transform_data(|node| self.0.correct(node))
+        })
+    }
+}
