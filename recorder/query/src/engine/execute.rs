@@ -128,7 +128,7 @@ impl Shared {
         let plan =
             plan.and_then(|plan| if has_events { events::order_ties(plan) } else { Ok(plan) });
         let plan = plan.and_then(asof::join).map_err(failed)?;
-        let names = column_names(plan.schema(), &used);
+        let names = column_names(plan.schema(), &used, &tables);
         let restart = Restart::allow(&context);
         let is_explain = matches!(plan, LogicalPlan::Explain(_));
         let stream = match (catalog.session(), self.coordinator.get()) {

@@ -381,7 +381,7 @@ impl Engine {
                 Planned::Plan(plan) => ContinuousQuery::of(
                     &text,
                     &plan.logical,
-                    &column_names(plan.logical.schema(), &plan.used),
+                    &column_names(plan.logical.schema(), &plan.used, &plan.tables),
                 ),
                 Planned::Table(_) => {
                     Err(QueryError::Plan("only SELECT can be a continuous query".into()))

@@ -1,18 +1,29 @@
 //! The column names of a result.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 
+use crate::source::TableSource;
+
 /// User-facing column names: `avg(x)` for the planner's `avg(plant/vibration.x)`. Only ambiguous names keep their table.
-pub(crate) fn column_names(schema: &DFSchema, topics: &[String]) -> Vec<String> {
-    let short: Vec<String> = schema
-        .iter()
-        .map(|(_, field)| match topics {
-            [topic] => plain(&field.name().replace(&format!("{topic}."), "")),
-            _ => plain(field.name()),
-        })
-        .collect();
+pub(crate) fn column_names(
+    schema: &DFSchema,
+    topics: &[String],
+    tables: &[Arc<dyn TableSource>],
+) -> Vec<String> {
+    let mut short = Vec::with_capacity(schema.fields().len());
+    for (relation, field) in schema.iter() {
+        let name = field.name();
+        let label = match topics {
+            [topic] => plain(&name.replace(&format!("{topic}."), "")),
+            _ => plain(name),
+        };
+        // The table `pose` can have a column `pose.position.x`, which is no expression.
+        let is_damaged = label != *name && relation.is_some() && is_column(name, tables);
+        short.push(if is_damaged { name.clone() } else { label });
+    }
     let mut counts: HashMap<&str, usize> = HashMap::new();
     short.iter().for_each(|name| *counts.entry(name).or_default() += 1);
     let mut names = Vec::with_capacity(short.len());
@@ -24,6 +35,10 @@ pub(crate) fn column_names(schema: &DFSchema, topics: &[String]) -> Vec<String> 
         });
     }
     names
+}
+
+fn is_column(name: &str, tables: &[Arc<dyn TableSource>]) -> bool {
+    tables.iter().any(|table| table.schema().column_with_name(name).is_some())
 }
 
 /// The planner writes the type around every literal: `round(x,Int64(2))` is read as `round(x,2)`.
