@@ -19,7 +19,8 @@ use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{
-    Provider, decimals, limits, lists, names, rewrite, show_tables, statement_to_plan, temporal,
+    Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables,
+    statement_to_plan, temporal,
 };
 
 /// A statement before any row is read.
@@ -78,7 +79,8 @@ impl Shared {
         let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
 
         let sessions = self.sessions().map_err(failed)?;
-        let mut state = sessions.start(scope.time_range()).map_err(failed)?;
+        let listed_schema = names::listed_schema(&known, scope);
+        let mut state = sessions.start_in(&listed_schema, scope.time_range()).map_err(failed)?;
         let mut statement = limits::parse(&state, sql).map_err(failed)?;
         match &statement {
             Statement::Statement(ast) => match **ast {
@@ -101,6 +103,7 @@ impl Shared {
 
         let (mut wants_lists, mut notes) = (false, Vec::new());
         if let Some(sql) = names::inner(&mut statement) {
+            names::unqualify_functions(sql);
             rewrite::translate(sql)?;
             temporal::prepare(sql)?;
             wants_lists = lists::wants_lists(sql, &mut notes)?;
@@ -121,7 +124,7 @@ impl Shared {
             Some(TableColumns { visible: table.schema(), all: table.scan_schema() })
         };
         let Resolved { used, hidden, notes: of_names } =
-            names::resolve(&mut statement, &table_names, columns_of);
+            names::resolve(&mut statement, &table_names, &listed_schema, columns_of);
         notes.extend(of_names);
         for table in &tables {
             let (name, provider) =
@@ -158,12 +161,15 @@ impl Shared {
                 continue;
             }
             let is_table = !state.table_functions().contains_key(reference.table());
-            if is_table && !table_names.contains(&written) {
+            let is_in_schema = reference.schema() == Some(listed_schema.as_str());
+            let name = if is_in_schema { reference.table() } else { written.as_str() };
+            if is_table && !table_names.iter().any(|table| table == name) {
                 return Err(QueryError::unknown_table(&written, known));
             }
         }
 
         names::inner(&mut statement).map(crate::sql::settle_frames).transpose()?;
+        names::inner(&mut statement).into_iter().for_each(show_columns::escape_table);
         let mut logical = statement_to_plan(&state, statement).await.map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;

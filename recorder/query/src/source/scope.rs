@@ -22,6 +22,7 @@ pub struct ReadScope {
     policy: Option<Arc<str>>,
     time_range: Option<Arc<TimeRange>>,
     is_partial: bool,
+    has_influxdb_schema: bool,
 }
 
 /// The time range that one evaluation of a continuous query reads.
@@ -69,6 +70,16 @@ impl ReadScope {
     /// See [`Self::partial`].
     pub fn is_partial(&self) -> bool {
         self.is_partial
+    }
+
+    /// Makes `information_schema` list the tables in the schema `iox`, as InfluxDB 3 does.
+    #[doc(hidden)]
+    pub fn with_influxdb_schema(self) -> Self {
+        Self { has_influxdb_schema: true, ..self }
+    }
+
+    pub(crate) fn has_influxdb_schema(&self) -> bool {
+        self.has_influxdb_schema
     }
 
     /// Restricts SQL queries to a time range.

@@ -52,4 +52,5 @@ pub(crate) use shortcuts::Shortcuts;
 pub(crate) use show_tables::show_tables;
 pub(crate) use unframed::settle_frames;
 pub(crate) use workarounds::extremes::{max, min};
+pub(crate) use workarounds::show_columns;
 pub(crate) use workarounds::types::statement_to_plan;

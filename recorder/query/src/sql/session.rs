@@ -20,8 +20,6 @@ use super::workarounds::types;
 use super::{functions, names};
 use crate::source::TimeRange;
 
-const CATALOG: &str = "recording";
-
 /// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
 ///
 /// The state's type is erased to save compile time. Otherwise rustc proves `Send` for all of SQL's syntax tree again in each
@@ -34,7 +32,7 @@ impl Sessions {
             .with_information_schema(true)
             // It panics on a repeated NaN, and would keep our aggregate by runs from applying.
             .set_bool("datafusion.optimizer.enable_topk_aggregation", false)
-            .with_default_catalog_and_schema(CATALOG, names::SCHEMA);
+            .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(runtime)
@@ -61,11 +59,19 @@ impl Sessions {
 
     /// A session without tables. `range` is that of a continuous query.
     pub fn start(&self, range: Option<&TimeRange>) -> Result<SessionState> {
+        self.start_in(names::SCHEMA, range)
+    }
+
+    /// As [`Self::start`], with this name for its one schema.
+    pub fn start_in(&self, schema: &str, range: Option<&TimeRange>) -> Result<SessionState> {
         let (catalogs, catalog) = (MemoryCatalogProviderList::new(), MemoryCatalogProvider::new());
-        catalog.register_schema(names::SCHEMA, Arc::new(MemorySchemaProvider::new()))?;
-        catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
+        catalog.register_schema(schema, Arc::new(MemorySchemaProvider::new()))?;
+        catalogs.register_catalog(names::CATALOG.into(), Arc::new(catalog));
         let mut state = SessionState::clone((*self.0).borrow());
         state.register_catalog_list(Arc::new(catalogs));
+        if schema != names::SCHEMA {
+            schema.clone_into(&mut state.config_mut().options_mut().catalog.default_schema);
+        }
         state.mark_start_execution();
         functions::register_session(&mut state, range)?;
         Ok(state)

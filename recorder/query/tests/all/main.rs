@@ -17,6 +17,7 @@ mod leaves;
 mod lists;
 mod manual;
 mod memory;
+mod metadata;
 mod parameters;
 mod parity;
 mod patterns;

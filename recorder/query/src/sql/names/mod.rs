@@ -4,6 +4,9 @@
 mod columns;
 mod members;
 mod path;
+mod qualifiers;
+mod schemas;
+mod tables;
 mod wildcards;
 
 use std::collections::{HashMap, HashSet};
@@ -12,20 +15,14 @@ use std::ops::ControlFlow;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem,
-    Statement as SqlStatement, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut,
-    visit_expressions_mut, visit_relations_mut,
+    Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, Statement as SqlStatement,
+    TableFactor, TableWithJoins, VisitMut, VisitorMut, visit_relations_mut,
 };
 use tidewire_qos::fnmatch::has_wildcard;
-use tidewire_qos::names::is_called;
 
-use path::{Step, path};
-
-/// The schema of all tables.
-pub(crate) const SCHEMA: &str = "topics";
-
-/// Another name of that schema: Grafana's InfluxDB source looks for tables only here.
-const INFLUXDB_SCHEMA: &str = "iox";
+use path::Step;
+pub(crate) use schemas::{CATALOG, SCHEMA, listed_schema, unqualify_functions};
+use tables::find_table;
 
 /// The columns of a table.
 pub(crate) struct TableColumns {
@@ -44,10 +41,11 @@ pub(crate) struct Resolved {
     pub notes: Vec<String>,
 }
 
-/// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
+/// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is. `schema` is the [`listed_schema`].
 pub(crate) fn resolve(
     statement: &mut Statement,
     topics: &[String],
+    schema: &str,
     columns_of: impl Fn(&str) -> Option<TableColumns>,
 ) -> Resolved {
     let Some(sql) = inner(statement) else { return Resolved::default() };
@@ -58,28 +56,30 @@ pub(crate) fn resolve(
         if scope.is_common_table(name) {
             return ControlFlow::Continue(());
         }
-        let schema = name.0.first().and_then(ObjectNamePart::as_ident).filter(|_| name.0.len() > 1);
-        let is_in = |wanted| schema.is_some_and(|schema| alike(&schema.value, wanted));
-        reads_catalog |= is_in("information_schema");
-        let topic = match topic_of(name, topics, &mut notes) {
-            None if is_in(INFLUXDB_SCHEMA) => {
-                topic_of(&ObjectName(name.0[1..].to_vec()), topics, &mut notes)
+        let parts = idents(name);
+        if let Some(view) = schemas::information_view(&parts) {
+            reads_catalog = true;
+            *name = ObjectName::from(view.to_vec());
+        } else if let Some(topic) = find_table(&parts, topics, &mut notes) {
+            *name = ObjectName::from(vec![Ident::with_quote('"', topic)]);
+            // A qualified name never means a common table expression.
+            if parts.len() > 1 && scope.common_tables.iter().any(|own| alike(own, topic)) {
+                name.0.insert(0, ObjectNamePart::Identifier(Ident::new(schema)));
             }
-            topic => topic,
-        };
-        if let Some(topic) = topic {
-            *name = ObjectName(vec![ObjectNamePart::Identifier(Ident::with_quote('"', topic))]);
             if !used.contains(topic) {
                 used.push(topic.clone());
             }
         }
         ControlFlow::Continue(())
     });
+    // The aliases now stand for the resolved names.
+    let _ = sql.visit(&mut scope);
     if reads_catalog {
-        let _ = visit_expressions_mut(sql, own_schema);
+        schemas::compare_with_listed(sql, schema);
     }
     let tables = used.iter().filter_map(|name| Some((name.clone(), columns_of(name)?)));
     let tables = Tables { columns: tables.collect(), scope: &scope };
+    qualifiers::shorten(sql, &tables, &used);
     let hidden = columns::resolve(sql, &tables);
     wildcards::exclude(sql, &tables, &hidden);
     Resolved { used, hidden, notes }
@@ -92,10 +92,11 @@ pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<Stri
     let _ = sql.visit(&mut scope);
     let mut patterns = Vec::new();
     let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
-        if let [ObjectNamePart::Identifier(ident)] = &name.0[..]
+        let parts = idents(name);
+        if let [ident] = schemas::without_schema(&parts).unwrap_or(&parts)
             && has_wildcard(&ident.value)
             && !scope.is_common_table(name)
-            && topic_of(name, tables, &mut Vec::new()).is_none()
+            && find_table(&parts, tables, &mut Vec::new()).is_none()
             && !patterns.contains(&ident.value)
         {
             patterns.push(ident.value.clone());
@@ -115,8 +116,11 @@ impl Tables<'_> {
     /// The columns of a relation in `FROM`, if it is a table.
     fn of(&self, relation: &TableFactor) -> Option<&TableColumns> {
         let TableFactor::Table { name, args: None, .. } = relation else { return None };
-        let [part] = &name.0[..] else { return None };
-        self.named(&part.as_ident().filter(|_| !self.scope.is_common_table(name))?.value)
+        match &idents(name)[..] {
+            [table] if !self.scope.is_common_table(name) => self.named(&table.value),
+            [schema, table] if schemas::is_schema(&schema.value) => self.named(&table.value),
+            _ => None,
+        }
     }
 
     fn named(&self, name: &str) -> Option<&TableColumns> {
@@ -143,19 +147,6 @@ fn relations(from: &[TableWithJoins]) -> Vec<&TableFactor> {
     within.collect()
 }
 
-/// Makes `table_schema = 'iox'` select our schema.
-fn own_schema(expr: &mut Expr) -> ControlFlow<()> {
-    if let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = expr
-        && path(left)
-            .is_some_and(|path| path.last().is_some_and(|it| alike(&it.text, "table_schema")))
-        && let Expr::Value(value) = &mut **right
-        && value.value == Value::SingleQuotedString(INFLUXDB_SCHEMA.into())
-    {
-        value.value = Value::SingleQuotedString(SCHEMA.into());
-    }
-    ControlFlow::Continue(())
-}
-
 /// The SQL statement, through any EXPLAIN of the planner's own.
 pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
     match statement {
@@ -165,28 +156,13 @@ pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
     }
 }
 
-/// The topic a relation means: as written or as ROS 2 calls it, folded to lower case, or the only one that differs in
-/// case alone.
-fn topic_of<'a>(
-    name: &ObjectName,
-    topics: &'a [String],
-    notes: &mut Vec<String>,
-) -> Option<&'a String> {
-    let parts: Vec<&Ident> = name.0.iter().filter_map(ObjectNamePart::as_ident).collect();
-    let written = parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".");
-    let as_ros = || topics.iter().find(|topic| is_called(topic, &written));
-    if let Some(topic) = topics.iter().find(|t| **t == written).or_else(as_ros) {
-        return Some(topic);
-    }
-    let mut found = topics.iter().filter(|t| alike(t, &written));
-    let (topic, more) = (found.next()?, found.next());
-    if more.is_some() {
-        return None;
-    }
-    if parts.iter().any(|p| p.quote_style.is_some()) {
-        notes.push(format!("\"{written}\" is recorded as \"{topic}\""));
-    }
-    Some(topic)
+fn idents(name: &ObjectName) -> Vec<Ident> {
+    name.0.iter().filter_map(ObjectNamePart::as_ident).cloned().collect()
+}
+
+/// The parts of a name with dots between them, and without quotes.
+fn joined(name: &[Ident]) -> String {
+    Vec::from_iter(name.iter().map(|part| part.value.as_str())).join(".")
 }
 
 /// Names that the statement itself gives: aliases and common table expressions.
@@ -257,8 +233,7 @@ impl VisitorMut for Scope {
             self.columns.extend(alias.columns.iter().map(|it| it.name.value.to_lowercase()));
         }
         if let TableFactor::Table { name, alias: Some(alias), .. } = factor {
-            let parts = name.0.iter().filter_map(ObjectNamePart::as_ident).map(|it| &*it.value);
-            self.aliased.insert(alias.name.value.to_lowercase(), Vec::from_iter(parts).join("."));
+            self.aliased.insert(alias.name.value.to_lowercase(), joined(&idents(name)));
         }
         ControlFlow::Continue(())
     }
@@ -279,7 +254,7 @@ mod tests {
         let schema = SchemaRef::new(Schema::new(fields.to_vec()));
         let columns_of =
             |_: &str| Some(TableColumns { visible: schema.clone(), all: schema.clone() });
-        resolve(&mut statement, &topics, columns_of);
+        resolve(&mut statement, &topics, SCHEMA, columns_of);
         statement.to_string()
     }
 

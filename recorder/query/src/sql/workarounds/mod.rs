@@ -12,4 +12,5 @@ mod moments;
 mod percentile_cont;
 mod range_keys;
 mod shift;
+pub(crate) mod show_columns;
 pub(super) mod types;
