@@ -2,7 +2,6 @@
 
 mod columns;
 mod flight;
-mod parameters;
 pub mod proto;
 mod service;
 
@@ -19,6 +18,8 @@ use tower::ServiceExt;
 use crate::auth::{Authorized, Read};
 use crate::response::ApiError;
 
+pub use flight::Bindings;
+
 pub fn router() -> Router {
     Router::new()
         .route("/tidewire.v1.Tidewire/Write", post(service::write))
@@ -30,7 +31,8 @@ pub fn router() -> Router {
 /// Flight SQL is read-only.
 async fn flight(Authorized { shared, caller, .. }: Authorized<Read>, request: Request) -> Response {
     let max_bytes = shared.options.max_request_bytes;
-    let service = FlightServiceServer::new(flight::FlightHandler::new(shared, caller))
+    let handler = flight::FlightHandler::new(shared, caller, request.headers());
+    let service = FlightServiceServer::new(handler)
         .max_decoding_message_size(max_bytes)
         .max_encoding_message_size(usize::MAX);
     service.oneshot(request).await.into_response()

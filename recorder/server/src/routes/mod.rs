@@ -60,6 +60,7 @@ pub struct Shared {
     pub engine: Engine,
     pub heads: Heads,
     pub idempotency_keys: IdempotencyKeys,
+    pub flight_bindings: grpc::Bindings,
     pub counts: HttpMetrics,
     pub writes: Limiter,
     pub queries: Limiter,
@@ -171,6 +172,7 @@ impl App {
                 .and_then(|engine| with_peers(engine, &store))
                 .map_err(ServerError::Questions)?,
             idempotency_keys: IdempotencyKeys::new(store.clone()),
+            flight_bindings: grpc::Bindings::default(),
             counts: HttpMetrics::default(),
             hub: Hub::new(&store, options.max_live_rows),
             store,

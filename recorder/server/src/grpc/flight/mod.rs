@@ -1,42 +1,51 @@
-//! Arrow Flight SQL, for ADBC, JDBC and Grafana. InfluxDB 3 clients also query over Flight, with their own tickets.
+//! Arrow Flight SQL, for ADBC, JDBC, SQLAlchemy and Grafana. InfluxDB 3 clients also query over Flight, with their own tickets.
+
+mod grafana;
+mod metadata;
+mod parameters;
+mod prepared;
+mod tables;
 
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::error::FlightError;
 use arrow_flight::flight_service_server::FlightService;
-use arrow_flight::sql::metadata::{SqlInfoData, SqlInfoDataBuilder};
 use arrow_flight::sql::server::{FlightSqlService, PeekableFlightDataStream};
 use arrow_flight::sql::{
     ActionClosePreparedStatementRequest, ActionCreatePreparedStatementRequest,
-    ActionCreatePreparedStatementResult, CommandGetCatalogs, CommandGetDbSchemas,
-    CommandGetSqlInfo, CommandGetTableTypes, CommandGetTables, CommandPreparedStatementQuery,
-    CommandStatementQuery, DoPutPreparedStatementResult, ProstMessageExt, SqlInfo,
-    TicketStatementQuery,
+    ActionCreatePreparedStatementResult, CommandGetCatalogs, CommandGetCrossReference,
+    CommandGetDbSchemas, CommandGetExportedKeys, CommandGetImportedKeys, CommandGetPrimaryKeys,
+    CommandGetSqlInfo, CommandGetTableTypes, CommandGetTables, CommandGetXdbcTypeInfo,
+    CommandPreparedStatementQuery, CommandStatementQuery, DoPutPreparedStatementResult,
+    ProstMessageExt, SqlInfo, TicketStatementQuery,
 };
 use arrow_flight::{
     Action, Criteria, Empty, FlightData, FlightDescriptor, FlightEndpoint, FlightInfo,
     HandshakeRequest, HandshakeResponse, IpcMessage, PollInfo, SchemaAsIpc, SchemaResult, Ticket,
 };
-use futures::stream;
+use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt, TryStreamExt};
+use hyper::HeaderMap;
 use prost::Message;
 use serde::Deserialize;
-use tidewire_query::arrow::array::{AsArray, RecordBatch};
+use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
 use tidewire_query::influxql::DAMAGE;
 use tidewire_query::{ReadScope, bind_parameters, parameter_names};
-use tidewire_text::quote_identifier;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::parameters::{self, Handle};
 use crate::auth::{Caller, credential};
 use crate::request::Parameters;
 use crate::response::ApiError;
 use crate::routes::Shared;
 use crate::running_queries::{CancelOnDrop, Rows};
+use metadata::{SQL_INFO, TYPE_INFO};
+pub use prepared::Bindings;
+use prepared::Handle;
+use tables::{CATALOG, TABLE_TYPE};
 
 type Reply<T> = Result<Response<T>, Status>;
 type DataResult = Reply<<Sql as FlightService>::DoGetStream>;
@@ -48,6 +57,7 @@ pub struct FlightHandler(Sql);
 pub struct Sql {
     shared: Arc<Shared>,
     caller: Caller,
+    is_grafana: bool,
 }
 
 impl Sql {
@@ -57,6 +67,21 @@ impl Sql {
         let mut named =
             names.iter().filter_map(|name| request.metadata().get(*name)?.to_str().ok());
         Ok(self.shared.read_scope(&self.caller, named.next())?)
+    }
+
+    /// The scope of the caller's own statements.
+    fn statement_scope<T>(&self, request: &Request<T>) -> Result<ReadScope, Status> {
+        let scope = self.read_scope(request)?;
+        Ok(if self.is_grafana { scope.with_influxdb_schema() } else { scope })
+    }
+
+    /// The columns of a result as the caller gets them.
+    fn sent_schema(&self, rows: &Rows) -> SchemaRef {
+        if self.is_grafana {
+            grafana::readable_schema(rows.schema())
+        } else {
+            rows.schema().clone()
+        }
     }
 }
 
@@ -74,8 +99,8 @@ struct InfluxTicket {
 }
 
 impl FlightHandler {
-    pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
-        Self(Sql { shared, caller })
+    pub fn new(shared: Arc<Shared>, caller: Caller, headers: &HeaderMap) -> Self {
+        Self(Sql { shared, caller, is_grafana: grafana::is_sender(headers) })
     }
 }
 
@@ -92,6 +117,18 @@ fn encoded(
     Ok(Response::new(Box::pin(encoder.map_err(Status::from))))
 }
 
+/// The rows of a query. The stream ends with an error if damaged files were skipped.
+fn batches(rows: Rows) -> BoxStream<'static, Result<RecordBatch, FlightError>> {
+    let batches = stream::try_unfold(rows, async |mut rows| {
+        let next = rows.next().await.map_err(Status::from)?;
+        if next.is_none() {
+            rows.check().map_err(Status::from)?;
+        }
+        Ok(next.map(|batch| (batch, rows)))
+    });
+    batches.boxed()
+}
+
 impl Sql {
     async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Rows, Status> {
         Ok(self.shared.start(sql, scope).await?)
@@ -99,37 +136,24 @@ impl Sql {
 
     async fn execute(&self, sql: &str, scope: &ReadScope) -> DataResult {
         let rows = self.start(sql, scope).await?;
-        let schema = rows.schema().clone();
-        Self::send(rows, schema)
+        let schema = self.sent_schema(&rows);
+        if !self.is_grafana {
+            return encoded(schema, batches(rows));
+        }
+        encoded(
+            schema.clone(),
+            batches(rows).map(move |batch| {
+                let readable = grafana::readable_batch(&batch?, &schema);
+                readable.map_err(|error| Status::invalid_argument(error.to_string()).into())
+            }),
+        )
     }
 
     /// For InfluxDB 3 clients, which distinguish tags from fields by column metadata.
     async fn execute_with_kinds(&self, sql: &str, scope: &ReadScope) -> DataResult {
         let rows = self.start(sql, scope).await?;
         let schema = with_kinds(rows.schema(), rows.tags());
-        Self::send(rows, schema)
-    }
-
-    fn send(rows: Rows, schema: SchemaRef) -> DataResult {
-        let batches = stream::try_unfold(rows, async |mut rows| {
-            let next = rows.next().await.map_err(Status::from)?;
-            if next.is_none() {
-                rows.check().map_err(Status::from)?;
-            }
-            Ok(next.map(|batch| (batch, rows)))
-        });
-        encoded(schema, batches.boxed())
-    }
-
-    /// Runs a query and returns one string for each row.
-    async fn query_strings(&self, sql: &str, scope: &ReadScope) -> Result<Vec<String>, Status> {
-        let mut rows = self.start(sql, scope).await?;
-        let mut all = Vec::new();
-        while let Some(batch) = rows.next().await? {
-            let texts = batch.column(0).as_string::<i32>();
-            all.extend(texts.iter().flatten().map(str::to_owned));
-        }
-        Ok(all)
+        encoded(schema, batches(rows))
     }
 
     async fn influxql(&self, text: String, scope: ReadScope) -> DataResult {
@@ -187,23 +211,6 @@ fn text(bytes: &[u8]) -> Result<&str, Status> {
     std::str::from_utf8(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-const CATALOG: &str = "recording";
-const SCHEMA: &str = "topics";
-const TABLES: &str = "SELECT table_name FROM information_schema.tables \
-                      WHERE table_schema = 'topics' ORDER BY table_name";
-
-static SQL_INFO: LazyLock<SqlInfoData> = LazyLock::new(|| {
-    let mut info = SqlInfoDataBuilder::new();
-    info.append(SqlInfo::FlightSqlServerName, "Tidewire");
-    info.append(SqlInfo::FlightSqlServerVersion, env!("CARGO_PKG_VERSION"));
-    info.append(SqlInfo::FlightSqlServerArrowVersion, "1.3");
-    info.append(SqlInfo::FlightSqlServerReadOnly, true);
-    info.append(SqlInfo::FlightSqlServerSql, true);
-    info.append(SqlInfo::FlightSqlServerSubstrait, false);
-    info.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
-    info.build().expect("each value has the type of its name")
-});
-
 #[tonic::async_trait]
 impl FlightSqlService for Sql {
     type FlightService = Self;
@@ -233,9 +240,9 @@ impl FlightSqlService for Sql {
         query: CommandStatementQuery,
         request: Request<FlightDescriptor>,
     ) -> InfoResult {
-        let rows = self.start(&query.query, &self.read_scope(&request)?).await?;
+        let rows = self.start(&query.query, &self.statement_scope(&request)?).await?;
         let ticket = TicketStatementQuery { statement_handle: query.query.into() };
-        info(rows.schema(), ticket.as_any().encode_to_vec(), request)
+        info(&self.sent_schema(&rows), ticket.as_any().encode_to_vec(), request)
     }
 
     async fn do_get_statement(
@@ -243,33 +250,31 @@ impl FlightSqlService for Sql {
         ticket: TicketStatementQuery,
         request: Request<Ticket>,
     ) -> DataResult {
-        self.execute(text(&ticket.statement_handle)?, &self.read_scope(&request)?).await
+        self.execute(text(&ticket.statement_handle)?, &self.statement_scope(&request)?).await
     }
 
-    /// The handle of a prepared statement is its SQL text, so the server keeps no state.
     async fn do_action_create_prepared_statement(
         &self,
         query: ActionCreatePreparedStatementRequest,
         request: Request<Action>,
     ) -> Result<ActionCreatePreparedStatementResult, Status> {
-        let (sql, scope) = (query.query, self.read_scope(&request)?);
+        let (sql, scope) = (query.query, self.statement_scope(&request)?);
         let ipc = |schema: &Schema| {
             let message =
                 IpcMessage::try_from(SchemaAsIpc::new(schema, &IpcWriteOptions::default()));
             message.map(|message| message.0).map_err(|error| failed(&error))
         };
-        let (dataset_schema, parameter_schema) =
-            if parameter_names(&sql).map_err(ApiError::from)?.is_empty() {
-                (ipc(self.start(&sql, &scope).await?.schema())?, Default::default())
-            } else {
-                // The types of the result may depend on the values.
-                (Default::default(), ipc(&self.shared.parameters(&sql, &scope).await?)?)
-            };
-        Ok(ActionCreatePreparedStatementResult {
-            prepared_statement_handle: sql.into(),
-            dataset_schema,
-            parameter_schema,
-        })
+        let mut result = ActionCreatePreparedStatementResult::default();
+        let handle = if parameter_names(&sql).map_err(ApiError::from)?.is_empty() {
+            result.dataset_schema = ipc(&self.sent_schema(&self.start(&sql, &scope).await?))?;
+            Handle::without_parameters(&sql)
+        } else {
+            // The types of the result may depend on the values.
+            result.parameter_schema = ipc(&self.shared.parameters(&sql, &scope).await?)?;
+            Handle::with_parameters(&sql)
+        };
+        result.prepared_statement_handle = handle.encode().into();
+        Ok(result)
     }
 
     /// Returns a new handle, which has the statement with these values too.
@@ -278,18 +283,24 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<PeekableFlightDataStream>,
     ) -> Result<DoPutPreparedStatementResult, Status> {
-        let sql = Handle::of(&query)?.prepared;
-        let bound = bind_parameters(sql, &parameters::one_row(request.into_inner()).await?)
-            .map_err(ApiError::from)?;
-        let handle = Handle { prepared: sql, bound: &bound };
+        let handle = Handle::decode(&query.prepared_statement_handle)?;
+        // A client that misses the failure of this call must not get the result for its earlier values.
+        self.shared.flight_bindings.forget(&handle);
+        let values = parameters::one_row(request.into_inner()).await?;
+        let bound = bind_parameters(handle.prepared, &values).map_err(ApiError::from)?;
+        let handle = handle.with_bound(&bound);
+        self.shared.flight_bindings.remember(&handle);
         Ok(DoPutPreparedStatementResult { prepared_statement_handle: Some(handle.encode().into()) })
     }
 
     async fn do_action_close_prepared_statement(
         &self,
-        _: ActionClosePreparedStatementRequest,
+        query: ActionClosePreparedStatementRequest,
         _: Request<Action>,
     ) -> Result<(), Status> {
+        if let Ok(handle) = Handle::decode(&query.prepared_statement_handle) {
+            self.shared.flight_bindings.forget(&handle);
+        }
         Ok(())
     }
 
@@ -298,7 +309,8 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<FlightDescriptor>,
     ) -> InfoResult {
-        let sql = Handle::of(&query)?.bound.to_owned();
+        let handle = Handle::decode(&query.prepared_statement_handle)?;
+        let sql = self.shared.flight_bindings.statement(&handle);
         self.get_flight_info_statement(
             CommandStatementQuery { query: sql, transaction_id: None },
             request,
@@ -311,7 +323,9 @@ impl FlightSqlService for Sql {
         query: CommandPreparedStatementQuery,
         request: Request<Ticket>,
     ) -> DataResult {
-        self.execute(Handle::of(&query)?.bound, &self.read_scope(&request)?).await
+        let handle = Handle::decode(&query.prepared_statement_handle)?;
+        let sql = self.shared.flight_bindings.statement(&handle);
+        self.execute(&sql, &self.statement_scope(&request)?).await
     }
 
     async fn get_flight_info_catalogs(
@@ -339,9 +353,14 @@ impl FlightSqlService for Sql {
         info(&query.into_builder().schema(), ticket, request)
     }
 
-    async fn do_get_schemas(&self, query: CommandGetDbSchemas, _: Request<Ticket>) -> DataResult {
+    async fn do_get_schemas(
+        &self,
+        query: CommandGetDbSchemas,
+        request: Request<Ticket>,
+    ) -> DataResult {
+        let name = self.schema_name(&self.read_scope(&request)?).await?;
         let mut builder = query.into_builder();
-        builder.append(CATALOG, SCHEMA);
+        builder.append(CATALOG, name);
         let schema = builder.schema();
         encoded(schema, stream::iter([builder.build()]))
     }
@@ -356,19 +375,8 @@ impl FlightSqlService for Sql {
     }
 
     async fn do_get_tables(&self, query: CommandGetTables, request: Request<Ticket>) -> DataResult {
-        let (scope, with_columns) = (self.read_scope(&request)?, query.include_schema);
-        let mut builder = query.into_builder();
-        for table in self.query_strings(TABLES, &scope).await? {
-            let schema = if with_columns {
-                let sql = format!("SELECT * FROM {} LIMIT 0", quote_identifier(&table));
-                self.start(&sql, &scope).await?.schema().as_ref().clone()
-            } else {
-                Schema::empty()
-            };
-            builder.append(CATALOG, SCHEMA, table, "TABLE", &schema).map_err(|e| failed(&e))?;
-        }
-        let schema = builder.schema();
-        encoded(schema, stream::iter([builder.build()]))
+        let batches = self.tables(query, &self.read_scope(&request)?).await?;
+        encoded(batches[0].schema(), stream::iter(batches.map(Ok)))
     }
 
     async fn get_flight_info_table_types(
@@ -386,7 +394,7 @@ impl FlightSqlService for Sql {
         _: Request<Ticket>,
     ) -> DataResult {
         let mut builder = query.into_builder();
-        builder.append("TABLE");
+        builder.append(TABLE_TYPE);
         let schema = builder.schema();
         encoded(schema, stream::iter([builder.build()]))
     }
@@ -404,6 +412,86 @@ impl FlightSqlService for Sql {
         let builder = query.into_builder(&SQL_INFO);
         let schema = builder.schema();
         encoded(schema, stream::iter([builder.build()]))
+    }
+
+    async fn get_flight_info_xdbc_type_info(
+        &self,
+        query: CommandGetXdbcTypeInfo,
+        request: Request<FlightDescriptor>,
+    ) -> InfoResult {
+        info(&TYPE_INFO.schema(), query.as_any().encode_to_vec(), request)
+    }
+
+    async fn do_get_xdbc_type_info(
+        &self,
+        query: CommandGetXdbcTypeInfo,
+        _: Request<Ticket>,
+    ) -> DataResult {
+        encoded(TYPE_INFO.schema(), stream::iter([query.into_builder(&TYPE_INFO).build()]))
+    }
+
+    async fn get_flight_info_primary_keys(
+        &self,
+        query: CommandGetPrimaryKeys,
+        request: Request<FlightDescriptor>,
+    ) -> InfoResult {
+        info(&metadata::primary_keys(), query.as_any().encode_to_vec(), request)
+    }
+
+    async fn do_get_primary_keys(
+        &self,
+        _: CommandGetPrimaryKeys,
+        _: Request<Ticket>,
+    ) -> DataResult {
+        encoded(metadata::primary_keys(), stream::empty())
+    }
+
+    async fn get_flight_info_exported_keys(
+        &self,
+        query: CommandGetExportedKeys,
+        request: Request<FlightDescriptor>,
+    ) -> InfoResult {
+        info(&metadata::foreign_keys(), query.as_any().encode_to_vec(), request)
+    }
+
+    async fn do_get_exported_keys(
+        &self,
+        _: CommandGetExportedKeys,
+        _: Request<Ticket>,
+    ) -> DataResult {
+        encoded(metadata::foreign_keys(), stream::empty())
+    }
+
+    async fn get_flight_info_imported_keys(
+        &self,
+        query: CommandGetImportedKeys,
+        request: Request<FlightDescriptor>,
+    ) -> InfoResult {
+        info(&metadata::foreign_keys(), query.as_any().encode_to_vec(), request)
+    }
+
+    async fn do_get_imported_keys(
+        &self,
+        _: CommandGetImportedKeys,
+        _: Request<Ticket>,
+    ) -> DataResult {
+        encoded(metadata::foreign_keys(), stream::empty())
+    }
+
+    async fn get_flight_info_cross_reference(
+        &self,
+        query: CommandGetCrossReference,
+        request: Request<FlightDescriptor>,
+    ) -> InfoResult {
+        info(&metadata::foreign_keys(), query.as_any().encode_to_vec(), request)
+    }
+
+    async fn do_get_cross_reference(
+        &self,
+        _: CommandGetCrossReference,
+        _: Request<Ticket>,
+    ) -> DataResult {
+        encoded(metadata::foreign_keys(), stream::empty())
     }
 
     async fn register_sql_info(&self, _: i32, _: &SqlInfo) {}

@@ -3,44 +3,15 @@
 use std::sync::Arc;
 
 use arrow_flight::decode::FlightRecordBatchStream;
-use arrow_flight::sql::CommandPreparedStatementQuery;
 use arrow_flight::sql::server::PeekableFlightDataStream;
 use futures::{TryStreamExt, future};
 use serde_json::{Map, Value};
 use tidewire_query::arrow::array::{
-    ArrayRef, BooleanArray, Float64Array, Int64Array, NullArray, RecordBatch, StringArray,
+    ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array, NullArray, RecordBatch, StringArray,
     UInt64Array,
 };
 use tidewire_query::arrow::datatypes::Schema;
 use tonic::Status;
-
-/// The handle of a prepared statement: its text, and once it has values, also the text with them.
-pub(super) struct Handle<'a> {
-    pub prepared: &'a str,
-    pub bound: &'a str,
-}
-
-/// No statement begins with it.
-const BOUND_MARK: char = '\0';
-
-impl<'a> Handle<'a> {
-    pub fn of(query: &'a CommandPreparedStatementQuery) -> Result<Self, Status> {
-        let read = || {
-            let text = std::str::from_utf8(&query.prepared_statement_handle).ok()?;
-            let Some(rest) = text.strip_prefix(BOUND_MARK) else { return Some((text, text)) };
-            let (length, texts) = rest.split_once(' ')?;
-            texts.split_at_checked(length.parse().ok()?)
-        };
-        let (prepared, bound) = read().ok_or_else(|| {
-            Status::invalid_argument("this is not the handle of a prepared statement")
-        })?;
-        Ok(Self { prepared, bound })
-    }
-
-    pub fn encode(&self) -> String {
-        format!("{BOUND_MARK}{} {}{}", self.prepared.len(), self.prepared, self.bound)
-    }
-}
 
 /// The values that a client binds.
 pub(super) async fn one_row(data: PeekableFlightDataStream) -> Result<RecordBatch, Status> {
@@ -50,8 +21,23 @@ pub(super) async fn one_row(data: PeekableFlightDataStream) -> Result<RecordBatc
     let mut batches = batches.try_filter(|batch| future::ready(batch.num_rows() > 0));
     match (batches.try_next().await?, batches.try_next().await?) {
         (_, Some(_)) => Err(Status::invalid_argument("a query takes one row of parameters")),
-        (row, None) => Ok(row.unwrap_or_else(|| RecordBatch::new_empty(Schema::empty().into()))),
+        (Some(row), None) => without_unions(row),
+        (None, None) => Ok(RecordBatch::new_empty(Schema::empty().into())),
     }
+}
+
+/// `flightsql-dbapi` wraps each value in a union of all the types that it knows.
+fn without_unions(row: RecordBatch) -> Result<RecordBatch, Status> {
+    // Binding refuses other numbers of rows.
+    if row.num_rows() != 1 || row.num_columns() == 0 {
+        return Ok(row);
+    }
+    let columns = row.schema_ref().fields().iter().zip(row.columns()).map(|(field, column)| {
+        let value = column.as_union_opt().map_or_else(|| column.clone(), |union| union.value(0));
+        (field.name(), value, true)
+    });
+    RecordBatch::try_from_iter_with_nullable(columns)
+        .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// The `params` of an InfluxDB 3 client.
