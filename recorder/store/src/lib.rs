@@ -57,11 +57,15 @@ pub use deprecated::*;
 pub use load::Load;
 pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
 pub use reader::latched::MAX_LATCHED_DEPTH;
+#[doc(hidden)]
+pub use reader::scan::{InstanceReader, PageLeaves};
 pub use reader::{
     Chunk, Chunks, Leaf, Leaves, Merged, Order, Position, Scan, SharedLeaves, StoreReader, Texts,
     TopicSummary,
 };
 pub use rollups::Rollup;
+#[doc(hidden)]
+pub use samples::block::by_instance::{InstanceIndex, InstancePage};
 pub use samples::block::header::{BlockHeader, Encoding, Stats};
 pub use store::write_hook::{Inspect, WriteHook};
 pub use store::{

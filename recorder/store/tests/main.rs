@@ -10,6 +10,7 @@ mod directory_sync;
 mod edge_cases;
 mod faults;
 mod format;
+mod instances;
 mod leaves;
 mod load;
 mod maintenance;

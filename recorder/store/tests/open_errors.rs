@@ -17,15 +17,15 @@ fn set_format(dir: &Path, version: &str) {
 fn a_recording_from_a_newer_version_is_refused_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path(), fast()).unwrap().close().unwrap();
-    set_format(dir.path(), "6");
+    set_format(dir.path(), "7");
     for error in [
         Store::open(dir.path(), fast()).unwrap_err(),
         StoreReader::open(dir.path()).unwrap_err(),
         verify(dir.path(), |_| {}).unwrap_err(),
     ] {
-        assert!(matches!(error, StoreError::NewerVersion { found: 6, supported: 5, .. }));
+        assert!(matches!(error, StoreError::NewerVersion { found: 7, supported: 6, .. }));
         let text = error.to_string();
-        assert!(text.contains("format version 6") && text.contains("open it with"), "{text}");
+        assert!(text.contains("format version 7") && text.contains("open it with"), "{text}");
         assert!(text.contains(&dir.path().display().to_string()));
     }
 }

@@ -28,8 +28,17 @@ pub const WITH_VOLUMES: u64 = 3;
 /// The format version of a recording with excerpts: payloads that stay compressed as they were imported.
 pub const WITH_EXCERPTS: u64 = 4;
 
-/// The format version of a recording with an event table or a decimal field. This program reads no higher one.
+/// The format version of a recording with an event table or a decimal field.
 pub const WITH_EVENTS: u64 = 5;
+
+/// The format version of a recording with a timestamp field or a list field.
+pub const WITH_TYPED_FIELDS: u64 = 6;
+
+/// The format version of a recording with a block of samples that is ordered by instance.
+pub const WITH_INSTANCE_BLOCKS: u64 = 6;
+
+/// This program reads no higher format version.
+pub(crate) const NEWEST_FORMAT: u64 = WITH_TYPED_FIELDS;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -75,11 +84,11 @@ impl Manifest {
         }
         let found = json["format"].as_u64();
         let found = found.ok_or_else(|| bad("\"format\" is not a number".into()))?;
-        if found > WITH_EVENTS {
+        if found > NEWEST_FORMAT {
             return Err(StoreError::NewerVersion {
                 dir: dir.to_owned(),
                 found,
-                supported: WITH_EVENTS,
+                supported: NEWEST_FORMAT,
             });
         }
         let manifest: Self = serde_json::from_value(json).map_err(|e| bad(e.to_string()))?;

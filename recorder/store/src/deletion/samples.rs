@@ -8,9 +8,10 @@ use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
 use crate::index::{Kind, Removal, SampleTest};
+use crate::samples::block::by_instance::is_by_instance;
 use crate::samples::block::decode;
 use crate::samples::block::encode::encode;
-use crate::samples::{SampleFile, Sealed, select};
+use crate::samples::{SampleFile, Sealed, encode_searchable, select};
 use crate::v1::{BlockKey, Content, content, path};
 
 /// The series of a topic, each with its description and collection point.
@@ -132,6 +133,14 @@ impl Shared {
         let rest = select(&rows, series, header, |head, payload| {
             !times.contains(&head.source_time) || which.is_some_and(|it| !it(meta, point, payload))
         });
-        Ok((rest.len() > 0).then(|| encode(&rest, plan.as_deref())))
+        if rest.len() == 0 {
+            return Ok(None);
+        }
+        // The block may be of a shard of format 1, which cannot hold one by instance.
+        Ok(Some(if is_by_instance(data) {
+            encode_searchable(&rest, plan.as_deref(), self.options.block_bytes)
+        } else {
+            encode(&rest, plan.as_deref())
+        }))
     }
 }

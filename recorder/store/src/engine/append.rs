@@ -116,7 +116,10 @@ impl Shared {
 
     /// Copies a sample into the journal's queue and into its block. Returns whether to wake the commit thread.
     fn push(&self, state: &mut State, head: &SampleHead, payload: &[u8]) -> bool {
-        state.samples.push(&state.tables.volumes, self.options.block_bytes, head, payload);
+        let block_bytes = self.options.block_bytes;
+        state.samples.push(&state.tables.volumes, block_bytes, head, payload, |rows| {
+            state.topics.grow(rows, block_bytes)
+        });
         let full = full_batch_bytes(&self.options, state);
         state.journal.push(head.seq, full, |out| record::put_unchecked_sample(out, head, payload))
     }

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::shared::Shared;
 use super::state::State;
+use crate::samples::block::by_instance::encode_by_instance;
 use crate::samples::block::encode::{encode, encode_or_defer};
 use crate::samples::{OpenBlock, Plan, Sealed};
 
@@ -34,7 +35,11 @@ pub fn run_encoder(shared: &Shared) {
         let mut encoded = Vec::with_capacity(blocks.len());
         for (rows, plan) in blocks {
             let plan = plan.as_deref();
-            let sealed = if may_defer { encode_or_defer(&rows, plan) } else { encode(&rows, plan) };
+            let sealed = match encode_by_instance(&rows, plan, shared.options.block_bytes) {
+                Some(sealed) => sealed,
+                None if may_defer => encode_or_defer(&rows, plan),
+                None => encode(&rows, plan),
+            };
             encoded.push((rows, sealed));
         }
         hand_over(shared, encoded);

@@ -2,7 +2,8 @@
 
 use super::output::NewFile;
 use super::shared::Shared;
-use crate::base::StoreError;
+use crate::base::manifest::WITH_INSTANCE_BLOCKS;
+use crate::base::{Manifest, StoreError};
 use crate::catalog::Named;
 use crate::index::{Entry, Kind};
 use crate::samples::file::{end, start};
@@ -10,6 +11,18 @@ use crate::samples::{Block, Directory, Sealed};
 
 /// Smaller blocks are collected, to save system calls. Larger ones are written from where they are.
 const MIN_WRITE_BYTES: usize = 256 << 10;
+
+impl Shared {
+    /// Has earlier releases refuse the recording if they would take one of these blocks for damage.
+    ///
+    /// IMPORTANT: call it before the file is complete. Recovery may adopt a complete file that was never listed.
+    pub fn raise_format_for(&self, blocks: &[Block]) -> Result<(), StoreError> {
+        if blocks.iter().any(|block| block.is_by_instance) {
+            Manifest::raise(&*self.options.files, &self.dir, WITH_INSTANCE_BLOCKS)?;
+        }
+        Ok(())
+    }
+}
 
 pub struct SampleFileWriter<'a> {
     shared: &'a Shared,
@@ -51,6 +64,7 @@ impl<'a> SampleFileWriter<'a> {
         replaces: Vec<u64>,
         series: Vec<Named>,
     ) -> Result<Entry, StoreError> {
+        self.shared.raise_format_for(&self.blocks)?;
         let headers = || self.blocks.iter().map(|block| &block.header);
         let min = headers().map(|header| header.min_time).min().unwrap_or_default();
         let max = headers().map(|header| header.max_time).max().unwrap_or_default();

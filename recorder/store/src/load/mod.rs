@@ -16,7 +16,10 @@ use tidewire_idl::Sample;
 use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
-use crate::samples::{BLOCK_PERIOD_NS, FramedSample, MAX_BLOCK_SAMPLES, OpenBlock, Plan};
+use crate::samples::block::by_instance::mixes_instances;
+use crate::samples::{
+    BLOCK_PERIOD_NS, BlockLimit, FramedSample, MAX_BLOCK_SAMPLES, OpenBlock, Plan,
+};
 use crate::store::Store;
 use workers::{Job, Workers};
 
@@ -117,7 +120,10 @@ impl Load<'_> {
             if framed.is_empty() {
                 continue;
             }
-            if !frame.is_of(&framed, self.store.shared.options.block_bytes) {
+            let plan = self.series[at].plan.as_deref();
+            if !frame.is_of(&framed, self.store.shared.options.block_bytes)
+                || plan.is_some_and(|plan| frame.mixes_instances(&framed, plan))
+            {
                 for FramedSample { head, place } in framed {
                     self.place(at, &head, &frame.plain[place.start as usize..place.end as usize])?;
                 }
@@ -167,9 +173,12 @@ impl Load<'_> {
         });
         let rows = &mut open[own];
         rows.push(head, payload);
-        if rows.payload.len() >= self.store.shared.options.block_bytes
-            || rows.len() >= MAX_BLOCK_SAMPLES
-        {
+        let shared = &self.store.shared;
+        let block_bytes = shared.options.block_bytes;
+        if rows.is_full(
+            |rows| BlockLimit::ordinary(block_bytes).is_reached(rows),
+            |rows| shared.state.lock().topics.grow(rows, block_bytes),
+        ) {
             let rows = open.swap_remove(own);
             self.send(at, Job::Rows(rows))?;
         }
@@ -188,6 +197,14 @@ impl Frame {
         let start = (payload.as_ptr() as usize).checked_sub(self.plain.as_ptr() as usize)?;
         let end = start.checked_add(payload.len()).filter(|end| *end <= self.plain.len())?;
         Some(u32::try_from(start).ok()?..u32::try_from(end).ok()?)
+    }
+
+    /// Whether these samples, at least one, are worth ordering by instance. That takes larger blocks than a frame fills.
+    fn mixes_instances(&self, framed: &[FramedSample], plan: &Plan) -> bool {
+        let bytes: usize = framed.iter().map(|framed| framed.place.len()).sum();
+        let hashes = framed.iter().map(|framed| &framed.head.key);
+        let first = framed[0].place.start as usize..framed[0].place.end as usize;
+        mixes_instances(plan, hashes, &self.plain[first], bytes / framed.len())
     }
 
     /// Whether to store the frame for these samples of one series: they make up most of it, and fill a block.

@@ -36,6 +36,7 @@ impl<'a> Output<'a> {
 
     /// Completes the file durably, without listing it.
     pub fn end(mut self, first: u64, seq: u64) -> Result<Entry, StoreError> {
+        self.shared.raise_format_for(&self.blocks)?;
         let mut blocks = self.blocks;
         for Block { header, .. } in &mut blocks {
             header.first_seq += first;

@@ -11,8 +11,9 @@ use parking_lot::{Condvar, Mutex};
 use super::writer::Writer;
 use crate::base::StoreError;
 use crate::engine::{Shared, encoder_count};
-use crate::samples::block::encode::encode;
-use crate::samples::{Encoded, Framed, FramedSample, OpenBlock, Plan, rows_cost};
+use crate::samples::{
+    Encoded, Framed, FramedSample, OpenBlock, Plan, encode_searchable, rows_cost,
+};
 
 #[derive(Debug)]
 pub enum Job {
@@ -152,7 +153,10 @@ impl Task {
         let Self { plan, job, enough, done } = self;
         let plan = plan.as_deref();
         let encoded = match job {
-            Job::Rows(rows) => Encoded { blocks: vec![encode(&rows, plan)], has_excerpts: false },
+            Job::Rows(rows) => Encoded {
+                blocks: vec![encode_searchable(&rows, plan, enough)],
+                has_excerpts: false,
+            },
             Job::Framed { framed, packed, plain } => {
                 Framed::new(framed, packed, plain).encode(plan, enough)
             }

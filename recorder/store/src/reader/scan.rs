@@ -1,5 +1,7 @@
 //! Scans the blocks of a topic in a time range.
 
+mod instances;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -18,6 +20,8 @@ use crate::samples::block::plan::Count;
 use crate::samples::{BlockHeader, Encoding, Plan, SampleFile, SampleSource, Stats};
 use crate::v1::key::INDEX;
 use crate::v1::{BLOCK, BlockKey, ShardKey, period_of};
+
+pub use instances::{InstanceReader, PageLeaves};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scan {
@@ -125,7 +129,7 @@ impl Chunk {
     /// Statistics by column, nested members as `a.b` and array elements as `a[0]`; empty for the journal's tail and for raw blocks.
     pub fn stats(&self) -> Vec<(String, Stats)> {
         let Some(plan) = self.plan() else { return Vec::new() };
-        plan.stat_names().map(str::to_owned).zip(self.header().stats.iter().copied()).collect()
+        plan.named_stats(self.header()).map(|(name, stats)| (name.to_owned(), stats)).collect()
     }
 
     /// Whether every sample decodes as its type, so that [`Self::stats`] count no value that a decoder would refuse. The first call
@@ -140,8 +144,7 @@ impl Chunk {
 
     /// One entry of [`Self::stats`].
     pub fn stat(&self, name: &str) -> Option<Stats> {
-        let at = self.plan()?.stat_names().position(|own| own == name)?;
-        self.header().stats.get(at).copied()
+        self.plan()?.stat(self.header(), name)
     }
 
     /// The samples inside the scan's time range, by (source time, arrival).
@@ -169,7 +172,8 @@ impl Chunk {
     /// faster, since nothing else is decoded. Leaves are named as in [`Self::stats`], and include strings and booleans.
     ///
     /// `None` means that the caller has to use [`Self::samples`]: for the journal's tail, and for a block that is damaged, has
-    /// disposes, or may have a payload that does not decode as its type.
+    /// disposes, or may have a payload that does not decode as its type. A large block of many instances has leaves despite its
+    /// disposes: those of its data samples.
     pub fn leaves(&self, names: &[&str]) -> Option<Leaves> {
         let is_single = |name: &&str| {
             self.plan().and_then(|it| it.leaf(name)).is_some_and(|(_, it)| it.count == Count::ONE)
@@ -221,6 +225,9 @@ impl Chunk {
 
     /// Leaves of the whole chunk.
     fn decode_leaves(&self, names: &[&str]) -> Option<Leaves> {
+        if self.is_by_instance() {
+            return self.leaves_in_time_order(names);
+        }
         let header = self.header();
         let has_leaves = names.is_empty() || header.encoding == Encoding::Columnar;
         if header.alive != header.count || !has_leaves || matches!(self.source, Source::Tail(..)) {
@@ -248,6 +255,7 @@ impl Chunk {
         let times = match &self.source {
             Source::Tail(tail, _) => tail.iter().map(|it| it.sample.info.reception_time).collect(),
             Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode)?,
+            Source::File { .. } if self.is_by_instance() => self.read(decode)?,
             Source::File { file, block, .. } => {
                 let len = decode::times_len(self.header());
                 match file.read_start(*block, len, |_, data| decode(data)) {

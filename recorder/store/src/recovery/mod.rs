@@ -176,7 +176,7 @@ pub fn recover(
             match marks.get(shard, head.series) {
                 Ok(mark) if head.seq <= mark => report.skipped += 1,
                 Ok(_) => {
-                    samples.push(&tables.volumes, options.block_bytes, &head, payload);
+                    samples.push(&tables.volumes, options.block_bytes, &head, payload, |_| None);
                     report.replayed += 1;
                 }
                 Err(error) => failure = Some(error),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::block::by_instance::BlockLimit;
 use super::block::encode::Sealed;
 use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 use crate::base::WorkerStatus;
@@ -82,13 +83,14 @@ pub struct SampleBuffers {
 }
 
 impl SampleBuffers {
-    /// Copies a sample into the open block of its series.
+    /// Copies a sample into the open block of its series. `grow` may raise the limit of a block that has the ordinary size.
     pub fn push(
         &mut self,
         volumes: &Volumes,
         block_bytes: usize,
         head: &SampleHead,
         payload: &[u8],
+        grow: impl FnOnce(&OpenBlock) -> Option<BlockLimit>,
     ) {
         self.count_sample(head, payload.len());
         // No block spans two volumes.
@@ -106,7 +108,7 @@ impl SampleBuffers {
             open.len() - 1
         });
         open[at].push(head, payload);
-        if is_full(&open[at], block_bytes) {
+        if open[at].is_full(|rows| has_ordinary_size(rows, block_bytes), grow) {
             let rows = open.swap_remove(at);
             self.enqueue(rows);
         }
@@ -242,7 +244,7 @@ impl SampleBuffers {
     }
 }
 
-fn is_full(rows: &OpenBlock, block_bytes: usize) -> bool {
+fn has_ordinary_size(rows: &OpenBlock, block_bytes: usize) -> bool {
     let bytes = rows.payload.len();
     if rows.len() >= MAX_BLOCK_SAMPLES {
         return true;
@@ -291,7 +293,7 @@ mod tests {
     #[test]
     fn a_cut_has_exactly_its_samples_in_whatever_order_the_encoders_finish() {
         let mut buffers = SampleBuffers::default();
-        buffers.push(&Volumes::default(), 100, &head(1, 0), b"open");
+        buffers.push(&Volumes::default(), 100, &head(1, 0), b"open", |_| None);
         buffers.push_shared(&head(2, 0), vec![2; 500].into());
         buffers.cut(2);
         buffers.push_shared(&head(3, 0), vec![3; 500].into());
@@ -317,7 +319,7 @@ mod tests {
             let mut buffers = SampleBuffers::default();
             for seq in 1..2000 {
                 let head = head(seq, seq as i64 * interval_ns);
-                buffers.push(&Volumes::default(), 64 << 10, &head, &vec![0; size]);
+                buffers.push(&Volumes::default(), 64 << 10, &head, &vec![0; size], |_| None);
             }
             assert_eq!(buffers.take_full(1)[0].len(), expected, "{size} B each {interval_ns} ns");
         }

@@ -1,5 +1,6 @@
 //! The directory at the end of a sample file: its series and blocks.
 
+use super::block::by_instance::is_by_instance;
 use super::block::encode::Sealed;
 use super::block::header::BlockHeader;
 use super::block::lag::ReceptionLag;
@@ -8,6 +9,8 @@ use crate::journal::record::{u32_at, u64_at};
 
 /// The flag of a block whose compression was deferred.
 const DEFERRED: u32 = 1;
+/// The flag of a block that is ordered by instance. Its data says so too.
+const BY_INSTANCE: u32 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
@@ -27,13 +30,20 @@ pub struct Block {
     pub header: BlockHeader,
     /// See [`Sealed::is_deferred`].
     pub is_deferred: bool,
+    pub is_by_instance: bool,
     pub lag: ReceptionLag,
 }
 
 impl Block {
     pub fn of(series: u32, offset: u64, sealed: &Sealed) -> Self {
-        let Sealed { header, is_deferred, lag, .. } = sealed;
-        Self { series, offset, header: header.clone(), is_deferred: *is_deferred, lag: *lag }
+        Self {
+            series,
+            offset,
+            header: sealed.header.clone(),
+            is_deferred: sealed.is_deferred,
+            is_by_instance: is_by_instance(&sealed.data),
+            lag: sealed.lag,
+        }
     }
 
     /// The time from which retention counts the age of its oldest sample.
@@ -48,7 +58,8 @@ impl Block {
 
     fn flags(&self) -> u32 {
         let deferred = if self.is_deferred { DEFERRED } else { 0 };
-        deferred | self.lag.to_flags()
+        let by_instance = if self.is_by_instance { BY_INSTANCE } else { 0 };
+        deferred | by_instance | self.lag.to_flags()
     }
 }
 
@@ -131,8 +142,16 @@ impl Directory {
             let header = BlockHeader::read(bytes)?;
             let flags = BlockHeader::flags(bytes);
             let is_deferred = flags & DEFERRED != 0;
+            let is_by_instance = flags & BY_INSTANCE != 0;
             let lag = ReceptionLag::from_flags(flags);
-            directory.blocks.push(Block { series, offset, header, is_deferred, lag });
+            directory.blocks.push(Block {
+                series,
+                offset,
+                header,
+                is_deferred,
+                is_by_instance,
+                lag,
+            });
         }
         match rest.0 {
             [] => Ok(directory),
@@ -193,6 +212,7 @@ mod tests {
             offset: 16,
             header: header.clone(),
             is_deferred: series == 5,
+            is_by_instance: series == 2,
             lag: ReceptionLag::between(7, 1 << 60),
         };
         let named = Named { id: 2, topic: 1, name: "a/b".into(), point: "ü".into() };

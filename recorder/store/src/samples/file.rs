@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -182,12 +183,8 @@ impl SampleFile {
         len: usize,
         decode: impl FnOnce(&Block, &[u8]) -> Result<R, &'static str>,
     ) -> Result<R, StoreError> {
+        let read = self.read_bytes(block, 0..len);
         let block = &self.directory.blocks[block];
-        let mut data = vec![0; len];
-        let read = match &self.file {
-            Some(file) => file.read_at(&mut data, block.offset),
-            None => File::open(&self.path).and_then(|file| file.read_at(&mut data, block.offset)),
-        };
         let damaged = |what: &str| {
             let series = self.directory.series.iter().find(|series| series.id == block.series);
             let name = series.map_or("?", |series| &series.name);
@@ -195,12 +192,23 @@ impl SampleFile {
             StoreError::damaged(&self.path, block.offset, what)
         };
         match read {
-            Ok(()) => decode(block, &data).map_err(damaged),
+            Ok(data) => decode(block, &data).map_err(damaged),
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(damaged("the file is truncated"))
             }
             Err(e) => Err(StoreError::io(&self.path, "read")(e)),
         }
+    }
+
+    /// Reads some bytes of a block, without any check.
+    pub fn read_bytes(&self, block: usize, bytes: Range<usize>) -> io::Result<Vec<u8>> {
+        let offset = self.directory.blocks[block].offset + bytes.start as u64;
+        let mut data = vec![0; bytes.len()];
+        match &self.file {
+            Some(file) => file.read_at(&mut data, offset)?,
+            None => File::open(&self.path)?.read_at(&mut data, offset)?,
+        }
+        Ok(data)
     }
 
     /// Whether a block is intact and all its payloads decode. Once that is known, the block is not read again.

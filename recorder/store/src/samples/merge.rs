@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use tidewire_idl::{Guid, InstanceState, KeyHash};
 
+use super::block::by_instance::{BlockLimit, encode_searchable, suits_instances};
 use super::block::decode::Decoded;
-use super::block::encode::{Sealed, encode};
+use super::block::encode::Sealed;
 use super::block::header::BlockHeader;
 use super::block::plan::Plan;
-use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
+use super::block::rows::OpenBlock;
 use super::directory::Block;
 use super::file::SampleFile;
 use crate::base::StoreError;
@@ -58,50 +59,102 @@ pub fn select(
     own
 }
 
-/// Merges the blocks of some files, the oldest file first, into blocks of about `enough` payload bytes. `None` if it was
-/// interrupted.
+/// A block of a file.
+#[derive(Clone, Copy)]
+struct StoredBlock<'f> {
+    file: &'f SampleFile,
+    number: usize,
+}
+
+impl<'f> StoredBlock<'f> {
+    fn entry(self) -> &'f Block {
+        &self.file.directory.blocks[self.number]
+    }
+
+    fn unpack_into(self, open: &mut OpenBlock, plan: Option<&Plan>) -> Result<(), StoreError> {
+        let rows = self.file.rows(self.number, plan)?;
+        let Block { series, header, .. } = self.entry();
+        unpack(&rows, *series, header, |head, payload| open.push(head, payload));
+        Ok(())
+    }
+
+    /// Whether it is not worth merging.
+    fn is_large(self, limit: BlockLimit) -> bool {
+        let header = &self.entry().header;
+        header.payload_bytes as usize * 2 > limit.payload_bytes
+            || header.count as usize * 2 > limit.samples
+    }
+}
+
+/// Merges the blocks of some files, the oldest file first, into blocks of about `enough` payload bytes. Those of many instances grow
+/// to `grown_limit`. `None` if it was interrupted.
 pub fn merge_blocks(
     files: &[Arc<SampleFile>],
     enough: usize,
+    grown_limit: Option<BlockLimit>,
     plan: impl Fn(u32) -> Option<Arc<Plan>>,
     interrupted: &dyn Fn() -> bool,
 ) -> Result<Option<Vec<(u32, Sealed)>>, StoreError> {
-    let mut places: Vec<(u32, u64, i64, usize, usize)> = Vec::new();
-    for (at, file) in files.iter().enumerate() {
-        for (number, Block { series, header, .. }) in file.directory.blocks.iter().enumerate() {
-            places.push((*series, header.first_seq, header.min_time, at, number));
-        }
+    let mut stored = Vec::new();
+    for file in files {
+        stored.extend((0..file.directory.blocks.len()).map(|number| StoredBlock { file, number }));
     }
     // In the order of arrival: sorting by time keeps it among equal times.
-    places.sort_unstable();
-    let mut blocks = Vec::new();
-    for own in places.chunk_by(|a, b| a.0 == b.0) {
-        let series = own[0].0;
+    stored.sort_by_key(|block| {
+        let Block { series, header, .. } = block.entry();
+        (*series, header.first_seq, header.min_time)
+    });
+    let mut merged = Vec::new();
+    for own in stored.chunk_by(|a, b| a.entry().series == b.entry().series) {
+        let series = own[0].entry().series;
         let plan = plan(series);
-        let mut waiting = OpenBlock::new(series, (0, 0));
-        for (.., file, number) in own {
+        let plan = plan.as_deref();
+        let limit = match grown_limit {
+            Some(limit) if has_many_instances(own, plan)? => limit,
+            _ => BlockLimit::ordinary(enough),
+        };
+        let mut rest = own;
+        while !rest.is_empty() {
             if interrupted() {
                 return Ok(None);
             }
-            let header = &files[*file].directory.blocks[*number].header;
-            let bytes = header.payload_bytes as usize;
-            let large = bytes * 2 > enough || header.count as usize * 2 > MAX_BLOCK_SAMPLES;
-            let full = waiting.payload.len() + bytes > enough.max(bytes)
-                || waiting.len() + header.count as usize > MAX_BLOCK_SAMPLES;
-            if waiting.len() > 0 && (large || full) {
-                blocks.push((series, encode(&waiting, plan.as_deref())));
-                waiting = OpenBlock::new(series, (0, 0));
-            }
-            if large {
-                blocks.push((series, files[*file].copy(*number)?));
+            let (group, later) = rest.split_at(group_len(rest, limit));
+            rest = later;
+            if let [only] = group
+                && (only.is_large(limit) || only.entry().is_by_instance)
+            {
+                merged.push((series, only.file.copy(only.number)?));
                 continue;
             }
-            let rows = files[*file].rows(*number, plan.as_deref())?;
-            unpack(&rows, series, header, |head, payload| waiting.push(head, payload));
-        }
-        if waiting.len() > 0 {
-            blocks.push((series, encode(&waiting, plan.as_deref())));
+            let mut rows = OpenBlock::new(series, (0, 0));
+            group.iter().try_for_each(|block| block.unpack_into(&mut rows, plan))?;
+            merged.push((series, encode_searchable(&rows, plan, enough)));
         }
     }
-    Ok(Some(blocks))
+    Ok(Some(merged))
+}
+
+/// Whether the blocks of a series are worth ordering by instance, judging by the one with the most samples.
+fn has_many_instances(blocks: &[StoredBlock<'_>], plan: Option<&Plan>) -> Result<bool, StoreError> {
+    let Some(plan) = plan.filter(|plan| !plan.keys().is_empty()) else { return Ok(false) };
+    let largest = blocks.iter().max_by_key(|block| block.entry().header.count);
+    let Some(largest) = largest else { return Ok(false) };
+    if largest.entry().is_by_instance {
+        return Ok(true);
+    }
+    let mut rows = OpenBlock::default();
+    largest.unpack_into(&mut rows, Some(plan))?;
+    Ok(suits_instances(&rows, plan))
+}
+
+/// How many of the first blocks make up the next one: at least one.
+fn group_len(blocks: &[StoredBlock<'_>], limit: BlockLimit) -> usize {
+    let mut samples = 0;
+    let mut payload_bytes = 0;
+    let fitting = blocks.iter().take_while(|block| {
+        samples += block.entry().header.count as usize;
+        payload_bytes += block.entry().header.payload_bytes as usize;
+        !block.is_large(limit) && samples <= limit.samples && payload_bytes <= limit.payload_bytes
+    });
+    fitting.count().max(1)
 }

@@ -12,6 +12,7 @@ pub mod packer;
 mod remote;
 mod topics;
 
+pub(crate) use block::by_instance::{BlockLimit, encode_searchable};
 pub(crate) use block::encode::Sealed;
 pub(crate) use block::framed::{Encoded, Framed, FramedSample};
 pub(crate) use block::header::{BlockHeader, Encoding, Stats};

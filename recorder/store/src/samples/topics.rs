@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use super::block::by_instance::{BlockLimit, suits_instances};
 use super::block::plan::Plan;
+use super::block::rows::OpenBlock;
 use crate::base::StoreError;
 use crate::catalog::{Catalog, Named, SeriesMeta, TopicId, TopicMeta, put_topic};
 use crate::journal::record;
@@ -25,6 +27,10 @@ impl Topic {
     fn new(meta: Arc<TopicMeta>) -> Self {
         let plan = meta.descriptor.as_ref().and_then(Plan::new).map(Arc::new);
         Self { meta, plan, series: Default::default(), samples: 0, payload_bytes: 0 }
+    }
+
+    fn has_keys(&self) -> bool {
+        self.plan.as_ref().is_some_and(|plan| !plan.keys().is_empty())
     }
 }
 
@@ -114,6 +120,18 @@ impl Topics {
 
     pub fn of_series(&self, series: u32) -> Option<&Topic> {
         self.topics.get(self.catalog.series.get(series as usize)?.topic.0 as usize)
+    }
+
+    /// The limit to which blocks by instance grow. `None` if there are too many series for that.
+    pub fn grown_limit(&self, block_bytes: usize) -> Option<BlockLimit> {
+        let keyed = self.topics.iter().filter(|topic| topic.has_keys());
+        BlockLimit::grown(block_bytes, keyed.map(|topic| topic.series.len()).sum())
+    }
+
+    /// The limit to which a block of the ordinary size grows on, if it is worth ordering by instance.
+    pub fn grow(&self, rows: &OpenBlock, block_bytes: usize) -> Option<BlockLimit> {
+        let plan = self.of_series(rows.series)?.plan.as_ref()?;
+        suits_instances(rows, plan).then(|| self.grown_limit(block_bytes))?
     }
 
     /// The topic name of a series.

@@ -220,7 +220,8 @@ impl Compactor {
         let plan = |series: u32| shared.plan_of(series);
         let enough = shared.options.block_bytes;
         let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
-        let merged = merge_blocks(&chosen, enough, plan, &interrupted);
+        let grown_limit = shared.state.lock().topics.grown_limit(enough);
+        let merged = merge_blocks(&chosen, enough, grown_limit, plan, &interrupted);
         let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
         let Some(blocks) = merged else { return Ok(false) };
         let old: Vec<Entry> = chosen.iter().map(|file| file.entry).collect();

@@ -7,8 +7,7 @@ use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind};
 use crate::rows::RowFile;
-use crate::samples::block::encode::encode;
-use crate::samples::{Plan, SampleFile, Sealed, select};
+use crate::samples::{Plan, SampleFile, Sealed, encode_searchable, select};
 
 impl Shared {
     /// The next file to split, and the time to split it at. It skips `excluded` files.
@@ -63,7 +62,8 @@ impl Shared {
             for (half, late) in halves.iter_mut().zip([false, true]) {
                 let own =
                     select(&rows, series, header, |head, _| is_late(head.source_time) == late);
-                half.push((series, encode(&own, plan.as_deref())));
+                let sealed = encode_searchable(&own, plan.as_deref(), self.options.block_bytes);
+                half.push((series, sealed));
             }
         }
         let mut entries = Vec::new();

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_table::stream::{DecodeError, Streams};
 
+use super::by_instance::{self, is_by_instance};
 use super::encode::{SPLIT, WHOLE};
 use super::header::{BlockHeader, Encoding};
 use super::plan::Plan;
@@ -24,8 +25,33 @@ pub struct Decoded {
     pub payload: Vec<u8>,
 }
 
+/// The first four streams of a block.
+#[derive(Debug)]
+pub struct Timeline {
+    pub source: Vec<i64>,
+    pub reception: Vec<i64>,
+    pub sequence: Vec<u64>,
+    pub writer: Vec<u8>,
+}
+
+impl Timeline {
+    /// Decodes the part of a block by instance that has only these streams.
+    pub fn of_part(header: &BlockHeader, data: &[u8]) -> Result<Self, DecodeError> {
+        Self::read(&mut open(header, data)?, header.count as usize)
+    }
+
+    fn read(streams: &mut Streams<'_>, n: usize) -> Result<Self, DecodeError> {
+        let source: Vec<i64> = streams.numbers(n)?;
+        let mut reception: Vec<i64> = streams.numbers(n)?;
+        reception.iter_mut().zip(&source).for_each(|(r, s)| *r = r.wrapping_add(*s));
+        let sequence = streams.numbers(n)?;
+        let writer = ids(streams, n)?;
+        Ok(Self { source, reception, sequence, writer })
+    }
+}
+
 /// The columns of a block's data, after checking its checksum.
-pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
+pub fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
     if data.len() != header.data_len as usize {
         return Err("the block's length does not match its index entry");
     }
@@ -39,11 +65,20 @@ pub(super) fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'
     Ok(Streams::new(data, n, header.payload_bytes))
 }
 
-pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
-    open(header, data)?.numbers(header.count as usize)
+/// As [`open`], for a reader of no more than the [`Timeline`].
+fn open_timeline<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
+    if !is_by_instance(data) {
+        return open(header, data);
+    }
+    let (header, data) = by_instance::decode::timeline(header, data)?;
+    open(&header, data)
 }
 
-/// Bytes at the beginning of a block that have all its times.
+pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
+    open_timeline(header, data)?.numbers(header.count as usize)
+}
+
+/// Bytes at the beginning of a block that have all its times, unless it is ordered by instance.
 pub fn times_len(header: &BlockHeader) -> usize {
     (header.data_len as usize).min(2 * (8 * header.count as usize + 5))
 }
@@ -53,7 +88,7 @@ pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeE
     let n = (header.count as usize).min(MAX_BLOCK_SAMPLES);
     let mut streams = match data.len() < header.data_len as usize {
         true => Streams::new(data, n, header.payload_bytes),
-        false => open(header, data)?,
+        false => open_timeline(header, data)?,
     };
     let (source, delay): (Vec<i64>, Vec<i64>) = (streams.numbers(n)?, streams.numbers(n)?);
     Ok(source.iter().zip(delay).map(|(source, delay)| source.wrapping_add(delay)).collect())
@@ -61,11 +96,8 @@ pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeE
 
 /// Decodes only the writers and their sequence numbers.
 pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, DecodeError> {
-    let (mut streams, n) = (open(header, data)?, header.count as usize);
-    let _source: Vec<i64> = streams.numbers(n)?;
-    let _delay: Vec<i64> = streams.numbers(n)?;
-    let sequence: Vec<u64> = streams.numbers(n)?;
-    let writer = ids(&mut streams, n)?;
+    let n = header.count as usize;
+    let Timeline { sequence, writer, .. } = Timeline::read(&mut open_timeline(header, data)?, n)?;
     Ok((0..n).map(|i| Guid(array_at(&writer, i * 16))).zip(sequence).collect())
 }
 
@@ -74,20 +106,19 @@ pub fn rows(
     data: &[u8],
     plan: Option<&Plan>,
 ) -> Result<Decoded, DecodeError> {
+    if is_by_instance(data) {
+        return by_instance::decode::rows(header, data, plan);
+    }
     rows_of(header, open(header, data)?, plan)
 }
 
-pub(super) fn rows_of(
+pub fn rows_of(
     header: &BlockHeader,
     mut streams: Streams<'_>,
     plan: Option<&Plan>,
 ) -> Result<Decoded, DecodeError> {
     let n = header.count as usize;
-    let source: Vec<i64> = streams.numbers(n)?;
-    let mut reception: Vec<i64> = streams.numbers(n)?;
-    reception.iter_mut().zip(&source).for_each(|(r, s)| *r = r.wrapping_add(*s));
-    let sequence = streams.numbers(n)?;
-    let writer = ids(&mut streams, n)?;
+    let Timeline { source, reception, sequence, writer } = Timeline::read(&mut streams, n)?;
     let key = ids(&mut streams, n)?;
     let state = streams.octets(n)?;
     if state.iter().any(|&s| InstanceState::from_u8(s).is_none()) {
@@ -155,6 +186,15 @@ fn payloads(
 impl Decoded {
     pub fn len(&self) -> usize {
         self.source.len()
+    }
+
+    pub fn key_hash(&self, row: usize) -> &[u8] {
+        &self.key[row * size_of::<KeyHash>()..][..size_of::<KeyHash>()]
+    }
+
+    pub fn payload(&self, row: usize) -> &[u8] {
+        let start = row.checked_sub(1).map_or(0, |before| self.ends[before]);
+        &self.payload[start as usize..self.ends[row] as usize]
     }
 
     /// The samples; their payloads share one buffer.

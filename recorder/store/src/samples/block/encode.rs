@@ -66,7 +66,7 @@ pub fn encode_uncompressed(rows: &OpenBlock) -> Sealed {
     seal(rows, rows.payloads().len(), Encoding::Raw, data, Vec::new())
 }
 
-fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
+pub(super) fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
     let n = rows.len();
     let mut columns = plan.columns();
     let mut kinds = Vec::with_capacity(n);
@@ -130,14 +130,19 @@ fn same(rows: &OpenBlock, back: &Decoded) -> bool {
 }
 
 pub(super) fn put_info(out: &mut Vec<u8>, rows: &OpenBlock) {
+    put_timeline(out, rows);
+    put_ids(out, rows.key.iter().map(|k| k.0));
+    put_octets(out, &rows.state);
+}
+
+/// Writes when each sample was written and received, and by whom.
+pub(super) fn put_timeline(out: &mut Vec<u8>, rows: &OpenBlock) {
     let delay: Vec<i64> =
         rows.source.iter().zip(&rows.reception).map(|(s, r)| r.wrapping_sub(*s)).collect();
     put_numbers(out, &rows.source);
     put_numbers(out, &delay);
     put_numbers(out, &rows.sequence);
     put_ids(out, rows.writer.iter().map(|w| w.0));
-    put_ids(out, rows.key.iter().map(|k| k.0));
-    put_octets(out, &rows.state);
 }
 
 fn put_ids(out: &mut Vec<u8>, ids: impl Iterator<Item = [u8; 16]>) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tidewire_idl::FixedType;
 use tidewire_table::stream::{DecodeError, Streams};
 
+use super::by_instance::is_by_instance;
 use super::decode::open;
 use super::encode::SPLIT;
 use super::header::BlockHeader;
@@ -62,9 +63,9 @@ impl Leaf {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Texts {
     /// The dictionary's strings, concatenated, and the end of each.
-    text: String,
-    ends: Vec<u32>,
-    numbers: Vec<u32>,
+    pub(super) text: String,
+    pub(super) ends: Vec<u32>,
+    pub(super) numbers: Vec<u32>,
 }
 
 impl Texts {
@@ -123,9 +124,8 @@ pub fn leaves(
     plan: Option<&Plan>,
     names: &[&str],
 ) -> Result<Option<Leaves>, DecodeError> {
-    open(header, data)?;
-    let block = Block { header, streams: split_streams(data)? };
-    let times: Vec<i64> = block.stream(SOURCE)?.numbers(header.count as usize)?;
+    let block = Block::open(header, data)?;
+    let times = block.times()?;
     if !times.is_sorted() {
         return Ok(None);
     }
@@ -144,8 +144,29 @@ pub fn leaves(
 
 /// Whether all payloads of a block decode as their type.
 pub fn decodes(header: &BlockHeader, data: &[u8], plan: &Plan) -> Result<bool, DecodeError> {
-    open(header, data)?;
-    Block { header, streams: split_streams(data)? }.decodes(plan)
+    if is_by_instance(data) {
+        // It would not have been ordered by instance otherwise.
+        return open(header, data).map(|_| true);
+    }
+    Block::open(header, data)?.decodes(plan)
+}
+
+/// Whether all payloads of a block decode as their type, and all its strings are UTF-8.
+pub(super) fn has_all_leaves(
+    header: &BlockHeader,
+    data: &[u8],
+    plan: &Plan,
+) -> Result<bool, DecodeError> {
+    let block = Block::open(header, data)?;
+    if !block.decodes(plan)? {
+        return Ok(false);
+    }
+    for name in plan.text_names() {
+        if block.leaf(plan, name, &[])?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 const SOURCE: usize = 0;
@@ -159,7 +180,8 @@ const FIRST: usize = 9;
 const CONST: u8 = 0;
 const DICTIONARY: u8 = 4;
 
-struct Block<'a> {
+/// The streams of an ordinary block, or of a part of a block by instance.
+pub struct Block<'a> {
     header: &'a BlockHeader,
     streams: Vec<&'a [u8]>,
 }
@@ -177,6 +199,16 @@ fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, DecodeError> {
 }
 
 impl<'a> Block<'a> {
+    /// Verifies the checksum.
+    pub fn open(header: &'a BlockHeader, data: &'a [u8]) -> Result<Self, DecodeError> {
+        open(header, data)?;
+        Ok(Self { header, streams: split_streams(data)? })
+    }
+
+    pub fn times(&self) -> Result<Vec<i64>, DecodeError> {
+        self.stream(SOURCE)?.numbers(self.header.count as usize)
+    }
+
     fn raw(&self, at: usize) -> Result<&'a [u8], DecodeError> {
         self.streams.get(at).copied().ok_or("a column is missing")
     }
@@ -275,8 +307,13 @@ impl<'a> Block<'a> {
         Ok((ends, bytes))
     }
 
-    /// `None` if the type has no such leaf, or a text is no UTF-8.
-    fn leaf(&self, plan: &Plan, name: &str, times: &[i64]) -> Result<Option<Leaf>, DecodeError> {
+    /// `None` if the type has no such leaf, or a text is no UTF-8. Only the reception times need the source `times`.
+    pub fn leaf(
+        &self,
+        plan: &Plan,
+        name: &str,
+        times: &[i64],
+    ) -> Result<Option<Leaf>, DecodeError> {
         let Some((_, leaf)) = plan.leaf(name) else { return Ok(None) };
         let (at, rows) = (FIRST + leaf.column, self.count(plan, leaf.count)?);
         match leaf.is {
@@ -312,32 +349,39 @@ impl<'a> Block<'a> {
         }
         let mut column = plan.empty(leaf.column);
         column.read(&mut self.stream(at)?, rows)?;
-        Ok(Some(match column {
-            Column::U8(bytes) => match leaf.is {
-                LeafKind::Bool => Leaf::Bool(bytes.iter().map(|byte| *byte != 0).collect()),
-                LeafKind::Signed => {
-                    Leaf::I64(bytes.iter().map(|byte| i64::from(*byte as i8)).collect())
-                }
-                _ => integers(bytes),
-            },
-            Column::I16(values) => integers(values),
-            Column::U16(values) => integers(values),
-            Column::I32(values) => integers(values),
-            Column::U32(values) => integers(values),
-            Column::I64(values) => Leaf::I64(values),
-            Column::U64(values) => Leaf::U64(values),
-            Column::F32(values) => Leaf::F32(values),
-            Column::F64(values) => Leaf::F64(values),
-            Column::Text(..) => return Ok(None),
-        }))
+        Ok(leaf_of(column, leaf.is))
     }
+}
+
+/// `None` if a text is no UTF-8.
+pub(super) fn leaf_of(column: Column, kind: LeafKind) -> Option<Leaf> {
+    Some(match column {
+        Column::U8(bytes) => match kind {
+            LeafKind::Bool => Leaf::Bool(bytes.iter().map(|byte| *byte != 0).collect()),
+            LeafKind::Signed => {
+                Leaf::I64(bytes.iter().map(|byte| i64::from(*byte as i8)).collect())
+            }
+            _ => integers(bytes),
+        },
+        Column::I16(values) => integers(values),
+        Column::U16(values) => integers(values),
+        Column::I32(values) => integers(values),
+        Column::U32(values) => integers(values),
+        Column::I64(values) => Leaf::I64(values),
+        Column::U64(values) => Leaf::U64(values),
+        Column::F32(values) => Leaf::F32(values),
+        Column::F64(values) => Leaf::F64(values),
+        Column::Text(ends, bytes) => {
+            Leaf::Text(texts(&ends, &bytes, (0..ends.len() as u32).collect())?)
+        }
+    })
 }
 
 fn integers<T: Into<i64>>(values: Vec<T>) -> Leaf {
     Leaf::I64(values.into_iter().map(Into::into).collect())
 }
 
-fn each<'a>(ends: &'a [u32], bytes: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+pub(super) fn each<'a>(ends: &'a [u32], bytes: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
     let mut start = 0;
     ends.iter().map(move |end| &bytes[std::mem::replace(&mut start, *end as usize)..*end as usize])
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash};
 
+use super::by_instance::BlockLimit;
 use crate::journal::record::SampleHead;
 
 /// A block never has more rows than this, however small its payloads are.
@@ -26,6 +27,8 @@ pub struct OpenBlock {
     /// End of each payload in `payload`.
     pub ends: Vec<u32>,
     pub payload: Vec<u8>,
+    /// Set once it grows beyond the ordinary size, to be ordered by instance.
+    pub grown_limit: Option<BlockLimit>,
     /// Stands in for `payload` in a block of one large sample, which the journal's queue holds too.
     shared: Option<Bytes>,
     sorted: bool,
@@ -54,6 +57,7 @@ impl OpenBlock {
         self.series = series;
         self.period = period;
         self.sorted = true;
+        self.grown_limit = None;
         self.source.clear();
         self.reception.clear();
         self.sequence.clear();
@@ -83,6 +87,21 @@ impl OpenBlock {
 
     pub fn len(&self) -> usize {
         self.source.len()
+    }
+
+    /// Whether it has to be sealed. Once it `has_ordinary_size`, `grow` may give it a higher limit.
+    pub fn is_full(
+        &mut self,
+        has_ordinary_size: impl FnOnce(&Self) -> bool,
+        grow: impl FnOnce(&Self) -> Option<BlockLimit>,
+    ) -> bool {
+        if self.grown_limit.is_none() {
+            if !has_ordinary_size(self) {
+                return false;
+            }
+            self.grown_limit = grow(self);
+        }
+        self.grown_limit.is_none_or(|limit| limit.is_reached(self))
     }
 
     /// All payloads, one after the other.

@@ -130,6 +130,33 @@ impl Plan {
         self.leaves.iter().enumerate().find(|(_, leaf)| self.is_checkable && leaf.name == name)
     }
 
+    /// The name of the leaf of a column that has the lengths of sequences.
+    pub fn lengths_name(&self, column: usize) -> Option<&str> {
+        let is_it = |leaf: &&Leaf| leaf.column == column && leaf.is == LeafKind::Number;
+        self.leaves.iter().find(is_it).map(|leaf| leaf.name.as_str())
+    }
+
+    /// Some leaves, followed by the lengths of the sequences that they are in. `None` if one is unknown.
+    pub fn with_lengths<'n>(&'n self, names: &[&'n str]) -> Option<Vec<&'n str>> {
+        let mut all = names.to_vec();
+        for name in names {
+            let mut count = self.leaf(name)?.1.count;
+            while let Some(column) = count.lengths {
+                let lengths = self.lengths_name(column)?;
+                if !all.contains(&lengths) {
+                    all.push(lengths);
+                }
+                count = self.count(column);
+            }
+        }
+        Some(all)
+    }
+
+    /// The names of the leaves that are strings.
+    pub fn text_names(&self) -> impl Iterator<Item = &str> {
+        self.leaves.iter().filter(|leaf| leaf.is == LeafKind::Text).map(|leaf| leaf.name.as_str())
+    }
+
     pub fn count(&self, column: usize) -> Count {
         self.counts[column]
     }

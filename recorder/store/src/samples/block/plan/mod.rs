@@ -6,6 +6,7 @@
 //! byte.
 
 mod join;
+mod keys;
 mod leaf;
 mod split;
 mod values;
@@ -15,7 +16,7 @@ use std::ops::Range;
 use tidewire_idl::{Definition, Extensibility, FixedType, Primitive, TypeDescriptor, TypeRef};
 use tidewire_table::stream::{DecodeError, Streams};
 
-use super::header::Stats;
+use super::header::{BlockHeader, Stats};
 use crate::journal::record::array_at;
 use join::read;
 use split::{Cursor, end_padding, split};
@@ -80,6 +81,8 @@ pub struct Plan {
     counts: Vec<Count>,
     stats: Vec<StatColumn>,
     leaves: Vec<Leaf>,
+    /// The leaves by which a block can be ordered.
+    keys: Vec<Leaf>,
     checks: Vec<(usize, Check)>,
     /// Whether payloads that pass the checks decode.
     is_checkable: bool,
@@ -102,12 +105,24 @@ impl Plan {
         plan.compile(descriptor, &root, "", Count::ONE, 0, &mut ops)?;
         plan.ops = ops;
         plan.sample_info();
+        plan.find_keys(descriptor);
         Some(plan)
     }
 
     /// Names of the columns with statistics: nested members as `a.b`, array elements as `a[0]`.
     pub fn stat_names(&self) -> impl Iterator<Item = &str> {
         self.stats.iter().map(|named| named.name.as_str())
+    }
+
+    /// The statistics in the header of a block that describe their columns, by name.
+    pub fn named_stats(&self, header: &BlockHeader) -> impl Iterator<Item = (&str, Stats)> {
+        let all = self.stats.iter().zip(&header.stats);
+        all.map(|(column, stats)| (column.name.as_str(), *stats))
+    }
+
+    /// One of [`Self::named_stats`].
+    pub fn stat(&self, header: &BlockHeader, name: &str) -> Option<Stats> {
+        self.named_stats(header).find(|(own, _)| *own == name).map(|(_, stats)| stats)
     }
 
     fn column(&mut self, kind: Kind, count: Count) -> Option<usize> {
