@@ -127,6 +127,7 @@ impl Chunk {
     }
 
     /// Statistics by column, nested members as `a.b` and array elements as `a[0]`; empty for the journal's tail and for raw blocks.
+    /// An `int8` with a negative value has none.
     pub fn stats(&self) -> Vec<(String, Stats)> {
         let Some(plan) = self.plan() else { return Vec::new() };
         plan.named_stats(self.header()).map(|(name, stats)| (name.to_owned(), stats)).collect()

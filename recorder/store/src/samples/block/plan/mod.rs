@@ -71,6 +71,14 @@ enum Op {
 struct StatColumn {
     name: String,
     column: usize,
+    is_int8: bool,
+}
+
+impl StatColumn {
+    /// The statistics of an `int8` are those of its bits, so they are wrong once a value is negative.
+    fn is_described_by(&self, stats: &Stats) -> bool {
+        !self.is_int8 || stats.max <= f64::from(i8::MAX)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -117,7 +125,8 @@ impl Plan {
     /// The statistics in the header of a block that describe their columns, by name.
     pub fn named_stats(&self, header: &BlockHeader) -> impl Iterator<Item = (&str, Stats)> {
         let all = self.stats.iter().zip(&header.stats);
-        all.map(|(column, stats)| (column.name.as_str(), *stats))
+        let valid = all.filter(|(column, stats)| column.is_described_by(stats));
+        valid.map(|(column, stats)| (column.name.as_str(), *stats))
     }
 
     /// One of [`Self::named_stats`].
@@ -148,7 +157,8 @@ impl Plan {
                 let column = self.column(kind(*primitive)?, count)?;
                 self.primitive(name, column, *primitive);
                 if count == Count::ONE && !matches!(primitive, Primitive::Bool | Primitive::Char) {
-                    self.stats.push(StatColumn { name: name.to_owned(), column });
+                    let is_int8 = matches!(primitive, Primitive::I8);
+                    self.stats.push(StatColumn { name: name.to_owned(), column, is_int8 });
                 }
                 ops.push(Op::Number { column });
             }
