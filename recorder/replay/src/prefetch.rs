@@ -9,7 +9,8 @@ use crate::recordings::Recordings;
 use crate::timeline::Item;
 
 /// The limits of one chunk. Up to [`PREFETCH_CHUNKS`] chunks are queued.
-const CHUNK_SAMPLES: usize = 1024;
+/// Together they must outlast the decoding of a block, which has up to 65,536 samples.
+const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_BYTES: usize = 4 << 20;
 pub(crate) const PREFETCH_CHUNKS: usize = 4;
 
