@@ -32,7 +32,7 @@ pub(crate) use id::TableId;
 pub use live::{Live, LiveRows};
 pub use rows::ROLLUP;
 pub(crate) use rows::{ARRIVAL_COLUMN, FieldTypeChanged};
-pub(crate) use scan::{BatchScan, BatchSink, Partition, Run, ScanRequest};
+pub(crate) use scan::{BatchScan, BatchSink, Partition, Run, ScanRequest, WantedEnds};
 pub use scope::{ReadScope, TimeRange};
 pub(crate) use snapshot::{ReaderPool, Snapshot};
 pub(crate) use store::{LazyCatalog, Names, OpenStore};

@@ -109,6 +109,12 @@ pub(crate) trait BatchSink {
         &[]
     }
 
+    /// `Some` if only the first or last rows by time of each series and instance matter, among those that have no NULL in the
+    /// columns that are read. An instance is a value of all [`Role::Key`](super::Role::Key) columns. The scan may send other rows too.
+    fn wanted_ends(&self) -> Option<WantedEnds> {
+        None
+    }
+
     /// Takes a batch, which consists of these runs. `keys` has the values of [`Self::run_keys`]. Returns `false` if it wants no more.
     fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool>;
 
@@ -119,6 +125,15 @@ pub(crate) trait BatchSink {
 
     /// Offers the summary of a block. Returns `true` if its rows are then not needed.
     fn offer(&mut self, block: &BlockSummary) -> Result<bool>;
+}
+
+/// The ends of each series and instance that a [`BatchSink`] needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WantedEnds {
+    pub first: bool,
+    pub last: bool,
+    /// How many rows it needs at such an end. It also gets those with the same time as one of them.
+    pub rows: u64,
 }
 
 /// Consecutive rows of a batch that belong to one series and ascend by time.

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use tidewire_store::replication::Replicator;
-use tidewire_store::{Chunk, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary};
+use tidewire_store::{
+    Chunk, InstanceReader, Leaves, SharedLeaves, StoreError, StoreReader, Tables, TopicSummary,
+};
 
 use super::shards::Groups;
 use crate::source::{Diagnostics, ReadScope};
@@ -104,6 +106,11 @@ impl Snapshot {
         max_bytes: usize,
     ) -> Option<SharedLeaves> {
         self.reads_leaves(chunk, max_bytes).then(|| chunk.shared_leaves(names))?
+    }
+
+    /// [`Chunk::by_instance`], unless whole samples are to be decoded.
+    pub(crate) fn by_instance<'c>(&self, chunk: &'c Chunk) -> Option<InstanceReader<'c>> {
+        self.reads_leaves(chunk, usize::MAX).then(|| chunk.by_instance())?
     }
 
     fn reads_leaves(&self, chunk: &Chunk, max_bytes: usize) -> bool {

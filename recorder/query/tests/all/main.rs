@@ -12,6 +12,7 @@ mod fixed;
 mod frames;
 mod functions;
 mod influxql;
+mod instances;
 mod killed;
 mod leaves;
 mod lists;

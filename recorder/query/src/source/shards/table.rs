@@ -225,7 +225,7 @@ impl TableSource for ShardedSource {
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
         let local = match &self.merged().1 {
             Layout::Rows(_, layout) => rows::push_down(layout, filter),
-            Layout::Topic(_) => topic::push_down(filter),
+            Layout::Topic(layout) => topic::push_down(layout, filter),
         };
         match local {
             _ if !is_portable(filter) => TableProviderFilterPushDown::Unsupported,

@@ -44,7 +44,21 @@ pub(super) fn by_group(groups: &[u32], rows: Range<usize>) -> (Vec<u32>, Vec<usi
     (sorted, next)
 }
 
-pub(super) fn bits(leaf: &Leaf, row: usize) -> u64 {
+/// Replaces `out` by the leaves of one sample, as a hash key.
+pub(super) fn put_values(leaves: &[impl Borrow<Leaf>], row: usize, out: &mut Vec<u8>) {
+    out.clear();
+    for leaf in leaves.iter().map(Borrow::<Leaf>::borrow) {
+        if let Leaf::Text(texts) = leaf {
+            let text = texts.get(texts.numbers()[row]);
+            out.extend_from_slice(&text.len().to_le_bytes());
+            out.extend_from_slice(text.as_bytes());
+        } else {
+            out.extend_from_slice(&bits(leaf, row).to_le_bytes());
+        }
+    }
+}
+
+fn bits(leaf: &Leaf, row: usize) -> u64 {
     match leaf {
         Leaf::Bool(values) => values[row].into(),
         Leaf::I64(values) => values[row] as u64,

@@ -77,11 +77,14 @@ impl TopicSource {
     }
 }
 
-pub(super) fn push_down(filter: &Expr) -> TableProviderFilterPushDown {
+pub(super) fn push_down(layout: &TopicSchema, filter: &Expr) -> TableProviderFilterPushDown {
     match Filter::exact(filter) {
         Some(_) => TableProviderFilterPushDown::Exact,
-        // Earlier releases ignore other filters on `point`, so these cannot be exact.
-        None if is_on_point(filter) || !Bound::of(filter).is_empty() => {
+        // Earlier releases ignore other filters on `point`, so these cannot be exact. Nor is every block ordered by instance.
+        None if is_on_point(filter)
+            || layout.is_on_keys(filter)
+            || !Bound::of(filter).is_empty() =>
+        {
             TableProviderFilterPushDown::Inexact
         }
         None => TableProviderFilterPushDown::Unsupported,
@@ -114,7 +117,7 @@ impl TableSource for TopicSource {
     }
 
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        push_down(filter)
+        push_down(&self.topic().layout, filter)
     }
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {

@@ -1,5 +1,10 @@
 //! Scans a topic into Arrow batches, chunk by chunk.
 
+mod by_instance;
+mod ends;
+mod key_filter;
+mod select;
+
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -22,15 +27,18 @@ use crate::source::{
     BatchScan, BatchSink, BlockSummary, Bound, Extent, Filter, Partition, Run, ScanRequest,
     depends_only_on, matching_rows,
 };
+use key_filter::KeyFilter;
+use select::RowSelector;
 
 /// A batch ends when its payloads exceed this size, so that large images do not fill memory.
 pub(crate) const MAX_BATCH_BYTES: usize = 32 << 20;
 
-/// Applies filters on time and point exactly, and skips blocks by their statistics.
+/// Applies filters on time and point exactly, and skips blocks by their statistics and instances by their keys.
 pub(super) struct TopicScan {
     topic: Arc<Topic>,
     filter: Filter,
     bounds: Vec<Bound>,
+    key_filter: Option<KeyFilter>,
     /// Indices into the topic's points.
     series: Vec<u32>,
     limit: Option<usize>,
@@ -61,7 +69,8 @@ impl TopicScan {
         let series =
             series.filter(|(_, point)| selected.as_ref().is_none_or(|all| all.contains(point)));
         let series = series.map(|(at, _)| at).collect();
-        Self { topic, filter, bounds, series, limit: request.limit }
+        let key_filter = KeyFilter::new(&topic.layout, session, &request.filters);
+        Self { topic, filter, bounds, key_filter, series, limit: request.limit }
     }
 
     /// The chunks of some series, in storage order.
@@ -103,7 +112,8 @@ impl BatchScan for TopicScan {
     }
 
     fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.filter.explain(&self.bounds, f)
+        self.filter.explain(&self.bounds, f)?;
+        self.key_filter.iter().try_for_each(|filter| write!(f, " keys=[{filter}]"))
     }
 
     fn series(&self) -> &[u32] {
@@ -121,7 +131,8 @@ impl BatchScan for TopicScan {
     }
 
     fn extent(&self) -> Option<Extent> {
-        (self.filter.is_everything() && self.bounds.is_empty()).then_some(self.topic.extent)
+        let skips_rows = !self.bounds.is_empty() || self.key_filter.is_some();
+        (self.filter.is_everything() && !skips_rows).then_some(self.topic.extent)
     }
 
     fn estimate(&self) -> Vec<(i64, i64, u64)> {
@@ -149,8 +160,22 @@ impl BatchScan for TopicScan {
         visit: &mut dyn FnMut(&BlockSummary) -> bool,
     ) {
         let mut summaries = Summaries::new(&self.topic, columns);
-        let chunks = self.intact_chunks(&partition.series, &partition.times);
-        chunks.filter_map(|chunk| summaries.of(&chunk)).all(|block| visit(&block));
+        let chunks: Vec<Chunk> = self.intact_chunks(&partition.series, &partition.times).collect();
+        let first = chunks.iter().map(|chunk| chunk.header().min_time).min();
+        let last = chunks.iter().map(|chunk| chunk.header().max_time).max();
+        for chunk in &chunks {
+            // Without slices, the newest ten rows would be sorted out of a whole block by instance.
+            let header = chunk.header();
+            let is_outermost = Some(header.min_time) == first || Some(header.max_time) == last;
+            let slices = if is_outermost { summaries.of_slices(chunk) } else { None };
+            let wants_more = match slices {
+                Some(slices) => slices.iter().all(&mut *visit),
+                None => summaries.of(chunk).is_none_or(|block| visit(&block)),
+            };
+            if !wants_more {
+                return;
+            }
+        }
     }
 
     fn read(
@@ -163,7 +188,10 @@ impl BatchScan for TopicScan {
         let mut job = Job {
             topic,
             bounds: &self.bounds,
+            selector: RowSelector::new(topic, self.key_filter.as_ref(), &self.bounds),
             summaries: Summaries::new(topic, columns),
+            variants: Variants::default(),
+            is_ordered: partition.is_ordered,
             left: self.limit.unwrap_or(usize::MAX),
             bytes: 0,
             rows: BatchBuilder::of(&topic.layout, columns),
@@ -189,10 +217,23 @@ fn failed(error: StoreError) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
+fn mean_payload_bytes(chunk: &Chunk) -> usize {
+    chunk.header().payload_bytes as usize / chunk.header().count.max(1) as usize
+}
+
+/// The leaves that a scan reads: those of its columns, then those of the keys of its runs.
+struct LeafNames<'a> {
+    all: Vec<&'a str>,
+    first_key: usize,
+}
+
 struct Job<'a> {
     topic: &'a Topic,
     bounds: &'a [Bound],
+    selector: RowSelector<'a>,
     summaries: Summaries<'a>,
+    variants: Variants,
+    is_ordered: bool,
     left: usize,
     /// Payload bytes in the current batch.
     bytes: usize,
@@ -209,48 +250,81 @@ struct Job<'a> {
 impl Job<'_> {
     fn read(&mut self, chunks: Chunks) -> Result<bool> {
         let topic = self.topic;
-        let mut variants = Variants::default();
-        let [names, keys] = [&self.rows, &self.keys].map(|it| it.leaves_with_lists(&topic.layout));
-        let own_leaves = names.as_ref().map_or(0, Vec::len);
-        let names = names.zip(keys).map(|(names, keys)| [names, keys].concat());
-        let names: Option<Vec<&str>> =
-            names.as_ref().map(|all| all.iter().map(|it| &**it).collect());
+        let [values, keys] = [&self.rows, &self.keys].map(|it| it.leaves_with_lists(&topic.layout));
+        let names = values.as_ref().zip(keys.as_ref()).map(|(values, keys)| LeafNames {
+            all: values.iter().chain(keys).map(|name| &**name).collect(),
+            first_key: values.len(),
+        });
+        let diagnostics = &topic.snapshot.diagnostics;
+        let chunks = chunks.filter_map(|chunk| diagnostics.skip_damaged(chunk).transpose());
+        let Some(wanted) = self.sink.wanted_ends() else {
+            for chunk in chunks {
+                if !self.read_chunk(&chunk.map_err(failed)?, names.as_ref(), None)? {
+                    return Ok(false);
+                }
+            }
+            return Ok(true);
+        };
+        let chunks: Vec<Chunk> = chunks.collect::<Result<_, _>>().map_err(failed)?;
+        for (chunk, end_rows) in chunks.iter().zip(self.selector.end_rows(&chunks, wanted)) {
+            if !self.read_chunk(chunk, names.as_ref(), end_rows)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// `names` is `None` if the columns need whole samples. With `end_rows`, only those rows of the chunk are wanted.
+    fn read_chunk(
+        &mut self,
+        chunk: &Chunk,
+        names: Option<&LeafNames<'_>>,
+        end_rows: Option<Vec<u32>>,
+    ) -> Result<bool> {
+        if self.left == 0 || self.sink.is_closed() {
+            return Ok(false);
+        }
+        if !self.may_hold(chunk) || (end_rows.is_none() && self.is_summarised(chunk)?) {
+            return Ok(true);
+        }
+        Run::close(&mut self.runs, self.series, self.rows.rows());
+        self.series = self.summaries.series(chunk);
+        if chunk.is_whole() && !self.rows.needs_samples() && !self.keys.needs_samples() {
+            let count = (chunk.header().alive as usize).min(self.left);
+            self.rows.count(count);
+            return self.added(count, 0);
+        }
+        let topic = self.topic;
+        if let Some(variant) = self.variants.of(&topic.layout, chunk.topic()).cloned() {
+            return self.read_samples(chunk, Some(&variant));
+        }
+        if chunk.is_by_instance()
+            && let Some(wants_more) = self.read_by_instance(chunk, names, end_rows)?
+        {
+            return Ok(wants_more);
+        }
         // With payloads below this size, the row count alone ends a batch. Lists are often longer, and slow to read from samples.
         let small = match self.rows.has_lists() {
             true => usize::MAX,
             false => (MAX_BATCH_BYTES - 1) / self.sink.batch_rows(),
         };
-        for chunk in chunks {
-            let diagnostics = &topic.snapshot.diagnostics;
-            let Some(chunk) = diagnostics.skip_damaged(chunk).map_err(failed)? else { continue };
-            if self.left == 0 || self.sink.is_closed() {
-                return Ok(false);
-            }
-            if !self.may_hold(&chunk) || self.is_summarised(&chunk)? {
-                continue;
-            }
-            Run::close(&mut self.runs, self.series, self.rows.rows());
-            self.series = self.summaries.series(&chunk);
-            let variant = variants.of(&topic.layout, chunk.topic());
-            let names = names.as_ref().filter(|_| variant.is_none());
-            let wants_more =
-                if chunk.is_whole() && !self.rows.needs_samples() && !self.keys.needs_samples() {
-                    let count = (chunk.header().alive as usize).min(self.left);
-                    self.rows.count(count);
-                    self.added(count, 0)?
-                } else if let Some(leaves) =
-                    names.and_then(|it| topic.snapshot.shared_leaves(&chunk, it, small))
-                {
-                    self.fill(&chunk, &leaves, own_leaves)?
-                } else {
-                    let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
-                    self.push(&samples.unwrap_or_default(), variant)?
-                };
-            if !wants_more {
-                return Ok(false);
-            }
+        if let Some(names) = names
+            && let Some(leaves) = topic.snapshot.shared_leaves(chunk, &names.all, small)
+        {
+            return self.fill(chunk, &leaves, names.first_key);
         }
-        Ok(true)
+        self.read_samples(chunk, None)
+    }
+
+    fn read_samples(&mut self, chunk: &Chunk, variant: Option<&Variant>) -> Result<bool> {
+        let diagnostics = &self.topic.snapshot.diagnostics;
+        let samples = diagnostics.skip_damaged(chunk.samples()).map_err(failed)?;
+        self.push(&samples.unwrap_or_default(), variant)
+    }
+
+    /// How many rows to append next: at least one.
+    fn free_rows(&self) -> usize {
+        self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1).min(self.left)
     }
 
     fn finish(mut self) -> Result<()> {
@@ -300,8 +374,7 @@ impl Job<'_> {
     /// Appends a chunk's rows from its leaves. Those of the keys begin at `first_key`.
     fn fill(&mut self, chunk: &Chunk, leaves: &SharedLeaves, first_key: usize) -> Result<bool> {
         let (values, keys) = leaves.values.split_at(first_key);
-        let header = chunk.header();
-        let size = header.payload_bytes as usize / header.count.max(1) as usize;
+        let size = mean_payload_bytes(chunk);
         let by_key = self
             .keys
             .needs_samples()
@@ -316,8 +389,7 @@ impl Job<'_> {
         };
         for mut rows in runs {
             while rows.len() > 0 {
-                let free = self.sink.batch_rows().saturating_sub(self.rows.rows()).max(1);
-                let some = rows.take(free.min(self.left));
+                let some = rows.take(self.free_rows());
                 self.rows.fill(chunk.point(), &leaves.times, values, &some);
                 if by_key.is_some() {
                     self.keys.fill(chunk.point(), &leaves.times, keys, &some.clone().take(1));

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::logical_expr::Expr;
 use tidewire_idl::TypeDescriptor;
 use tidewire_idl::cdr::{Column, ColumnType, Columns};
 use tidewire_store::TopicMeta;
@@ -12,7 +13,7 @@ use tidewire_store::TopicMeta;
 use crate::output::JSON_MARK;
 use crate::source::column::Digits;
 use crate::source::lists::{self, MemberTypes};
-use crate::source::{Role, time_type};
+use crate::source::{Role, depends_only_on, time_type};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColumnSource {
@@ -91,6 +92,7 @@ impl ValueColumn {
 }
 
 /// Columns of an earlier description of a topic's type.
+#[derive(Clone)]
 pub(crate) struct Variant {
     /// `None` where it is not known: nothing can be read then.
     pub(crate) columns: Option<Columns>,
@@ -185,6 +187,18 @@ impl TopicSchema {
             ColumnSource::Value(at) if is_restorable(&self.values[at]) => Role::Key,
             _ => Role::Derived,
         }
+    }
+
+    /// The columns of [`Role::Key`].
+    pub(crate) fn key_columns(&self) -> Vec<usize> {
+        (0..self.sources.len()).filter(|column| self.role(*column) == Role::Key).collect()
+    }
+
+    /// Whether a filter is a function of key members alone.
+    pub(crate) fn is_on_keys(&self, filter: &Expr) -> bool {
+        depends_only_on(filter, |name| {
+            self.schema.index_of(name).is_ok_and(|column| self.role(column) == Role::Key)
+        })
     }
 
     /// How to read samples that were recorded with another description of the type: its columns,

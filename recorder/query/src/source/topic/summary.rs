@@ -11,6 +11,9 @@ use super::schema::{ColumnSource, Variants};
 use crate::source::summary::MAX_EXACT_INTEGER;
 use crate::source::{BlockSummary, ColumnSummary};
 
+/// About the rows of an ordinary block.
+const SLICE_ROWS: usize = 1024;
+
 pub(super) struct Summaries<'a> {
     topic: &'a Topic,
     /// Indices into the topic's schema.
@@ -28,6 +31,23 @@ impl<'a> Summaries<'a> {
     /// The index of a chunk's point among those of the topic.
     pub fn series(&self, chunk: &Chunk) -> u32 {
         self.series.get(&**chunk.point()).copied().unwrap_or(u32::MAX)
+    }
+
+    /// Summaries of consecutive slices of a large chunk, if only the time is asked for. Unlike [`Self::of`], this decodes the times.
+    pub fn of_slices(&self, chunk: &Chunk) -> Option<Vec<BlockSummary>> {
+        let [column] = self.columns else { return None };
+        if !chunk.is_by_instance() || self.topic.layout.source(*column) != ColumnSource::Time {
+            return None;
+        }
+        let leaves = self.topic.snapshot.shared_leaves(chunk, &[], usize::MAX)?;
+        let slices = leaves.times[leaves.rows].chunks(SLICE_ROWS).map(|times| {
+            let rows = times.len() as u64;
+            let first = times[0];
+            let last = times[times.len() - 1];
+            let columns = vec![Some(ColumnSummary::of_times(rows, first, last))];
+            BlockSummary { series: self.series(chunk), first, last, rows, columns }
+        });
+        Some(slices.collect())
     }
 
     /// `None` if some of its samples are no rows of the scan.

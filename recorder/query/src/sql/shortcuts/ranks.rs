@@ -28,7 +28,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::ends::{EndSearch, EndSink, SeriesCounts, Side};
 use super::pipeline::{Expr, Pipeline, passing_rows};
-use crate::source::{BatchSink, BlockSummary, Partition, Role, Run};
+use crate::source::{BatchSink, BlockSummary, Partition, Role, Run, WantedEnds};
 use crate::sql::ScanExec;
 
 /// The same filter over a scan that reads only one end of each series, if the filter limits a rank by time.
@@ -99,6 +99,8 @@ struct SeriesEndsExec {
     filter: Option<Expr>,
     side: Side,
     rows: u64,
+    /// Whether the rows are counted for each instance of a topic. Only the scan knows the instances, so it does the search.
+    is_by_instance: bool,
     partitions: Arc<[Partition]>,
 }
 
@@ -107,13 +109,15 @@ impl SeriesEndsExec {
         let [function] = window.window_expr() else { return None };
         let input = Pipeline::of(unsorted(window.input()))?;
         let order = function.order_by().first()?;
-        let is_constant_in_series = |key: &Expr| {
-            input.resolve(key).is_some_and(|key| input.depends_only_on(&key, &[Role::Tag]))
-        };
+        let keys = function.partition_by().iter().map(|key| input.resolve(key));
+        let keys: Vec<Expr> = keys.collect::<Option<_>>()?;
+        let is_by_instance = !keys.iter().all(|key| input.depends_only_on(key, &[Role::Tag]));
+        let keeps_whole_instances = (keys.iter().chain(&input.filter))
+            .all(|expr| input.depends_only_on(expr, &[Role::Tag, Role::Key]));
         let applies = is_rank(&**function)
             && input.scan.sharded().is_none()
             && input.is_time(&input.resolve(&order.expr)?)
-            && function.partition_by().iter().all(is_constant_in_series);
+            && (!is_by_instance || keeps_whole_instances);
         if !applies {
             return None;
         }
@@ -124,6 +128,7 @@ impl SeriesEndsExec {
             filter: input.filter.clone(),
             side: Side::at_start_of_order(order.options.descending),
             rows: rows.max(1),
+            is_by_instance,
             partitions: Partition::shares(scan, scan.series(), count).into(),
         })
     }
@@ -139,8 +144,8 @@ impl SeriesEndsExec {
         let counts = SeriesCounts::new(partition);
         let mut sink = CountingSink { plan: self, batch_rows, sender, counts };
         match EndSearch::new(scan, partition, self.rows) {
-            Some(search) => search.read(self.side, columns, &mut sink),
-            None => scan.read(partition, columns, &mut sink),
+            Some(search) if !self.is_by_instance => search.read(self.side, columns, &mut sink),
+            _ => scan.read(partition, columns, &mut sink),
         }
     }
 }
@@ -209,6 +214,12 @@ struct CountingSink<'a> {
 impl BatchSink for CountingSink<'_> {
     fn batch_rows(&self) -> usize {
         self.batch_rows
+    }
+
+    fn wanted_ends(&self) -> Option<WantedEnds> {
+        let SeriesEndsExec { side, rows, is_by_instance, .. } = *self.plan;
+        let wanted = WantedEnds { first: side == Side::First, last: side == Side::Last, rows };
+        is_by_instance.then_some(wanted)
     }
 
     fn send(&mut self, batch: RecordBatch, runs: &[Run], _: &[ArrayRef]) -> Result<bool> {

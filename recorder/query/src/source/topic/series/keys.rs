@@ -10,7 +10,7 @@ use super::TopicSeries;
 use crate::output::cell;
 use crate::source::topic::Topic;
 use crate::source::topic::batch::{BatchBuilder, Selection};
-use crate::source::topic::instances::{bits, groups};
+use crate::source::topic::instances::{groups, put_values};
 use crate::source::topic::schema::Variants;
 
 /// Decodes the key of each instance once.
@@ -57,7 +57,8 @@ impl<'t> Keys<'t> {
                 found.resize(group + 1, None);
             }
             *found[group].get_or_insert_with(|| {
-                let values = values(keys, row);
+                let mut values = Vec::new();
+                put_values(keys, row, &mut values);
                 if let Some(by_hash) = self.by_value.get(&values) {
                     return *by_hash;
                 }
@@ -106,19 +107,4 @@ impl<'t> Keys<'t> {
         let tag = |at| cell(&batch, at, 0).text().into_owned();
         Some((0..batch.num_columns()).map(tag).collect())
     }
-}
-
-/// The leaves of one sample as a hash key.
-fn values(leaves: &[Leaf], row: usize) -> Vec<u8> {
-    let mut values = Vec::new();
-    for leaf in leaves {
-        if let Leaf::Text(texts) = leaf {
-            let text = texts.get(texts.numbers()[row]);
-            values.extend_from_slice(&text.len().to_le_bytes());
-            values.extend_from_slice(text.as_bytes());
-        } else {
-            values.extend_from_slice(&bits(leaf, row).to_le_bytes());
-        }
-    }
-    values
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
-use datafusion::physical_expr::utils::reassign_expr_columns;
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use tidewire_influxql::calendar::Buckets;
@@ -11,8 +11,9 @@ use tidewire_influxql::calendar::Buckets;
 use super::buckets;
 use super::function::Function;
 use super::unnest::Unnesting;
-use crate::source::Role;
+use crate::source::{Role, WantedEnds};
 use crate::sql::ScanExec;
+use crate::sql::shortcuts::ends::Side;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
 use crate::sql::shortcuts::{Shortcut, Shortcuts, substring};
 
@@ -169,6 +170,37 @@ impl Aggregation {
             && self.functions.iter().all(|it| it.end.is_some())
             && self.run_keys.buckets.is_empty()
             && !self.uses_statistics()
+    }
+
+    /// The ends of each instance of a topic, if it groups by key members and no other rows matter.
+    pub fn instance_ends(&self) -> Option<WantedEnds> {
+        let has_whole_runs = self.row_keys.is_empty()
+            && self.unnesting.is_none()
+            && self.run_keys.buckets.is_empty();
+        if !has_whole_runs || self.run_keys.key_members.is_empty() {
+            return None;
+        }
+        let mut filters = self.functions.iter().flat_map(|it| &it.filter).chain(&self.filter);
+        if !filters.all(|filter| self.is_constant_in_instance(filter)) {
+            return None;
+        }
+        // Without functions, as in `SELECT DISTINCT id`, any one row of an instance will do.
+        let mut wanted = WantedEnds { first: false, last: self.functions.is_empty(), rows: 1 };
+        for function in &self.functions {
+            let end = function.end.as_ref()?;
+            if end.ignores_nulls && end.columns.is_none() {
+                return None;
+            }
+            wanted.first |= end.side == Side::First;
+            wanted.last |= end.side == Side::Last;
+        }
+        Some(wanted)
+    }
+
+    fn is_constant_in_instance(&self, expr: &Expr) -> bool {
+        collect_columns(expr).iter().all(|column| {
+            matches!(self.input.table.role_at(self.columns[column.index()]), Role::Tag | Role::Key)
+        })
     }
 }
 

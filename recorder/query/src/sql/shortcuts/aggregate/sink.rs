@@ -19,7 +19,7 @@ use super::ends::EndBlocks;
 use super::function::{Accumulator, End};
 use super::groups::Groups;
 use super::plan::{Aggregation, TIME};
-use crate::source::{BatchSink, BlockSummary, Partition, Run, time_type};
+use crate::source::{BatchSink, BlockSummary, Partition, Run, WantedEnds, time_type};
 use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, Side};
 use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
 
@@ -288,6 +288,10 @@ impl BatchSink for AggregateSink<'_> {
 
     fn run_keys(&self) -> &[usize] {
         &self.plan.run_keys.key_members
+    }
+
+    fn wanted_ends(&self) -> Option<WantedEnds> {
+        self.plan.instance_ends()
     }
 
     fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool> {
