@@ -17,7 +17,7 @@ use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
 use super::workarounds::types;
-use super::{functions, names};
+use super::{functions, names, workarounds};
 use crate::source::TimeRange;
 
 /// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
@@ -30,13 +30,14 @@ impl Sessions {
     pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
         let config = SessionConfig::new()
             .with_information_schema(true)
-            // It panics on a repeated NaN, and would keep our aggregate by runs from applying.
-            .set_bool("datafusion.optimizer.enable_topk_aggregation", false)
             .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
+        let config = workarounds::without_top_groups(config);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(runtime)
             .with_default_features()
+            .with_physical_optimizer_rules(workarounds::physical_rules())
+            .with_query_planner(Arc::new(workarounds::CorrectingPlanner))
             .with_optimizer_rule(Arc::new(LargeValues))
             .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))
             .with_physical_optimizer_rule(Arc::new(CancellableJoins))

@@ -3,14 +3,24 @@
 //! `tests/all/workarounds` runs each fault on plain DataFusion. Such a test fails once a new version has the right result, and the
 //! module that it names can then be deleted.
 
+mod aggregate_statistics;
 mod corrected;
 mod correlation;
 mod decimal_sum;
+mod expression_order;
 pub(super) mod extremes;
+mod filter_bounds;
 pub(super) mod functions;
 mod moments;
+mod outer_constants;
 mod percentile_cont;
+mod planner;
 mod range_keys;
 mod shift;
 pub(crate) mod show_columns;
+mod subquery_order;
+mod top_groups;
 pub(super) mod types;
+
+pub(crate) use planner::{CorrectingPlanner, physical_rules};
+pub(crate) use top_groups::without_top_groups;

@@ -1,0 +1,54 @@
+//! Answers an aggregate from statistics only where they are right.
+//!
+//! DataFusion casts the exact minimum and maximum of a column along with it, although the first time need not be the earliest time of day.
+//! It also counts exactly one distinct value after `WHERE x = 5`, even if no row has that value.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_expr::expressions::CastExpr;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+
+#[derive(Debug)]
+pub(super) struct TrustedStatistics;
+
+impl PhysicalOptimizerRule for TrustedStatistics {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        config: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let optimized = plan.transform_down(|node| {
+            if !node.is::<AggregateExec>() || node.exists(|below| Ok(is_misled(below)))? {
+                return Ok(Transformed::no(node));
+            }
+            let answered = AggregateStatistics::new().optimize(node, config)?;
+            Ok(Transformed::new(answered, true, TreeNodeRecursion::Jump))
+        });
+        optimized.data()
+    }
+
+    fn name(&self) -> &str {
+        "TrustedStatistics"
+    }
+
+    /// A value from statistics is never NULL, so the schema changes.
+    fn schema_check(&self) -> bool {
+        false
+    }
+}
+
+/// Whether an operator makes or reads statistics that may be wrong.
+fn is_misled(node: &Arc<dyn ExecutionPlan>) -> bool {
+    if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
+        return projection.expr().iter().any(|column| column.expr.is::<CastExpr>());
+    }
+    node.downcast_ref::<AggregateExec>()
+        .is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_distinct()))
+}

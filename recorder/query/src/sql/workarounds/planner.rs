@@ -1,0 +1,70 @@
+//! Applies the corrections that must come after the logical optimiser, which would undo them or be hindered by them.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::TransformedResult;
+use datafusion::execution::SessionState;
+use datafusion::execution::context::QueryPlanner;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
+use futures::future::BoxFuture;
+
+use super::aggregate_statistics::TrustedStatistics;
+use super::outer_constants::OuterJoinConstants;
+use super::subquery_order::OrderBelowSubqueries;
+use super::{expression_order, filter_bounds};
+
+/// DataFusion's physical rules, and ours that must come before or in place of them.
+pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> =
+        vec![Arc::new(OuterJoinConstants), Arc::new(OrderBelowSubqueries)];
+    for rule in PhysicalOptimizer::new().rules {
+        let is_replaced = (&*rule as &dyn Any).is::<AggregateStatistics>();
+        rules.push(if is_replaced { Arc::new(TrustedStatistics) } else { rule });
+    }
+    rules
+}
+
+/// DataFusion's physical planner, on a corrected plan.
+#[derive(Debug)]
+pub(crate) struct CorrectingPlanner;
+
+impl QueryPlanner for CorrectingPlanner {
+    /// Not an `async fn`, for which rustc takes seconds to prove that the plan is `Send`.
+    fn create_physical_plan<'planner: 'future, 'plan: 'future, 'state: 'future, 'future>(
+        &'planner self,
+        plan: &'plan LogicalPlan,
+        state: &'state SessionState,
+    ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>> {
+        plan_corrected(plan, state)
+    }
+}
+
+/// With a single lifetime, rustc can reuse its proofs.
+fn plan_corrected<'a>(
+    plan: &'a LogicalPlan,
+    state: &'a SessionState,
+) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
+    Box::pin(async move {
+        let plan = correct(plan.clone())?;
+        DefaultPhysicalPlanner::default().create_physical_plan(&plan, state).await
+    })
+}
+
+fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
+    // Such a plan is only shown, and its types may not fit.
+    if matches!(&plan, LogicalPlan::Explain(explain) if !explain.logical_optimization_succeeded) {
+        return Ok(plan);
+    }
+    let corrected = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
+        other => expression_order::hide_false_orders(other),
+    });
+    corrected.data()
+}
