@@ -16,12 +16,14 @@ use datafusion::logical_expr::function::{
 };
 use datafusion::logical_expr::{
     ColumnarValue, Expr, PartitionEvaluator, ScalarFunctionArgs, ScalarUDFImpl, Signature,
-    Volatility, WindowUDFImpl,
+    Volatility, WindowFunctionDefinition, WindowUDFImpl,
 };
 use datafusion::physical_expr::expressions::Literal;
 
 use crate::source::{TimeRange, time_type};
-use crate::sql::{aggregates, anomaly, asof, forecast, frames, length, lists, robot, series};
+use crate::sql::{
+    aggregates, anomaly, asof, events, forecast, frames, length, lists, robot, series,
+};
 
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
@@ -38,6 +40,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     super::workarounds::functions::register(registry)?;
     series::register(registry)?;
     asof::register(registry)?;
+    events::register(registry)?;
     lists::register(registry)?;
     robot::register(registry)?;
     aggregates::register(registry)?;
@@ -138,6 +141,17 @@ impl ScalarUDFImpl for Hop {
             windows.append(at.is_some());
         }
         Ok(ColumnarValue::Array(Arc::new(windows.finish())))
+    }
+}
+
+/// Whether an expression is a call of `session`.
+pub(crate) fn is_session(expr: &Expr) -> bool {
+    match expr {
+        Expr::Alias(alias) => is_session(&alias.expr),
+        Expr::WindowFunction(call) => {
+            matches!(&call.fun, WindowFunctionDefinition::WindowUDF(function) if function.inner().is::<Session>())
+        }
+        _ => false,
     }
 }
 

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::Field;
-use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, Result};
+use datafusion::arrow::datatypes::{DataType, Field};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection, SubqueryAlias, TableScan};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable, LogicalPlan, Projection, SubqueryAlias, TableScan, Union, lit,
+};
 
 use super::Provider;
 use crate::source::TableSource;
@@ -22,6 +24,8 @@ pub(super) struct HiddenColumns<'a> {
     /// The prefix of the names that projections give the added columns, and their number in the whole plan.
     names: (&'static str, &'a mut usize),
     found: Vec<(Column, Column)>,
+    /// A companion belongs to the row, and so also to what is computed from its column.
+    follows_expressions: bool,
 }
 
 impl<'a> HiddenColumns<'a> {
@@ -30,7 +34,51 @@ impl<'a> HiddenColumns<'a> {
         companion: Companion,
         names: (&'static str, &'a mut usize),
     ) -> Self {
-        Self { input: input.clone(), companion, names, found: Vec::new() }
+        Self {
+            input: input.clone(),
+            companion,
+            names,
+            found: Vec::new(),
+            follows_expressions: false,
+        }
+    }
+
+    /// Also finds the companions of computed columns, and of those of `UNION ALL`.
+    pub fn through_expressions(self) -> Self {
+        Self { follows_expressions: true, ..self }
+    }
+
+    /// The companion of an expression on the input.
+    pub fn of_expression(&mut self, expr: &Expr) -> Result<Option<Column>> {
+        match self.source(expr, self.input.schema())? {
+            Some(column) => self.of(&column),
+            None => Ok(None),
+        }
+    }
+
+    /// The column whose companion an expression has: its only one, or the first time that a time is computed from.
+    fn source(&self, expr: &Expr, schema: &DFSchema) -> Result<Option<Column>> {
+        match expr {
+            Expr::Column(column) => return Ok(Some(column.clone())),
+            Expr::Alias(alias) => return self.source(&alias.expr, schema),
+            _ if !self.follows_expressions => return Ok(None),
+            _ => {}
+        }
+        let columns = expr.column_refs();
+        if columns.len() <= 1 {
+            return Ok(columns.into_iter().next().cloned());
+        }
+        let mut first_time = None;
+        if is_time(expr, schema) {
+            expr.apply(|part| match part {
+                Expr::Column(column) if is_time(part, schema) => {
+                    first_time = Some(column.clone());
+                    Ok(TreeNodeRecursion::Stop)
+                }
+                _ => Ok(TreeNodeRecursion::Continue),
+            })?;
+        }
+        Ok(first_time)
     }
 
     /// The companion of a column of the input. `None` if that does not come straight from a scan, or has none.
@@ -99,17 +147,21 @@ impl<'a> HiddenColumns<'a> {
                 Ok(Some((LogicalPlan::SubqueryAlias(wider), hidden)))
             }
             LogicalPlan::Projection(own) => {
-                let Expr::Column(below) = own.expr[at].clone().unalias() else { return Ok(None) };
+                let Some(below) = self.source(&own.expr[at], own.input.schema())? else {
+                    return Ok(None);
+                };
                 let Some((input, hidden)) = self.widen(&own.input, &below)? else {
                     return Ok(None);
                 };
-                *self.names.1 += 1;
-                let name = format!("{} {}", self.names.0, self.names.1);
+                let name = self.next_name();
                 let exprs = own.expr.iter().cloned().chain([Expr::from(hidden).alias(&name)]);
                 let wider = Projection::try_new(exprs.collect(), input.into())?;
                 Ok(Some((LogicalPlan::Projection(wider), Column::new_unqualified(name))))
             }
+            LogicalPlan::Union(union) if self.follows_expressions => self.widen_union(union, at),
+            LogicalPlan::Unnest(_) if !self.follows_expressions => Ok(None),
             LogicalPlan::Filter(_)
+            | LogicalPlan::Unnest(_)
             | LogicalPlan::Sort(_)
             | LogicalPlan::Limit(_)
             | LogicalPlan::Window(_)
@@ -124,6 +176,46 @@ impl<'a> HiddenColumns<'a> {
             _ => Ok(None),
         }
     }
+
+    /// The companion is NULL in the branches that have none.
+    fn widen_union(
+        &mut self,
+        union: &Union,
+        position: usize,
+    ) -> Result<Option<(LogicalPlan, Column)>> {
+        let name = self.next_name();
+        let mut branches = Vec::new();
+        let mut is_found = false;
+        for branch in &union.inputs {
+            let columns = branch.schema().columns();
+            let (input, hidden) = match self.widen(branch, &columns[position])? {
+                Some((input, hidden)) => {
+                    is_found = true;
+                    (Arc::new(input), Expr::from(hidden))
+                }
+                None => (Arc::clone(branch), lit(ScalarValue::Null)),
+            };
+            let outputs = columns.into_iter().map(Expr::from).chain([hidden.alias(&name)]);
+            branches.push(Arc::new(LogicalPlan::Projection(Projection::try_new(
+                outputs.collect(),
+                input,
+            )?)));
+        }
+        if !is_found {
+            return Ok(None);
+        }
+        let wider = Union::try_new_with_loose_types(branches)?;
+        Ok(Some((LogicalPlan::Union(wider), Column::new_unqualified(name))))
+    }
+
+    fn next_name(&mut self) -> String {
+        *self.names.1 += 1;
+        format!("{} {}", self.names.0, self.names.1)
+    }
+}
+
+fn is_time(expr: &Expr, schema: &DFSchema) -> bool {
+    matches!(expr.get_type(schema), Ok(DataType::Timestamp(..)))
 }
 
 fn with_input(node: LogicalPlan, index: usize, input: LogicalPlan) -> Result<LogicalPlan> {
@@ -148,4 +240,13 @@ pub(super) fn rewrite_expressions(
         Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
         _ => rewrite(expr),
     })
+}
+
+/// Whether any part of a node's expressions passes a test.
+pub(super) fn has_expression(node: &LogicalPlan, test: fn(&Expr) -> bool) -> Result<bool> {
+    let search = node.apply_expressions(|expr| {
+        let is_found = expr.exists(|part| Ok(test(part)))?;
+        Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(search == TreeNodeRecursion::Stop)
 }

@@ -17,7 +17,7 @@ use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
 use super::workarounds::types;
-use super::{functions, names, workarounds};
+use super::{asof, functions, names, workarounds};
 use crate::source::TimeRange;
 
 /// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
@@ -31,7 +31,7 @@ impl Sessions {
         let config = SessionConfig::new()
             .with_information_schema(true)
             .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
-        let config = workarounds::without_top_groups(config);
+        let config = workarounds::without_top_groups(asof::configure(config));
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(runtime)

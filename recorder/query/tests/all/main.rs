@@ -19,6 +19,7 @@ mod lists;
 mod manual;
 mod memory;
 mod metadata;
+mod order;
 mod parameters;
 mod parity;
 mod patterns;

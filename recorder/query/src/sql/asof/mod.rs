@@ -4,30 +4,34 @@
 //! pushes columns and filters into it. `merge` reads both sides once, in order.
 
 mod merge;
+mod rule;
 
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, Result, ScalarValue, plan_err};
+use datafusion::common::{Column, Result, ScalarValue, internal_err, plan_err};
 use datafusion::datasource::provider_as_source;
 use datafusion::execution::registry::FunctionRegistry;
+use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::binary::comparison_coercion;
-use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
-    BinaryExpr, ColumnarValue, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder,
-    Operator, ScalarFunctionArgs, ScalarUDFImpl, Signature, TableProviderFilterPushDown, TableType,
-    Volatility, binary_expr, cast, lit,
+    BinaryExpr, ColumnarValue, Expr, ExprSchemable, Join, JoinType, LogicalPlan,
+    LogicalPlanBuilder, Operator, ScalarFunctionArgs, ScalarUDFImpl, Signature,
+    TableProviderFilterPushDown, TableType, Volatility, binary_expr, cast, lit, when,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::prelude::SessionConfig;
 use futures::future::BoxFuture;
 
-use merge::{AsOfJoinExec, Condition, Side};
+pub(crate) use merge::AsOfJoinExec;
+use merge::{Condition, Side};
+use rule::MatchRule;
 
 use crate::source::{needs_outer_context, time_type};
-use crate::sql::{events, interval};
+use crate::sql::events;
 
 /// The function that marks the condition on times.
 pub(crate) const ASOF: &str = "asof";
@@ -64,11 +68,23 @@ impl ScalarUDFImpl for Mark {
     }
 }
 
+/// DataFusion lets rows that are partitioned by some of an operator's keys pass as partitioned by all, except for its own joins. The rows
+/// of our two sides would then not meet.
+pub(crate) fn configure(mut config: SessionConfig) -> SessionConfig {
+    config.options_mut().optimizer.subset_repartition_threshold = usize::MAX;
+    config
+}
+
 /// Replaces the marked joins of a plan.
 pub(crate) fn join(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let joined = plan.transform_up_with_subqueries(|node| match node {
+    replace_joins(plan, &mut 0)
+}
+
+/// Goes from the top down, since the arrival numbers of a side cannot be passed up through a join that is replaced already.
+fn replace_joins(plan: LogicalPlan, added_columns: &mut usize) -> Result<LogicalPlan> {
+    let joined = plan.transform_down_with_subqueries(|node| match node {
         LogicalPlan::Join(own) if own.filter.as_ref().is_some_and(has_mark) => {
-            AsOf::plan(own).map(Transformed::yes)
+            AsOf::plan(own, added_columns).map(Transformed::yes)
         }
         other => Ok(Transformed::no(other)),
     })?;
@@ -76,12 +92,17 @@ pub(crate) fn join(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 fn has_mark(filter: &Expr) -> bool {
-    split_conjunction(filter).iter().any(|condition| marked(condition).is_some())
+    split_conjunction(filter).into_iter().any(is_mark)
+}
+
+/// Whether a condition of a join is the time condition of an as-of join.
+pub(crate) fn is_mark(condition: &Expr) -> bool {
+    marked(condition).is_some()
 }
 
 fn marked(condition: &Expr) -> Option<&Expr> {
     match condition {
-        Expr::ScalarFunction(ScalarFunction { func, args }) if func.name() == ASOF => args.first(),
+        Expr::ScalarFunction(call) if call.func.inner().is::<Mark>() => call.args.first(),
         _ => None,
     }
 }
@@ -90,6 +111,10 @@ fn marked(condition: &Expr) -> Option<&Expr> {
 struct AsOf {
     left: LogicalPlan,
     right: LogicalPlan,
+    /// The columns of `right` that the statement sees.
+    right_columns: Vec<Column>,
+    /// The column of `right` that orders its rows of equal time.
+    arrival: Option<Column>,
     keys: Vec<(Expr, Expr)>,
     times: (Expr, Expr),
     condition: Condition,
@@ -98,87 +123,42 @@ struct AsOf {
 }
 
 impl AsOf {
-    fn plan(own: Join) -> Result<LogicalPlan> {
-        let (left, right) = (own.left.as_ref().clone(), own.right.as_ref().clone());
-        let sides = |one: &Expr, other: &Expr| {
-            let (one, other) = (one.clone(), other.clone());
-            match () {
-                () if is_of(&one, &left) && is_of(&other, &right) => Some((one, other)),
-                () if is_of(&other, &left) && is_of(&one, &right) => Some((other, one)),
-                () => None,
-            }
-        };
-        let (mut keys, mut times, mut matching) = (own.on.clone(), None, Condition::default());
-        for condition in own.filter.iter().flat_map(split_conjunction) {
-            let Some(condition) = marked(condition) else {
-                let pair = match condition {
-                    Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
-                        sides(left, right)
-                    }
-                    _ => None,
-                };
-                match pair {
-                    Some(pair) => keys.push(pair),
-                    None => {
-                        return plan_err!(
-                            "ON of an ASOF JOIN takes equal columns only, not {condition}"
-                        );
-                    }
-                }
-                continue;
-            };
-            for part in split_conjunction(condition) {
-                let Expr::BinaryExpr(BinaryExpr { left: one, op, right: other }) = part else {
-                    return plan_err!("{part} is not a time condition: {USAGE}");
-                };
-                let span = match (&**one, op, interval(other)) {
-                    (Expr::BinaryExpr(it), Operator::LtEq, Some(span))
-                        if it.op == Operator::Minus =>
-                    {
-                        Some((sides(&it.left, &it.right), span))
-                    }
-                    _ => None,
-                };
-                let found = match op {
-                    Operator::GtEq | Operator::Gt | Operator::LtEq | Operator::Lt => {
-                        sides(one, other)
-                    }
-                    _ => None,
-                };
-                match (span, found) {
-                    (Some((Some(_), span)), _) => matching.max_gap = Some(span),
-                    (None, Some(found)) if times.is_none() => {
-                        let is_less = matches!(op, Operator::LtEq | Operator::Lt);
-                        matching.is_forward = is_less == (found.0 == **one);
-                        times = Some(found);
-                        matching.is_strict = matches!(op, Operator::Gt | Operator::Lt);
-                    }
-                    _ => {
-                        return plan_err!(
-                            "MATCH_CONDITION takes one comparison of the two times, and a tolerance with <= and an interval without months: {USAGE}"
-                        );
-                    }
-                }
-            }
+    fn plan(join: Join, added_columns: &mut usize) -> Result<LogicalPlan> {
+        if !LogicalPlan::Join(join.clone()).all_out_ref_exprs().is_empty() {
+            return plan_err!(
+                "an ASOF JOIN cannot refer to an outer query: put that condition in WHERE, after the join"
+            );
         }
-        let Some(times) = times else { return plan_err!("ASOF JOIN needs both times: {USAGE}") };
-        for (time, plan) in [(&times.0, &left), (&times.1, &right)] {
-            if !matches!(time.get_type(plan.schema())?, DataType::Timestamp(..)) {
-                return plan_err!("{time} is not a time: {USAGE}");
-            }
-        }
-        let fields = own.schema.fields().iter().enumerate();
+        let MatchRule { keys, times, condition, checks } = MatchRule::of(&join)?;
+        let has_match = times.1.clone().is_not_null();
+        let (right, arrival) = events::with_arrivals(&join.right, &times.1, added_columns)?;
+        let fields = join.schema.fields().iter().enumerate();
         let fields =
             fields.map(|(at, it)| Field::new(at.to_string(), it.data_type().clone(), true));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        let table = Self { left, right, keys, times, condition: matching, schema };
-        let names = own.schema.iter().enumerate().map(|(at, (table, field))| {
+        let table = Self {
+            left: replace_joins(LogicalPlan::clone(&join.left), added_columns)?,
+            right: replace_joins(right, added_columns)?,
+            right_columns: join.right.schema().columns(),
+            arrival,
+            keys,
+            times,
+            condition,
+            schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
+        };
+        let names = join.schema.iter().enumerate().map(|(at, (table, field))| {
             Expr::Column(Column::new(Some(ASOF), at.to_string()))
                 .alias_qualified(table.cloned(), field.name())
         });
-        LogicalPlanBuilder::scan(ASOF, provider_as_source(Arc::new(table)), None)?
-            .project(names.collect::<Vec<_>>())?
-            .build()
+        let rows = LogicalPlanBuilder::scan(ASOF, provider_as_source(Arc::new(table)), None)?
+            .project(names.collect::<Vec<_>>())?;
+        let check = conjunction(checks);
+        if join.join_type == JoinType::Inner {
+            return rows.filter(check.into_iter().fold(has_match, Expr::and))?.build();
+        }
+        match check {
+            Some(check) => rows.project(columns_if_matched(&join, &check)?)?.build(),
+            None => rows.build(),
+        }
     }
 
     /// Translates a filter on the join to one on its left side, if possible.
@@ -202,7 +182,11 @@ impl AsOf {
         let columns = own.column_refs();
         let key = |column: &Column| {
             let is_it = |key: &&(Expr, Expr)| key.0 == Expr::Column(column.clone());
-            self.keys.iter().find(is_it).map(|key| key.1.clone())
+            let (left, right) = self.keys.iter().find(is_it)?;
+            // Equal values of different types may differ in a function, as 1 and 1.0 do in their text.
+            let left_type = left.get_type(self.left.schema()).ok()?;
+            let right_type = right.get_type(self.right.schema()).ok()?;
+            (value_type(&left_type) == value_type(&right_type)).then(|| right.clone())
         };
         if !columns.is_empty() && columns.iter().all(|column| key(column).is_some()) {
             let there = own.clone().transform(|expr| match &expr {
@@ -232,10 +216,33 @@ impl AsOf {
     }
 }
 
-/// Whether an expression refers to the columns of this plan alone.
-fn is_of(expr: &Expr, plan: &LogicalPlan) -> bool {
-    let columns = expr.column_refs();
-    !columns.is_empty() && columns.into_iter().all(|column| plan.schema().has_column(column))
+/// The type of a column, whichever way it is encoded.
+fn value_type(encoded: &DataType) -> &DataType {
+    match encoded {
+        DataType::Dictionary(_, values) => value_type(values),
+        text if text.is_string() => &DataType::Utf8,
+        other => other,
+    }
+}
+
+/// The columns of a join. Those of the right side are NULL unless the match passes a check.
+fn columns_if_matched(join: &Join, check: &Expr) -> Result<Vec<Expr>> {
+    let mut columns: Vec<Expr> = join.left.schema().columns().into_iter().map(Expr::from).collect();
+    for column in join.right.schema().columns() {
+        let value = when(check.clone(), column.clone().into()).end()?;
+        columns.push(value.alias_qualified(column.relation, column.name));
+    }
+    Ok(columns)
+}
+
+/// The session that plans the sides. The physical optimiser sees them later as parts of the whole plan, and must not see them twice: it
+/// would take a merge that carries a limit for one that it may remove.
+fn without_physical_rules(session: &dyn Session) -> Result<SessionState> {
+    let Some(state) = session.as_any().downcast_ref::<SessionState>() else {
+        return internal_err!("an as-of join needs the state of its session");
+    };
+    let builder = SessionStateBuilder::new_from_existing(state.clone());
+    Ok(builder.with_physical_optimizer_rules(Vec::new()).build())
 }
 
 impl TableProvider for AsOf {
@@ -321,19 +328,18 @@ impl AsOf {
         }
         left_keys.push(cast(self.times.0.clone(), time_type()));
         right_keys.push(cast(self.times.1.clone(), time_type()));
-        let named = |plan: &LogicalPlan, places: Vec<usize>| -> Vec<Column> {
-            places.into_iter().map(|at| plan.schema().qualified_field(at).into()).collect()
-        };
-        let (wider, arrival) = events::with_arrivals(&self.right, &self.times.1)?;
         let condition =
-            Condition { arrival: arrival.as_ref().map(|_| right.len()), ..self.condition };
-        let left = side(&self.left, own, named(&self.left, left), left_keys)?;
-        let right = [named(&self.right, right), Vec::from_iter(arrival)].concat();
-        let right = side(&wider, across, right, right_keys)?;
+            Condition { arrival: self.arrival.as_ref().map(|_| right.len()), ..self.condition };
+        let left = left.into_iter().map(|at| self.left.schema().qualified_field(at).into());
+        let left = side(&self.left, own, left.collect(), left_keys)?;
+        let right = right.into_iter().map(|at| self.right_columns[at].clone());
+        let right =
+            side(&self.right, across, right.chain(self.arrival.clone()).collect(), right_keys)?;
         let schema = match projection {
             Some(projection) => Arc::new(self.schema.project(projection)?),
             None => self.schema.clone(),
         };
+        let state = without_physical_rules(state)?;
         let left = state.create_physical_plan(&left).await?;
         let right = state.create_physical_plan(&right).await?;
         Ok(Arc::new(AsOfJoinExec::new([left, right], self.keys.len(), columns, schema, condition)))

@@ -18,7 +18,7 @@ use datafusion::logical_expr::{Expr, WindowFrame, lit};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 
-use aggregate::SeriesAggregate;
+pub(crate) use aggregate::SeriesAggregate;
 pub(crate) use borders::looks_outside;
 pub(crate) use bucket::{GAPFILL, WALL_CLOCK, buckets};
 pub(crate) use gapfill::fill;

@@ -1,0 +1,105 @@
+//! The order of arrival in event tables. Wherever SQL sorts by a time and leaves the order of ties open, it becomes the last key.
+
+mod series;
+mod windows;
+
+use datafusion::arrow::datatypes::{DataType, Field};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::common::{Column, Result};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, Sort, SortExpr};
+
+pub(super) use series::register;
+
+use super::hidden::{HiddenColumns, rewrite_expressions};
+use crate::source::TableSource;
+
+/// Adds the arrival numbers to the keys of sorts, `DISTINCT ON`, windows and ordered aggregates. Schemas stay as they are.
+pub(crate) fn order_ties(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut added = 0;
+    let ordered = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Window(window) => windows::order_ties(window, &mut added),
+        LogicalPlan::Sort(_)
+        | LogicalPlan::Aggregate(_)
+        | LogicalPlan::Distinct(Distinct::On(_)) => {
+            order_keys(node, &mut added).map(Transformed::yes)
+        }
+        other => Ok(Transformed::no(other)),
+    });
+    ordered.data()
+}
+
+/// The plan with the arrival numbers that belong to a time, if it has any. `added` counts the columns that were added to a statement.
+pub(super) fn with_arrivals(
+    plan: &LogicalPlan,
+    time: &Expr,
+    added: &mut usize,
+) -> Result<(LogicalPlan, Option<Column>)> {
+    let mut arrivals = arrivals_of(plan, "joined arrival", added);
+    let column = arrivals.of_expression(time)?;
+    Ok((arrivals.into_input(), column))
+}
+
+fn arrivals_of<'a>(
+    plan: &LogicalPlan,
+    prefix: &'static str,
+    added: &'a mut usize,
+) -> HiddenColumns<'a> {
+    HiddenColumns::new(plan, arrival_column, (prefix, added)).through_expressions()
+}
+
+fn arrival_column(table: &dyn TableSource, column: &Field) -> Option<String> {
+    match column.data_type() {
+        DataType::Timestamp(..) => table.arrival_column(),
+        _ => None,
+    }
+}
+
+fn order_keys(mut node: LogicalPlan, added: &mut usize) -> Result<LogicalPlan> {
+    let columns = node.schema().columns();
+    let mut arrivals = arrivals_of(node.inputs()[0], "arrival", added);
+    if let LogicalPlan::Sort(Sort { expr: keys, .. })
+    | LogicalPlan::Distinct(Distinct::On(DistinctOn { sort_expr: Some(keys), .. })) = &mut node
+    {
+        let more = arrival_keys(keys, &mut arrivals)?;
+        keys.extend(more);
+    }
+    let node = rewrite_expressions(node, |mut expr| {
+        let is_changed = match &mut expr {
+            Expr::AggregateFunction(call) => order_aggregate(call, &mut arrivals)?,
+            _ => false,
+        };
+        Ok(Transformed::new_transformed(expr, is_changed))
+    })?;
+    arrivals.below(node.data, columns)
+}
+
+/// Returns whether the call has changed.
+fn order_aggregate(call: &mut AggregateFunction, arrivals: &mut HiddenColumns<'_>) -> Result<bool> {
+    // The order of `WITHIN GROUP` is that of the values themselves, so ties do not matter.
+    if call.params.distinct || call.func.supports_within_group_clause() {
+        return Ok(false);
+    }
+    if let Some(time) = series::time_of(call)
+        && let Some(arrival) = arrivals.of_expression(time)?
+    {
+        series::pass_arrival(call, arrival);
+        return Ok(true);
+    }
+    let more = arrival_keys(&call.params.order_by, arrivals)?;
+    let is_changed = !more.is_empty();
+    call.params.order_by.extend(more);
+    Ok(is_changed)
+}
+
+/// The keys that must follow these: one for each that is computed from the time of an event table.
+fn arrival_keys(keys: &[SortExpr], arrivals: &mut HiddenColumns<'_>) -> Result<Vec<SortExpr>> {
+    let mut more: Vec<SortExpr> = Vec::new();
+    for key in keys {
+        let Some(arrival) = arrivals.of_expression(&key.expr)?.map(Expr::from) else { continue };
+        if keys.iter().chain(&more).all(|other| other.expr != arrival) {
+            more.push(key.with_expr(arrival));
+        }
+    }
+    Ok(more)
+}

@@ -1,0 +1,109 @@
+//! Window functions over events.
+//!
+//! Where it changes nothing else, the arrival number is one more key of a window. In a `RANGE` or `GROUPS` frame it would separate the
+//! rows of one time, which are peers. Such a function keeps its keys, and runs on the output of a window that has sorted by both.
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{Column, DFSchema, Result};
+use datafusion::functions_window::cume_dist::CumeDist;
+use datafusion::functions_window::nth_value::NthValue;
+use datafusion::functions_window::rank::Rank;
+use datafusion::functions_window::row_number::row_number_udwf;
+use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{
+    Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Window, WindowFrameBound,
+    WindowFrameUnits, WindowFunctionDefinition, lit, when,
+};
+
+use super::{arrival_keys, arrivals_of};
+use crate::sql::series::SeriesAggregate;
+
+/// How a window function gets the order of arrival.
+#[derive(PartialEq)]
+enum TieOrder {
+    /// Its result does not depend on the order of peers.
+    Irrelevant,
+    ByKey,
+    ByInput,
+}
+
+pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transformed<LogicalPlan>> {
+    let position = Column::new_unqualified(format!("position after arrival {added}"));
+    *added += 1;
+    let mut arrivals = arrivals_of(&window.input, "arrival", added);
+    // DataFusion sorts the input of an operator for its first function, so those with more keys need an operator of their own.
+    let mut with_arrival_key = Vec::new();
+    let mut others = Vec::new();
+    let mut numbering = None;
+    for expr in &window.window_expr {
+        let name = NamePreserver::new_for_projection().save(expr);
+        let Expr::WindowFunction(mut call) = expr.clone().unalias_nested().data else {
+            others.push(expr.clone());
+            continue;
+        };
+        let tie_order = tie_order(&call, window.input.schema());
+        let more_keys = match tie_order {
+            TieOrder::Irrelevant => Vec::new(),
+            _ => arrival_keys(&call.params.order_by, &mut arrivals)?,
+        };
+        if more_keys.is_empty() {
+            others.push(expr.clone());
+        } else if tie_order == TieOrder::ByKey {
+            call.params.order_by.extend(more_keys);
+            with_arrival_key.push(name.restore(Expr::WindowFunction(call)));
+        } else {
+            let mut number = WindowFunction::new(row_number_udwf(), Vec::new());
+            number.params.partition_by = call.params.partition_by.clone();
+            number.params.order_by = [call.params.order_by.clone(), more_keys].concat();
+            numbering = Some(Expr::from(number).alias(&position.name));
+            // The optimiser would remove a window whose result nothing reads.
+            let is_numbered = Expr::from(position.clone()).gt(lit(0_u64));
+            call.params.args[0] = when(is_numbered, call.params.args[0].clone()).end()?;
+            others.push(name.restore(Expr::WindowFunction(call)));
+        }
+    }
+    with_arrival_key.extend(numbering);
+    if with_arrival_key.is_empty() {
+        return Ok(Transformed::no(LogicalPlan::Window(window)));
+    }
+    let mut plan = LogicalPlanBuilder::from(arrivals.into_input()).window(with_arrival_key)?;
+    if !others.is_empty() {
+        plan = plan.window(others)?;
+    }
+    let columns = window.schema.columns().into_iter().map(Expr::from);
+    plan.project(columns)?.build().map(Transformed::yes)
+}
+
+fn tie_order(call: &WindowFunction, schema: &DFSchema) -> TieOrder {
+    let frame = &call.params.window_frame;
+    let is_whole = frame.start_bound.is_unbounded() && frame.end_bound.is_unbounded();
+    let is_default =
+        frame.start_bound.is_unbounded() && frame.end_bound == WindowFrameBound::CurrentRow;
+    match &call.fun {
+        WindowFunctionDefinition::WindowUDF(function)
+            if function.inner().is::<Rank>() || function.inner().is::<CumeDist>() =>
+        {
+            TieOrder::Irrelevant
+        }
+        _ if frame.units == WindowFrameUnits::Rows || is_whole => TieOrder::ByKey,
+        // These go from row to row, and have no use for a frame.
+        WindowFunctionDefinition::WindowUDF(function)
+            if is_default && !function.inner().is::<NthValue>() =>
+        {
+            TieOrder::ByKey
+        }
+        _ if call.params.args.is_empty() => TieOrder::Irrelevant,
+        WindowFunctionDefinition::WindowUDF(_) => TieOrder::ByInput,
+        WindowFunctionDefinition::AggregateUDF(function) => {
+            // Lists and strings are built in the order of their rows.
+            let result = Expr::from(call.clone()).get_type(schema);
+            let collects = result.is_ok_and(|result| result.is_nested() || result.is_string());
+            if collects || function.inner().is::<SeriesAggregate>() {
+                TieOrder::ByInput
+            } else {
+                TieOrder::Irrelevant
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The order of rows in tables and event tables reaches sorts, aggregates, windows and as-of joins.
+
+use serde_json::json;
+use tidewire_query::Engine;
+use tidewire_store::{Store, TableName, Value};
+
+use crate::common::{NOON, open, rows};
+
+const SECOND: i64 = 1_000_000_000;
+
+/// Writes events, each with its second after noon, its venue and its value `v`.
+fn write(store: &Store, table: &str, events: impl IntoIterator<Item = (i64, &'static str, i64)>) {
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new(table));
+    let column = rows.column("v", Value::Integer(0).kind());
+    for (second, venue, value) in events {
+        let series = rows.series([("symbol", "AA"), ("venue", venue)]);
+        rows.set(column, Value::Integer(value));
+        rows.end(series, NOON + second * SECOND);
+    }
+    store.write(store.as_events(batch).unwrap()).unwrap();
+}
+
+/// The quotes 1 to 6 arrive at noon and 7 to 12 a second later, from three venues in turns. The last fill is after midnight.
+fn market() -> (tempfile::TempDir, Engine) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    write(&store, "quotes", (1..=12).map(|v| ((v - 1) / 6, ["z", "x", "y"][v as usize % 3], v)));
+    write(&store, "fills", [(5, "x", 100), (91, "y", 200), (92, "z", 300), (50_000, "x", 400)]);
+    store.close().unwrap();
+    let engine = Engine::open(dir.path()).unwrap();
+    (dir, engine)
+}
+
+#[test]
+fn a_cast_of_the_time_hides_neither_order_nor_extremes() {
+    let (_dir, engine) = market();
+    let newest_first = "SELECT v FROM fills WHERE time::date = '2026-01-31' ORDER BY time DESC";
+    assert_eq!(rows(&engine, newest_first), json!([[300], [200], [100]]));
+    let earliest =
+        "SELECT min(clock) < TIME '02:00:00' FROM (SELECT time::time AS clock FROM fills)";
+    assert_eq!(rows(&engine, earliest), json!([[true]]));
+}
+
+#[test]
+fn events_keep_their_order_through_expressions() {
+    let (_dir, engine) = market();
+    for source in [
+        "SELECT time AT TIME ZONE 'Asia/Tokyo' AS time, v FROM quotes",
+        "SELECT time + INTERVAL '1 hour' AS time, v FROM (SELECT * FROM quotes WHERE v > 0)",
+        "SELECT date_trunc('second', time) AS time, v FROM quotes",
+        "SELECT time, v FROM quotes WHERE v % 2 = 0 UNION ALL SELECT time, v FROM quotes WHERE v % 2 = 1",
+    ] {
+        let ask = |select: &str| rows(&engine, &format!("WITH q AS ({source}) {select}"));
+        assert_eq!(
+            ask("SELECT first(v), last(v), time_weighted_avg(v) FROM q"),
+            json!([[1, 12, 6.0]]),
+            "{source}"
+        );
+        assert_eq!(
+            ask("SELECT v FROM q ORDER BY time DESC LIMIT 3"),
+            json!([[12], [11], [10]]),
+            "{source}"
+        );
+    }
+    assert_eq!(rows(&engine, "SELECT increase(v) FROM quotes GROUP BY symbol"), json!([[11.0]]));
+}
+
+#[test]
+fn peers_of_a_frame_are_in_order_of_arrival() {
+    let (_dir, engine) = market();
+    let windows = "SELECT v, sum(v) OVER w AS total, lag(v) OVER w AS before, last(v) OVER w AS newest, rank() OVER w AS place \
+                   FROM quotes WINDOW w AS (ORDER BY time)";
+    let found = rows(&engine, &format!("SELECT * FROM ({windows}) WHERE v IN (2, 7) ORDER BY v"));
+    assert_eq!(found, json!([[2, 21, 1, 6, 1], [7, 78, 6, 12, 7]]));
+    // The statement's own sort must not reach below the window.
+    let resorted = "SELECT last(v) OVER (ORDER BY time) FROM quotes ORDER BY time, v DESC";
+    assert_eq!(rows(&engine, resorted)[0], json!([6]));
+    let collected = "SELECT DISTINCT string_agg(v::text, '') OVER (ORDER BY time RANGE CURRENT ROW) AS s FROM quotes ORDER BY s";
+    assert_eq!(rows(&engine, collected), json!([["123456"], ["789101112"]]));
+}
+
+#[test]
+fn as_of_joins_match_the_last_event() {
+    let (_dir, engine) = market();
+    let joined = |right: &str, condition: &str| {
+        rows(
+            &engine,
+            &format!(
+                "SELECT q.v FROM fills f ASOF JOIN {right} q MATCH_CONDITION ({condition}) WHERE f.v = 100"
+            ),
+        )
+    };
+    assert_eq!(joined("quotes", "f.time >= q.time + INTERVAL '4500 milliseconds'"), json!([[6]]));
+    let nested =
+        "(SELECT a.time, a.v FROM quotes a ASOF JOIN fills b MATCH_CONDITION (a.time >= b.time))";
+    assert_eq!(joined(nested, "f.time >= q.time"), json!([[12]]));
+}
+
+#[test]
+fn a_side_of_an_as_of_join_keeps_its_limit() {
+    let (_dir, engine) = market();
+    let on = "MATCH_CONDITION (f.time >= q.time) ON f.symbol = q.symbol ORDER BY f.v";
+    let left = format!(
+        "SELECT f.v FROM (SELECT * FROM fills ORDER BY v DESC LIMIT 2) f ASOF JOIN quotes q {on}"
+    );
+    assert_eq!(rows(&engine, &left), json!([[300], [400]]));
+    let right = format!(
+        "SELECT q.v FROM fills f ASOF JOIN (SELECT * FROM quotes ORDER BY v LIMIT 4) q {on} LIMIT 1"
+    );
+    assert_eq!(rows(&engine, &right), json!([[4]]));
+}
+
+#[test]
+fn a_tolerance_bounds_the_difference_that_it_names() {
+    let (_dir, engine) = market();
+    let sql = |condition: &str| {
+        format!(
+            "SELECT q.v FROM fills f ASOF JOIN quotes q MATCH_CONDITION ({condition}) ORDER BY f.v"
+        )
+    };
+    let delayed = "f.time - INTERVAL '60 seconds' >= q.time";
+    for (condition, right) in [
+        (format!("{delayed} AND f.time - q.time <= INTERVAL '90 seconds'"), json!([[null], [12], [null], [null]])),
+        (format!("{delayed} AND f.time - q.time <= INTERVAL '70 seconds'"), json!([[null], [null], [null], [null]])),
+        ("f.time >= q.time AND f.time - q.time < INTERVAL '90 seconds'".into(), json!([[12], [null], [null], [null]])),
+        (
+            "f.time >= q.time AND f.time - q.time <= INTERVAL '5 seconds' AND f.time - q.time <= INTERVAL '1 day'".into(),
+            json!([[12], [null], [null], [null]]),
+        ),
+    ] {
+        assert_eq!(rows(&engine, &sql(&condition)), right, "{condition}");
+    }
+    let reversed = sql("f.time >= q.time AND q.time - f.time <= INTERVAL '5 seconds'");
+    assert!(
+        engine.sql_blocking(&reversed).unwrap_err().to_string().contains("swap f.time and q.time")
+    );
+}
