@@ -32,10 +32,12 @@ impl Sessions {
             .with_information_schema(true)
             .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
         let config = workarounds::without_top_groups(asof::configure(config));
+        let config = workarounds::nullability::without_nullability_check(config);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(runtime)
             .with_default_features()
+            .with_analyzer_rules(workarounds::analyzer_rules())
             .with_physical_optimizer_rules(workarounds::physical_rules())
             .with_query_planner(Arc::new(workarounds::CorrectingPlanner))
             .with_optimizer_rule(Arc::new(LargeValues))

@@ -1,0 +1,47 @@
+//! Applies the corrections of joins, subqueries and casts that must come before DataFusion's own analysis.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::config::ConfigOptions;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::{Analyzer, AnalyzerRule};
+
+use super::subqueries::{SubqueryJoins, check_no_outer_reference};
+use super::{empty_subquery, narrowing_casts, set_duplicates};
+
+/// DataFusion's analyzer rules, after ours.
+pub(crate) fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    let mut rules = Analyzer::new().rules;
+    rules.insert(0, Arc::new(RelationalCorrections));
+    rules
+}
+
+#[derive(Debug)]
+struct RelationalCorrections;
+
+impl AnalyzerRule for RelationalCorrections {
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let mut subqueries = SubqueryJoins::default();
+        let mut is_changed = false;
+        let corrected = plan.transform_up_with_subqueries(|node| {
+            // A column may have become nullable further down.
+            let node = if is_changed { node.recompute_schema()? } else { node };
+            let mut corrected = narrowing_casts::keep_try_casts(node)?
+                .transform_data(set_duplicates::count_duplicates)?
+                .transform_data(empty_subquery::allow_null)?
+                .transform_data(|node| subqueries.replace_in(node))?;
+            is_changed |= corrected.transformed;
+            corrected.transformed = is_changed;
+            Ok(corrected)
+        })?;
+        if corrected.transformed {
+            check_no_outer_reference(&corrected.data)?;
+        }
+        Ok(corrected.data)
+    }
+
+    fn name(&self) -> &str {
+        "relational_corrections"
+    }
+}

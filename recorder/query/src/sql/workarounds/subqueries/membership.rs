@@ -1,0 +1,225 @@
+//! `EXISTS`, `IN`, `ANY` and `ALL`, with SQL's logic of NULL.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, Result, ScalarValue, TableReference, plan_err};
+use datafusion::functions_aggregate::count::count;
+use datafusion::logical_expr::expr::SetQuantifier;
+use datafusion::logical_expr::utils::{conjunction, disjunction};
+use datafusion::logical_expr::{
+    Distinct, Expr, ExprSchemable, FetchType, JoinType, LogicalPlan, LogicalPlanBuilder, Operator,
+    SkipType, binary_expr, lit, scalar_subquery, when,
+};
+
+use super::answers;
+use super::columns::{Names, bind, columns_of, named_as, project, seen_from_inside};
+use super::dependent::Dependent;
+use super::selection::Selection;
+
+/// The search for NULL copies a subquery, so nested ones grow exponentially.
+const MAX_COPIED_OPERATORS: usize = 5_000;
+
+/// Whether a subquery has a row, or one for which a comparison is true.
+pub(super) struct Question {
+    subquery: Arc<LogicalPlan>,
+    /// The left operand, and the operator that compares it with the subquery's column.
+    comparison: Option<(Expr, Operator)>,
+    is_negated: bool,
+}
+
+impl Question {
+    pub fn of(expr: &Expr) -> Result<Option<Self>> {
+        let (subquery, comparison, is_negated) = match expr {
+            Expr::Not(inner) => {
+                let question = Self::of(inner)?;
+                return Ok(question.map(|it| Self { is_negated: !it.is_negated, ..it }));
+            }
+            Expr::Exists(test) => (&test.subquery, None, test.negated),
+            Expr::InSubquery(test) => {
+                (&test.subquery, Some((Expr::clone(&test.expr), Operator::Eq)), test.negated)
+            }
+            Expr::SetComparison(test) => {
+                let Some(opposite) = test.op.negate().filter(|op| is_comparison(*op)) else {
+                    return plan_err!(
+                        "ANY and ALL of a subquery take =, <>, <, <=, > or >=, not {}",
+                        test.op
+                    );
+                };
+                // `x > ALL (…)` is `NOT x <= ANY (…)`.
+                let is_all = test.quantifier == SetQuantifier::All;
+                let op = if is_all { opposite } else { test.op };
+                (&test.subquery, Some((Expr::clone(&test.expr), op)), is_all)
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Self { subquery: Arc::clone(&subquery.subquery), comparison, is_negated }))
+    }
+
+    pub fn has_subquery_in_operand(&self) -> Result<bool> {
+        let Some((operand, _)) = &self.comparison else { return Ok(false) };
+        operand.exists(|part| Ok(super::needs_join(part)))
+    }
+
+    /// Adds what the answer needs to `input`, and returns it: true, false or NULL.
+    pub fn answer(&self, input: &mut LogicalPlan, names: &mut Names) -> Result<Expr> {
+        let answer = match Selection::of(self.relevant_part(), names)? {
+            Some(selection) => {
+                let found = has_rows(self.matches(&selection, input)?, input, names)?;
+                match self.meets_null(&selection, input, names)? {
+                    Some(is_unknown) => three_valued(found, is_unknown)?,
+                    None => found,
+                }
+            }
+            None => {
+                let rows = Dependent::of(input, self.relevant_part(), names)?;
+                answers::any(rows, self.comparison.clone(), input, names)?
+            }
+        };
+        Ok(if self.is_negated { !answer } else { answer })
+    }
+
+    /// Removes rows from `input` for which the answer is not true. Returns the condition that the remaining rows must still meet.
+    pub fn keep_rows(&self, input: &mut LogicalPlan, names: &mut Names) -> Result<Option<Expr>> {
+        let Some(selection) = Selection::of(self.relevant_part(), names)? else {
+            return self.answer(input, names).map(Some);
+        };
+        let matches = self.matches(&selection, input)?;
+        if !matches.conditions.iter().any(Expr::any_column_refs) {
+            return self.answer(input, names).map(Some);
+        }
+        let join_type = if self.is_negated { JoinType::LeftAnti } else { JoinType::LeftSemi };
+        let condition = conjunction(matches.conditions).unwrap_or(lit(true));
+        let condition = bind(condition, input.schema(), &columns_of(input))?;
+        let joined = LogicalPlanBuilder::from(input.clone()).join_on(
+            matches.rows,
+            join_type,
+            [condition],
+        )?;
+        *input = joined.build()?;
+        if !self.is_negated {
+            return Ok(None);
+        }
+        Ok(self.meets_null(&selection, input, names)?.map(|is_unknown| !is_unknown))
+    }
+
+    /// The subquery without those of its last steps that cannot change the answer.
+    fn relevant_part(&self) -> &LogicalPlan {
+        let mut plan = &*self.subquery;
+        loop {
+            plan = match plan {
+                LogicalPlan::Distinct(Distinct::All(input)) => input,
+                LogicalPlan::Sort(sort) if sort.fetch.is_none() => &sort.input,
+                LogicalPlan::Limit(limit)
+                    if self.comparison.is_none()
+                        && super::is_correlated(plan)
+                        && matches!(limit.get_skip_type(), Ok(SkipType::Literal(0)))
+                        && matches!(limit.get_fetch_type(), Ok(FetchType::Literal(Some(1..)))) =>
+                {
+                    &limit.input
+                }
+                _ => return plan,
+            };
+        }
+    }
+
+    /// The rows for which the comparison is true.
+    fn matches(&self, selection: &Selection, input: &LogicalPlan) -> Result<Selection> {
+        let Some((operand, op)) = &self.comparison else { return Ok(selection.clone()) };
+        let operand = seen_from_inside(operand.clone(), input.schema())?;
+        selection.clone().with_condition(binary_expr(operand, *op, selection.columns[0].clone()))
+    }
+
+    /// The condition that the comparison is NULL for some row, if it can be. Its two causes are searched apart, so that no join needs
+    /// to compare all pairs of rows.
+    fn meets_null(
+        &self,
+        selection: &Selection,
+        input: &mut LogicalPlan,
+        names: &mut Names,
+    ) -> Result<Option<Expr>> {
+        let Some((operand, _)) = &self.comparison else { return Ok(None) };
+        let mut causes = Vec::new();
+        if operand.nullable(input.schema())? {
+            causes.push(seen_from_inside(operand.clone(), input.schema())?);
+        }
+        if selection.columns[0].nullable(selection.rows.schema())? {
+            causes.push(selection.columns[0].clone());
+        }
+        let mut conditions = Vec::new();
+        for cause in causes {
+            check_size(&selection.rows)?;
+            let with_null = selection.clone().with_condition(cause.is_null())?;
+            conditions.push(has_rows(with_null, input, names)?);
+        }
+        Ok(disjunction(conditions))
+    }
+}
+
+fn is_comparison(op: Operator) -> bool {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq)
+}
+
+/// The result of `ANY`.
+pub(super) fn three_valued(is_found: Expr, is_unknown: Expr) -> Result<Expr> {
+    when(is_found, lit(true))
+        .when(is_unknown, lit(ScalarValue::Boolean(None)))
+        .otherwise(lit(false))
+}
+
+/// Adds to `input` what tells whether the selection has a row, and returns that condition. It is never NULL.
+pub(super) fn has_rows(
+    selection: Selection,
+    input: &mut LogicalPlan,
+    names: &mut Names,
+) -> Result<Expr> {
+    let (on_both, on_outer): (Vec<Expr>, Vec<Expr>) =
+        selection.conditions.into_iter().partition(Expr::any_column_refs);
+    let is_found = match conjunction(on_both) {
+        Some(condition) => mark_matches(selection.rows, condition, input, names)?,
+        None => is_not_empty(selection.rows)?,
+    };
+    let Some(on_outer) = conjunction(on_outer) else { return Ok(is_found) };
+    Ok(bind(on_outer, input.schema(), &columns_of(input))?.is_true().and(is_found))
+}
+
+fn mark_matches(
+    rows: LogicalPlan,
+    condition: Expr,
+    input: &mut LogicalPlan,
+    names: &mut Names,
+) -> Result<Expr> {
+    // The join calls its result `mark`, as a column of the input may be called.
+    let outer = names.rename(input)?;
+    let outer_columns = columns_of(&outer);
+    let condition = bind(condition, input.schema(), &outer_columns)?;
+    let alias = TableReference::bare(names.next("subquery"));
+    let rows = LogicalPlanBuilder::from(rows).alias(alias.clone())?.build()?;
+    let joined = LogicalPlanBuilder::from(outer).join_on(rows, JoinType::LeftMark, [condition])?;
+    let mut outputs = named_as(input.schema(), outer_columns);
+    let mark = Column::new(Some(alias), "mark");
+    let is_found = names.add(&mut outputs, "found", mark.into());
+    *input = project(joined.build()?, outputs)?;
+    Ok(is_found)
+}
+
+fn is_not_empty(rows: LogicalPlan) -> Result<Expr> {
+    let first = LogicalPlanBuilder::from(rows).limit(0, Some(1))?;
+    let counted = first.aggregate(Vec::<Expr>::new(), [count(lit(1_i64))])?.build()?;
+    Ok(scalar_subquery(Arc::new(counted)).gt(lit(0_i64)))
+}
+
+fn check_size(plan: &LogicalPlan) -> Result<()> {
+    let mut operators = 0;
+    plan.apply_with_subqueries(|_| {
+        operators += 1;
+        if operators > MAX_COPIED_OPERATORS {
+            return plan_err!(
+                "the subqueries are nested too deeply: write NOT EXISTS in place of NOT IN, or join their tables"
+            );
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(())
+}

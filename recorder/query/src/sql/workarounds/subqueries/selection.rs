@@ -1,0 +1,64 @@
+//! Subqueries that depend on the outer row only in which rows they select, and in what they compute from each.
+
+use datafusion::common::Result;
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
+
+use super::columns::{Names, columns_of, is_correlated, substitute};
+
+/// `SELECT columns FROM rows WHERE conditions`.
+#[derive(Clone)]
+pub(super) struct Selection {
+    /// They are the same for all outer rows, and their columns have names of their own.
+    pub rows: LogicalPlan,
+    /// Each has an outer reference.
+    pub conditions: Vec<Expr>,
+    pub columns: Vec<Expr>,
+}
+
+impl Selection {
+    pub fn of(plan: &LogicalPlan, names: &mut Names) -> Result<Option<Self>> {
+        if let LogicalPlan::Subquery(lateral) = plan {
+            return Self::of(&lateral.subquery, names);
+        }
+        if !is_correlated(plan) && !super::is_lateral(plan) {
+            let rows = names.rename(plan)?;
+            return Ok(Some(Self { columns: columns_of(&rows), rows, conditions: Vec::new() }));
+        }
+        let input = match plan {
+            LogicalPlan::SubqueryAlias(alias) => return Self::of(&alias.input, names),
+            LogicalPlan::Filter(filter) => &filter.input,
+            LogicalPlan::Projection(projection) => &projection.input,
+            _ => return Ok(None),
+        };
+        // Computed columns would be copied to each of their uses, and so grow exponentially with the depth of the query.
+        let Some(mut selection) = Self::of(input, names)?.filter(Self::has_plain_columns) else {
+            return Ok(None);
+        };
+        let mut expressions = Vec::new();
+        for expr in plan.expressions() {
+            expressions.push(substitute(expr, input.schema(), &selection.columns)?);
+        }
+        if matches!(plan, LogicalPlan::Projection(_)) {
+            selection.columns = expressions;
+            return Ok(Some(selection));
+        }
+        for condition in expressions.iter().flat_map(split_conjunction) {
+            selection = selection.with_condition(condition.clone())?;
+        }
+        Ok(Some(selection))
+    }
+
+    fn has_plain_columns(&self) -> bool {
+        self.columns.iter().all(|column| matches!(column, Expr::Column(_) | Expr::Literal(..)))
+    }
+
+    pub fn with_condition(mut self, condition: Expr) -> Result<Self> {
+        if condition.contains_outer() {
+            self.conditions.push(condition);
+        } else {
+            self.rows = LogicalPlanBuilder::from(self.rows).filter(condition)?.build()?;
+        }
+        Ok(self)
+    }
+}
