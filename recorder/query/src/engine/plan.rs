@@ -20,7 +20,7 @@ use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{
     Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables,
-    statement_to_plan, temporal,
+    statement_to_plan, temporal, workarounds,
 };
 
 /// A statement before any row is read.
@@ -170,6 +170,10 @@ impl Shared {
 
         names::inner(&mut statement).map(crate::sql::settle_frames).transpose()?;
         names::inner(&mut statement).into_iter().for_each(show_columns::escape_table);
+        if let Some(sql) = names::inner(&mut statement) {
+            workarounds::merge_join_keys(sql, &state, &hidden).map_err(failed)?;
+            workarounds::rename_sort_keys(sql);
+        }
         let mut logical = statement_to_plan(&state, statement).await.map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;

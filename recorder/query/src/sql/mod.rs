@@ -33,11 +33,11 @@ mod signs;
 pub(crate) mod temporal;
 mod top_k;
 mod unframed;
-mod workarounds;
+pub(crate) mod workarounds;
 pub(crate) mod zone;
 
 pub(crate) use buffer::{batch_bytes, buffer_start};
-pub(crate) use functions::{HOP, SESSION, register as register_functions};
+pub(crate) use functions::{HOP, SESSION, is_session, register as register_functions};
 pub(crate) use interval::{SECOND, interval, length, unit};
 pub(crate) use labels::column_names;
 pub use memory::spill_directory;

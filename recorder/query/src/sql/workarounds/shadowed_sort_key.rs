@@ -1,0 +1,70 @@
+//! Sorts by a table's column whose name the result gives to something else, as in `SELECT date_trunc('day', time) AS time … ORDER BY t.time`.
+//!
+//! DataFusion selects the key beside the result, and then refuses the two columns of one name. Here it is selected under another name, and
+//! left out again after the sort.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    Distinct, ExcludeSelectItem, Expr, GroupByExpr, Ident, ObjectName, OrderByKind, PipeOperator,
+    Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut, WildcardAdditionalOptions,
+};
+
+pub(crate) fn rename_sort_keys(statement: &mut Statement) {
+    let _ = statement.visit(&mut SortKeyRenamer);
+}
+
+struct SortKeyRenamer;
+
+impl VisitorMut for SortKeyRenamer {
+    type Break = ();
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        if let SetExpr::Select(select) = &mut *query.body
+            && let Some(OrderByKind::Expressions(keys)) =
+                query.order_by.as_mut().map(|it| &mut it.kind)
+            && takes_more_columns(select)
+        {
+            let mut added = Vec::new();
+            for key in keys {
+                if is_shadowed(&key.expr, select) {
+                    let alias = Ident::with_quote('"', format!("sort key {}", added.len()));
+                    let expr = std::mem::replace(&mut key.expr, Expr::Identifier(alias.clone()));
+                    added.push(ObjectName::from(vec![alias.clone()]));
+                    select.projection.push(SelectItem::ExprWithAlias { expr, alias });
+                }
+            }
+            if !added.is_empty() {
+                let opt_exclude = Some(ExcludeSelectItem::Multiple(added));
+                let rest = SelectItem::Wildcard(WildcardAdditionalOptions {
+                    opt_exclude,
+                    ..Default::default()
+                });
+                query.pipe_operators.insert(0, PipeOperator::Select { exprs: vec![rest] });
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// With `DISTINCT` or `GROUP BY ALL`, another column would change the rows.
+fn takes_more_columns(select: &Select) -> bool {
+    matches!(select.distinct, None | Some(Distinct::All))
+        && !matches!(select.group_by, GroupByExpr::All(_))
+}
+
+/// Whether a key is a column that is not selected, and whose name is an alias.
+fn is_shadowed(key: &Expr, select: &Select) -> bool {
+    let Expr::CompoundIdentifier(parts) = key else { return false };
+    let Some(name) = parts.last() else { return false };
+    let mut has_alias = false;
+    for item in &select.projection {
+        if let SelectItem::ExprWithAlias { expr, alias } = item {
+            if expr == key {
+                return false;
+            }
+            has_alias |= alias.value.eq_ignore_ascii_case(&name.value);
+        }
+    }
+    has_alias
+}
