@@ -9,7 +9,7 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 use tidewire_influxql::calendar::MAX_FIXED_LENGTH;
 
 use crate::sql::series::{GAPFILL, WALL_CLOCK};
-use crate::sql::{HOP, SECOND, SESSION, interval, unit};
+use crate::sql::{HOP, SECOND, SESSION, interval, is_session, unit};
 
 pub(super) const TIME: &str = "time";
 
@@ -39,8 +39,7 @@ impl PlanWindows {
                 self.unsupported = Some("a continuous query cannot have a LIMIT".into());
             }
             LogicalPlan::Window(window) => {
-                let own = |expr: &Expr| expr.to_string().starts_with(SESSION);
-                if !window.window_expr.iter().all(own) {
+                if !window.window_expr.iter().all(is_session) {
                     self.unsupported = Some(
                         "OVER needs rows of other windows, which a continuous query does not have: only session(…) OVER works".into(),
                     );

@@ -14,6 +14,7 @@ mod nodes;
 mod rule;
 mod worker;
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::net::TcpStream;
@@ -28,6 +29,7 @@ use datafusion::execution::context::{QueryPlanner, SessionContext};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, execute_stream};
 use datafusion_distributed::grpc::{BoxCloneSyncChannel, create_worker_client};
@@ -180,7 +182,8 @@ fn with_rule(
 ) -> SessionState {
     let mut rules = local.physical_optimizers().to_vec();
     // That rule merges partial and final aggregates, so ours must run first.
-    let at = rules.iter().position(|rule| rule.name() == "CombinePartialFinalAggregate");
+    let at =
+        rules.iter().position(|rule| (&**rule as &dyn Any).is::<CombinePartialFinalAggregate>());
     rules.insert(at.unwrap_or(rules.len()), rule);
     SessionStateBuilder::new_from_existing(local.clone())
         .with_physical_optimizer_rules(rules)

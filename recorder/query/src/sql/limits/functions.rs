@@ -363,7 +363,9 @@ impl OptimizerRule for LargeValues {
 /// A constant that is only compared is not repeated, so filters keep theirs.
 fn guard(expr: Expr, constants: bool) -> Result<Transformed<Expr>> {
     let grows = match &expr {
-        Expr::ScalarFunction(call) if call.name() == CHECKED => return Ok(Transformed::no(expr)),
+        Expr::ScalarFunction(call) if call.func.inner().is::<Checked>() => {
+            return Ok(Transformed::no(expr));
+        }
         Expr::BinaryExpr(binary) => binary.op == Operator::StringConcat,
         Expr::ScalarSubquery(query) => {
             constants && !query.subquery.schema().field(0).data_type().is_primitive()
