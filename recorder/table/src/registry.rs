@@ -76,7 +76,12 @@ impl Table {
 
     /// Declares tags, which fixes their order.
     pub fn declare<'a>(&self, tags: impl Iterator<Item = &'a str>) {
-        Arc::make_mut(&mut self.series.write()).declare(tags);
+        let mut series = self.series.write();
+        // A change copies all series if a reader has them, so it is made only for new tags.
+        let new: Vec<&str> = tags.filter(|tag| series.tag(tag).is_none()).collect();
+        if !new.is_empty() {
+            Arc::make_mut(&mut series).declare(new.into_iter());
+        }
     }
 
     /// Whether a series with these tags keeps the table within [`MAX_TAGS`].

@@ -383,7 +383,7 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     // Open the newest now, since compaction may remove them before a query needs them.
     for file in parts.files.iter().rev().take(MAX_OPEN_FILES) {
         let gone = matches!(
-            file.open(&snapshot.registry, &snapshot.cache),
+            file.open_lazily(&snapshot.registry, &snapshot.cache),
             Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound
         );
         if gone && !Listing::read(&snapshot.dir)?.parts.contains(&file.entry) {

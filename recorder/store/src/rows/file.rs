@@ -49,6 +49,24 @@ impl RowFile {
     }
 
     pub fn open(&self, registry: &Registry, cache: &Arc<Cache>) -> Result<Arc<Part>, StoreError> {
+        self.open_with(Part::open, registry, cache)
+    }
+
+    /// Opens it for a reader that may need only some of its tables: see [`Part::open_lazily`].
+    pub fn open_lazily(
+        &self,
+        registry: &Registry,
+        cache: &Arc<Cache>,
+    ) -> Result<Arc<Part>, StoreError> {
+        self.open_with(Part::open_lazily, registry, cache)
+    }
+
+    fn open_with(
+        &self,
+        open_local: impl FnOnce(&Path, u64, &Registry, Arc<Cache>) -> Result<Part, TableError>,
+        registry: &Registry,
+        cache: &Arc<Cache>,
+    ) -> Result<Arc<Part>, StoreError> {
         let mut part = self.part.lock();
         if let Some(part) = &*part {
             return Ok(part.clone());
@@ -56,7 +74,7 @@ impl RowFile {
         let (number, cache) = (self.entry.number, cache.clone());
         let opened = match &self.remote {
             Some(remote) => Part::read(&self.path, remote.file.clone(), number, registry, cache),
-            None => Part::open(&self.path, number, registry, cache),
+            None => open_local(&self.path, number, registry, cache),
         };
         Ok(part.insert(Arc::new(opened.map_err(table_error)?)).clone())
     }

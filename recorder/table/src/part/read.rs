@@ -3,7 +3,9 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use super::cache::{Cache, Decoded};
 use super::directory::{Block, ColumnStats, Directory, Entry};
@@ -42,15 +44,22 @@ struct Source {
 pub struct PartTable {
     source: Arc<Source>,
     table: Arc<Table>,
-    /// The table's number of each series, in the order of the file.
-    series: Vec<u32>,
-    /// The same, ascending, each with its index in the file.
-    places: Vec<(u32, u32)>,
+    /// The tags by name, each with its value of every series. They are dropped once the series are numbered.
+    tags: Mutex<Vec<(Arc<str>, Texts)>>,
+    numbers: OnceLock<SeriesNumbers>,
     /// The table's number of each column.
     columns: Vec<u32>,
     entry: Entry,
     /// Number of its first stream in the file.
     first: u32,
+}
+
+#[derive(Debug)]
+struct SeriesNumbers {
+    /// The table's number of each series, in the order of the file.
+    series: Vec<u32>,
+    /// The same, ascending, each with its index in the file.
+    places: Vec<(u32, u32)>,
 }
 
 /// Which rows a block has.
@@ -73,13 +82,40 @@ impl Part {
         registry: &Registry,
         cache: Arc<Cache>,
     ) -> Result<Self, TableError> {
+        Self::open_lazily(path, number, registry, cache).map(Self::numbered)
+    }
+
+    /// As [`Self::open`], but the registry learns the series of a table only when that table is asked for. A reader then pays
+    /// nothing for the many series of a table that it does not read.
+    #[doc(hidden)]
+    pub fn open_lazily(
+        path: &Path,
+        number: u64,
+        registry: &Registry,
+        cache: Arc<Cache>,
+    ) -> Result<Self, TableError> {
         let file = File::open(path);
         let file = file.map_err(|source| TableError::Io { path: path.to_owned(), source })?;
-        Self::read(path, Arc::new(file), number, registry, cache)
+        Self::read_directory(path, Arc::new(file), number, registry, cache)
     }
 
     /// As [`Self::open`], for a file that may be remote. Errors name `path`.
     pub fn read(
+        path: &Path,
+        file: Arc<dyn ReadAt>,
+        number: u64,
+        registry: &Registry,
+        cache: Arc<Cache>,
+    ) -> Result<Self, TableError> {
+        Self::read_directory(path, file, number, registry, cache).map(Self::numbered)
+    }
+
+    fn numbered(self) -> Self {
+        self.tables();
+        self
+    }
+
+    fn read_directory(
         path: &Path,
         file: Arc<dyn ReadAt>,
         number: u64,
@@ -140,7 +176,7 @@ impl Part {
     pub fn of_table(&self, id: u32) -> impl Iterator<Item = &Arc<PartTable>> {
         let from = self.places.partition_point(|(table, _)| *table < id);
         let own = self.places[from..].iter().take_while(move |(table, _)| *table == id);
-        own.map(|(_, at)| &self.tables[*at])
+        own.map(|(_, at)| &self.tables[*at]).inspect(|table| table.number_series())
     }
 
     /// Verifies the checksum of every stream without decoding, up to the first error.
@@ -173,6 +209,7 @@ impl Part {
     }
 
     pub fn tables(&self) -> &[Arc<PartTable>] {
+        self.tables.iter().for_each(|table| table.number_series());
         &self.tables
     }
 
@@ -192,12 +229,25 @@ impl PartTable {
     fn new(source: Arc<Source>, mut entry: Entry, first: u32, registry: &Registry) -> Self {
         let table = registry.table(&entry.name);
         let tags = std::mem::take(&mut entry.tags);
-        let own = |place| tags.iter().map(move |(name, values)| (&**name, values.get(place)));
-        let series = table.number_all((0..entry.series).map(own));
-        let mut places: Vec<(u32, u32)> = series.iter().copied().zip(0..).collect();
-        places.sort_unstable();
+        table.declare(tags.iter().map(|(name, _)| &**name));
         let columns = entry.columns.iter().map(|entry| table.column(&entry.column)).collect();
-        Self { source, table, series, places, columns, entry, first }
+        Self { source, table, tags: tags.into(), numbers: OnceLock::new(), columns, entry, first }
+    }
+
+    /// IMPORTANT: this precedes handing the table out, since a view takes its snapshot of the series before it asks any file.
+    fn number_series(&self) {
+        self.numbers();
+    }
+
+    fn numbers(&self) -> &SeriesNumbers {
+        self.numbers.get_or_init(|| {
+            let tags = std::mem::take(&mut *self.tags.lock());
+            let own = |place| tags.iter().map(move |(name, values)| (&**name, values.get(place)));
+            let series = self.table.number_all((0..self.entry.series).map(own));
+            let mut places: Vec<(u32, u32)> = series.iter().copied().zip(0..).collect();
+            places.sort_unstable();
+            SeriesNumbers { series, places }
+        })
     }
 
     pub fn table(&self) -> &Arc<Table> {
@@ -210,7 +260,7 @@ impl PartTable {
 
     /// The numbers of its series in the order of the file.
     pub fn series(&self) -> &[u32] {
-        &self.series
+        &self.numbers().series
     }
 
     /// The numbers of its columns.
@@ -239,13 +289,14 @@ impl PartTable {
     /// The series of a block, in their order.
     pub fn block_series(&self, block: usize) -> &[u32] {
         let block = &self.entry.blocks[block];
-        &self.series[block.first as usize..(block.first + block.series) as usize]
+        &self.series()[block.first as usize..(block.first + block.series) as usize]
     }
 
     /// The blocks with rows of a series, by time, each with the series' index in it.
     pub fn blocks_of(&self, series: u32) -> impl Iterator<Item = (usize, usize)> {
-        let found = self.places.binary_search_by_key(&series, |(number, _)| *number);
-        let place = found.map_or(u32::MAX, |at| self.places[at].1);
+        let places = &self.numbers().places;
+        let found = places.binary_search_by_key(&series, |(number, _)| *number);
+        let place = found.map_or(u32::MAX, |at| places[at].1);
         let blocks = &self.entry.blocks;
         let from = blocks.partition_point(|block| block.first + block.series <= place);
         let own = (from..blocks.len()).take_while(move |at| blocks[*at].first <= place);
