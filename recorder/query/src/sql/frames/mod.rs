@@ -22,6 +22,7 @@ use datafusion::execution::registry::FunctionRegistry;
 
 pub(super) use call::FrameCalls;
 pub(super) use exec::EvaluateFrames;
+pub(super) use stream::aggregate_of;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     arg_extreme::register(registry)?;

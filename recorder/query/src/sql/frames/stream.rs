@@ -73,7 +73,8 @@ impl FramedColumn {
     }
 }
 
-fn aggregate_of(function: &dyn WindowExpr) -> Option<&AggregateFunctionExpr> {
+/// The aggregate that a window function computes, if it is one.
+pub fn aggregate_of(function: &dyn WindowExpr) -> Option<&AggregateFunctionExpr> {
     let function = function.as_any();
     match function.downcast_ref::<PlainAggregateWindowExpr>() {
         Some(plain) => Some(plain.get_aggregate_expr()),

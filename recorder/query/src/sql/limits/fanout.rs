@@ -17,6 +17,10 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::joins::{
+    CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PiecewiseMergeJoinExec, SortMergeJoinExec,
+    SymmetricHashJoinExec,
+};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
@@ -24,7 +28,12 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::{TryStreamExt, stream};
 
 use super::Restart;
+use crate::sql::asof::AsOfJoinExec;
 use crate::sql::batch_bytes;
+use crate::sql::frames::aggregate_of;
+
+/// The aggregates whose result has all values of a frame.
+const COLLECTING_FUNCTIONS: [&str; 2] = ["array_agg", "string_agg"];
 
 /// Output of one operator for one batch that needs neither a reservation nor smaller batches.
 const FREE_BYTES: usize = 16 << 20;
@@ -51,7 +60,7 @@ impl PhysicalOptimizerRule for BoundedFanOut {
                 window(it.window_expr(), true)
             } else if let Some(it) = node.downcast_ref::<BoundedWindowAggExec>() {
                 window(it.window_expr(), false)
-            } else if node.name().contains("Join") {
+            } else if is_join(&*node) {
                 FanOut::Join
             } else {
                 return Ok(Transformed::no(node));
@@ -72,6 +81,16 @@ impl PhysicalOptimizerRule for BoundedFanOut {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+fn is_join(node: &dyn ExecutionPlan) -> bool {
+    node.is::<HashJoinExec>()
+        || node.is::<NestedLoopJoinExec>()
+        || node.is::<CrossJoinExec>()
+        || node.is::<SortMergeJoinExec>()
+        || node.is::<PiecewiseMergeJoinExec>()
+        || node.is::<SymmetricHashJoinExec>()
+        || node.is::<AsOfJoinExec>()
 }
 
 /// How an operator repeats the values of its input.
@@ -233,8 +252,8 @@ impl Seen {
             }
             let arguments = function.evaluate_args(batch)?;
             self.width = self.width.max(arguments.iter().map(|it| widest(it) + 8).sum());
-            let collects =
-                ["array_agg(", "string_agg("].iter().any(|it| function.name().starts_with(it));
+            let collects = aggregate_of(&**function)
+                .is_some_and(|call| COLLECTING_FUNCTIONS.contains(&call.fun().name()));
             if collects && !std::mem::replace(&mut has_partitions, true) {
                 self.follow_partitions(batch, &**function)?;
             }
