@@ -196,6 +196,8 @@ fn in_any_and_all_follow_the_logic_of_null() {
         ("x NOT IN (SELECT y FROM b WHERE b.k = a.k)", "1,false 2,true 3, 4, 5,true 6,false"),
         ("x > ALL (SELECT y FROM b WHERE b.k = a.k)", "1,false 2,true 3, 4, 5,true 6,false"),
         ("x < ANY (SELECT y FROM b WHERE y < 3)", "1,true 2,false 3,false 4, 5,true 6,true"),
+        ("x >= ALL (SELECT y FROM b)", "1,false 2, 3,false 4, 5,false 6,false"),
+        ("x > ANY (SELECT y + 1 FROM b)", "1, 2,true 3,true 4, 5, 6,"),
         ("x IN (SELECT min(y) FROM b WHERE b.k = a.k)", "1,true 2,false 3, 4, 5, 6,true"),
         ("EXISTS (SELECT 1 FROM b WHERE y = x)", "1,true 2,true 3,false 4,false 5,true 6,true"),
     ] {

@@ -44,19 +44,24 @@ pub(super) struct Dependent {
 
 impl Dependent {
     pub fn of(outer: &LogicalPlan, subquery: &LogicalPlan, names: &mut Names) -> Result<Self> {
-        let plan = names.rename(outer)?;
+        // Without an alias, DataFusion knows that the number determines the row, and groups only by the columns that are used later.
+        let number = Expr::from(WindowFunction::new(row_number_udwf(), Vec::new()));
+        let renamed = names.rename(outer)?;
+        let outer_columns = columns_of(&renamed);
+        let numbered = LogicalPlanBuilder::from(renamed).window([number])?.build()?;
+        let number_column = Column::from(numbered.schema().qualified_field(outer_columns.len()));
+        let mut outputs = outer_columns.clone();
+        let outer_number = names.add(&mut outputs, "row", number_column.into());
         let mut rows = Self {
+            plan: project(numbered, outputs)?,
             outer_schema: Arc::clone(outer.schema()),
-            outer_columns: columns_of(&plan),
-            plan,
-            outer_number: lit(0),
+            outer_columns,
+            outer_number,
             columns: Vec::new(),
             is_present: lit(true),
             is_single: true,
             order: Vec::new(),
         };
-        rows.outer_number =
-            rows.add_window(WindowFunction::new(row_number_udwf(), Vec::new()), names)?;
         rows.compute(subquery, names)?;
         Ok(rows)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue, TableReference, plan_err};
 use datafusion::functions_aggregate::count::count;
@@ -126,8 +127,23 @@ impl Question {
     /// The rows for which the comparison is true.
     fn matches(&self, selection: &Selection, input: &LogicalPlan) -> Result<Selection> {
         let Some((operand, op)) = &self.comparison else { return Ok(selection.clone()) };
+        let value = selection.columns[0].clone();
+        let mut candidates = selection.clone();
+        // `x > ANY (…)` needs only the least value, if that is the same for all outer rows.
+        let is_inequality = !matches!(op, Operator::Eq | Operator::NotEq);
+        if is_inequality
+            && selection.conditions.is_empty()
+            && value.any_column_refs()
+            && !value.contains_outer()
+        {
+            let value_type = value.get_type(selection.rows.schema())?;
+            if have_one_order(&operand.get_type(input.schema())?, &value_type) {
+                candidates =
+                    candidates.only_extreme(matches!(op, Operator::Gt | Operator::GtEq))?;
+            }
+        }
         let operand = seen_from_inside(operand.clone(), input.schema())?;
-        selection.clone().with_condition(binary_expr(operand, *op, selection.columns[0].clone()))
+        candidates.with_condition(binary_expr(operand, *op, value))
     }
 
     /// The condition that the comparison is NULL for some row, if it can be. Its two causes are searched apart, so that no join needs
@@ -150,10 +166,15 @@ impl Question {
         for cause in causes {
             check_size(&selection.rows)?;
             let with_null = selection.clone().with_condition(cause.is_null())?;
-            conditions.push(has_rows(with_null, input, names)?);
+            conditions.push(has_rows(with_null.without_duplicates()?, input, names)?);
         }
         Ok(disjunction(conditions))
     }
+}
+
+/// Whether the values of a type keep their order when they are compared with the other type. Numbers as text would not.
+fn have_one_order(one: &DataType, other: &DataType) -> bool {
+    one == other || (one.is_numeric() && other.is_numeric())
 }
 
 fn is_comparison(op: Operator) -> bool {

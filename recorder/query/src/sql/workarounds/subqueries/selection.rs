@@ -1,6 +1,6 @@
 //! Subqueries that depend on the outer row only in which rows they select, and in what they compute from each.
 
-use datafusion::common::Result;
+use datafusion::common::{Column, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 
@@ -51,6 +51,28 @@ impl Selection {
 
     fn has_plain_columns(&self) -> bool {
         self.columns.iter().all(|column| matches!(column, Expr::Column(_) | Expr::Literal(..)))
+    }
+
+    /// Keeps one row for each combination of the values that the conditions read, which is enough to tell whether there is a row.
+    pub fn without_duplicates(self) -> Result<Self> {
+        let mut read: Vec<&Column> = self.conditions.iter().flat_map(Expr::column_refs).collect();
+        read.sort();
+        read.dedup();
+        if read.is_empty() {
+            return Ok(self);
+        }
+        let keys: Vec<Expr> = read.into_iter().cloned().map(Expr::from).collect();
+        let rows =
+            LogicalPlanBuilder::from(self.rows).aggregate(keys, Vec::<Expr>::new())?.build()?;
+        Ok(Self { rows, conditions: self.conditions, columns: Vec::new() })
+    }
+
+    /// Keeps only the row with the least or the greatest value in the first column.
+    pub fn only_extreme(mut self, is_least: bool) -> Result<Self> {
+        let order = self.columns[0].clone().sort(is_least, false);
+        self.rows =
+            LogicalPlanBuilder::from(self.rows).sort([order])?.limit(0, Some(1))?.build()?;
+        Ok(self)
     }
 
     pub fn with_condition(mut self, condition: Expr) -> Result<Self> {
