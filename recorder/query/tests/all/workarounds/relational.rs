@@ -152,6 +152,7 @@ fn the_key_of_a_join_comes_from_the_side_that_has_the_row() {
     );
     for (sql, right) in [
         ("SELECT k, a.k, b.k FROM a FULL JOIN b USING (k) WHERE k > 'q' ORDER BY k", "r,r, s,,s"),
+        ("SELECT k, a.k, b.k FROM a RIGHT JOIN b USING (k) WHERE n = 4", "s,,s"),
         ("SELECT * FROM a NATURAL RIGHT JOIN b WHERE k = 's'", ",s,,4,5"),
         (
             "SELECT * EXCLUDE (id, x) REPLACE (upper(k) AS k) FROM a FULL JOIN b USING (k) WHERE n = 4",

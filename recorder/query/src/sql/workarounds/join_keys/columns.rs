@@ -30,8 +30,12 @@ impl OutputColumn {
     pub fn value(&self) -> Expr {
         match &self.sources[..] {
             [source] => reference(source),
-            sources => Expr::Function(macros::call("coalesce", sources.iter().map(reference))),
+            _ => self.first_source_with_value(),
         }
+    }
+
+    pub fn first_source_with_value(&self) -> Expr {
+        Expr::Function(macros::call("coalesce", self.sources.iter().map(reference)))
     }
 }
 

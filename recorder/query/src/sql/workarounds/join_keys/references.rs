@@ -123,7 +123,9 @@ fn name_side_keys(items: &mut [SelectItem], columns: &[OutputColumn]) {
         if !is_computed && !items[first + 1..].contains(&merged) {
             continue;
         }
-        items[first] = SelectItem::ExprWithAlias { expr: key.value(), alias: quoted(&key.name) };
+        // The planner drops an alias that repeats the name of a plain column.
+        let expr = key.first_source_with_value();
+        items[first] = SelectItem::ExprWithAlias { expr, alias: quoted(&key.name) };
         for item in items.iter_mut() {
             if has_name(item, &key.name)
                 && let SelectItem::UnnamedExpr(expr @ Expr::CompoundIdentifier(parts)) = &*item
