@@ -12,7 +12,7 @@ use tidewire_table::{
 
 use crate::Rules;
 use crate::counters::{Count, Counters};
-use crate::decimals::Decimals;
+use crate::logical::LogicalColumns;
 use crate::rows::{Rows, RuleRef, renumber, type_name};
 use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, Target, cast};
 use crate::samples::TopicChecker;
@@ -209,7 +209,7 @@ impl RuleEngine {
         let mut rows = Rows::new(coming.into_columns());
         let arrivals: Vec<_> =
             rows.columns.extract_if(.., |(column, _)| column.is_arrival()).collect();
-        let decimals = Decimals::take(&mut rows);
+        let logical = LogicalColumns::take(&mut rows);
         if rows.len() == 0 {
             return Ok(());
         }
@@ -240,7 +240,7 @@ impl RuleEngine {
         drop(pipeline);
         inspect(&before, &rows);
         self.report_failures(&before, &rows, batch);
-        decimals.restore(&mut rows);
+        logical.restore(&mut rows);
         rows.columns.extend(arrivals);
         // Dropping the input leaves most columns unshared, so they are not copied.
         drop(before);

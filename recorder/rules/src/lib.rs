@@ -8,10 +8,10 @@
 
 mod bundle;
 mod counters;
-mod decimals;
 mod deprecated;
 mod engine;
 mod error;
+mod logical;
 mod parse;
 mod rows;
 mod rule;

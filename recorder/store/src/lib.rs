@@ -73,8 +73,8 @@ pub use store::{
 };
 pub use tables::Tables;
 pub use tidewire_table::{
-    Batch, Cells, DATABASE, Decimal, DecimalType, Field, Kind, Layer, POLICY, Piece, Rows, Series,
-    TableName, TableView, Value, Values, Want, arrival,
+    Batch, Cells, DATABASE, Decimal, DecimalType, Field, Kind, Layer, LogicalType, POLICY, Piece,
+    Rows, Series, TableName, TableView, Value, Values, Want, arrival,
 };
 
 /// Tables: snapshots, databases, retention and compaction.

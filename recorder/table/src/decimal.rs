@@ -65,30 +65,14 @@ impl DecimalType {
 }
 
 impl Column {
-    /// The name of its field.
-    pub fn field(&self) -> &str {
-        self.decimal_parts().map_or(&self.name, |(field, _)| field)
-    }
-
     /// The type of its decimals, if it has any.
     pub fn decimal(&self) -> Option<DecimalType> {
-        self.decimal_parts().map(|(_, ty)| ty)
-    }
-
-    /// The same column of another field.
-    pub fn renamed(&self, field: &str) -> Self {
-        Self {
-            name: format!("{field}{}", &self.name[self.field().len()..]).into(),
-            kind: self.kind,
+        if !matches!(self.kind, Kind::Integer | Kind::Text) {
+            return None;
         }
-    }
-
-    fn decimal_parts(&self) -> Option<(&str, DecimalType)> {
-        let name = matches!(self.kind, Kind::Integer | Kind::Text).then_some(&self.name)?;
-        let (field, ty) = name.split_once('\0')?;
-        let (precision, scale) = ty.split_once(',')?;
+        let (precision, scale) = self.type_mark()?.split_once(',')?;
         let ty = DecimalType { precision: precision.parse().ok()?, scale: scale.parse().ok()? };
-        ((ty.scale.max(1)..=MAX_DIGITS).contains(&ty.precision)).then_some((field, ty))
+        (ty.scale.max(1)..=MAX_DIGITS).contains(&ty.precision).then_some(ty)
     }
 }
 

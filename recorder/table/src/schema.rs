@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
 use crate::events::ARRIVAL_FIELD;
+use crate::logical::LogicalType;
 
 /// A column as it is stored: a name and one kind of values. A field that changes its kind gets
 /// another column.
@@ -15,13 +16,6 @@ pub struct Column {
     pub kind: Kind,
 }
 
-impl Column {
-    /// The kind of its values for readers of its field.
-    pub fn field_kind(&self) -> Kind {
-        if self.decimal().is_some() { Kind::Float } else { self.kind }
-    }
-}
-
 /// All columns that a table ever had, in order of creation.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
@@ -29,8 +23,9 @@ pub struct Schema {
     known: HashMap<Column, u32>,
     /// The column of arrival numbers, in an event table.
     arrival: Option<u32>,
-    /// The decimal columns of each field.
-    decimals: HashMap<Box<str>, Vec<u32>>,
+    /// The columns of each field that have a logical type.
+    typed: HashMap<Box<str>, Vec<u32>>,
+    has_timestamps_or_lists: bool,
 }
 
 /// A field as readers see it: one column, or several that it widened to.
@@ -61,8 +56,9 @@ impl Schema {
             self.columns.push(column.clone());
             if column.is_arrival() {
                 self.arrival = Some(number);
-            } else if column.decimal().is_some() {
-                self.decimals.entry(column.field().into()).or_default().push(number);
+            } else if column.has_logical_type() {
+                self.typed.entry(column.field().into()).or_default().push(number);
+                self.has_timestamps_or_lists |= column.decimal().is_none();
             }
             number
         })
@@ -73,28 +69,33 @@ impl Schema {
         self.arrival
     }
 
-    /// Whether it has arrival numbers or decimals, which need format 5.
+    /// Whether it has arrival numbers or columns with a logical type, which need at least format 5.
     pub fn has_special_columns(&self) -> bool {
-        self.arrival.is_some() || !self.decimals.is_empty()
+        self.arrival.is_some() || !self.typed.is_empty()
+    }
+
+    /// Whether it has columns that need format 6.
+    pub fn has_timestamps_or_lists(&self) -> bool {
+        self.has_timestamps_or_lists
     }
 
     fn first(&self, name: &str) -> Option<&Column> {
-        let decimal = self.decimals.get(name).map(|columns| columns[0]);
+        let typed = self.typed.get(name).map(|columns| columns[0]);
         let name: Arc<str> = name.into();
         let kinds = [Kind::Float, Kind::Integer, Kind::Unsigned, Kind::Boolean, Kind::Text];
         let column = |kind| self.find(&Column { name: name.clone(), kind });
-        let first = kinds.into_iter().filter_map(column).chain(decimal).min()?;
+        let first = kinds.into_iter().filter_map(column).chain(typed).min()?;
         Some(&self.columns[first as usize])
     }
 
-    /// The kind of the first column of a name. Decimals count as floats.
+    /// The kind of the first column of a name. Decimals count as floats, and timestamps as strings.
     pub fn kind(&self, name: &str) -> Option<Kind> {
         self.first(name).map(Column::field_kind)
     }
 
     /// The type of a field whose first column has decimals.
     pub fn decimal(&self, name: &str) -> Option<DecimalType> {
-        let columns = self.decimals.get(name)?;
+        let columns = self.typed.get(name)?;
         self.first(name)?.decimal()?;
         columns
             .iter()
@@ -102,7 +103,22 @@ impl Schema {
             .reduce(DecimalType::union)
     }
 
-    /// The fields, ascending by name. Arrival numbers are none, and decimals are floats.
+    /// The type of a field whose first column has a logical type.
+    pub fn logical_type(&self, name: &str) -> Option<LogicalType> {
+        let numbers = self.typed.get(name)?;
+        let first = self.first(name)?;
+        if first.is_timestamp() {
+            return Some(LogicalType::Timestamp);
+        }
+        if first.list_type().is_some() {
+            let columns = numbers.iter().map(|number| &self.columns[*number as usize]);
+            let types = columns.filter_map(Column::list_type).map(Arc::from);
+            return Some(LogicalType::List(types.collect()));
+        }
+        self.decimal(name).map(LogicalType::Decimal)
+    }
+
+    /// The fields, ascending by name. Arrival numbers are none, decimals are floats, and timestamps and lists are strings.
     ///
     /// Numbers of several kinds become one float field. Strings and booleans cannot be widened: the later kind is a field of its own,
     /// such as `level_string` if `level` was a number.

@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use hashbrown::HashMap;
 use parking_lot::RwLockReadGuard;
-use tidewire_table::{Batch, Column, Kind, TIME, Table, Value};
+use tidewire_table::{Batch, Column, Kind, LogicalType, TIME, Table, Value};
 
 use crate::heads::{NewHead, WireFormat};
 use crate::report::quote;
@@ -305,7 +305,11 @@ fn conflict<'c>(
     drop(known);
     // Two writers may add the same new field at once, and the second must see the first.
     let mut known = table.schema.write();
-    let fits = |column: &Column| column.kind.is_number() && known.decimal(&column.name).is_some();
+    let fits = |column: &Column| match known.logical_type(&column.name) {
+        Some(LogicalType::Decimal(_)) => column.kind.is_number(),
+        Some(_) => column.kind == Kind::Text,
+        None => false,
+    };
     let other = |column: &&'c Column| {
         known.find(column).is_none() && known.kind(&column.name).is_some() && !fits(column)
     };

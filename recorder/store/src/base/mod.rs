@@ -12,7 +12,10 @@ mod worker;
 
 pub(crate) use error::StoreError;
 pub(crate) use layout::{INDEX, JOURNAL, MANIFEST, PARTS, disk_bytes};
-pub(crate) use manifest::{FORMAT_VERSION, Manifest, WITH_EVENTS, WITH_EXCERPTS, WITH_VOLUMES};
+pub(crate) use manifest::{
+    FORMAT_VERSION, Manifest, NEWEST_FORMAT, WITH_EVENTS, WITH_EXCERPTS, WITH_TYPED_FIELDS,
+    WITH_VOLUMES,
+};
 pub(crate) use options::{PartitionBy, StoreOptions};
 pub(crate) use problem::{LIVE_COPY, Problem, UNLISTED};
 pub(crate) use time::{DAY, format_utc, now_ns, parse_utc};

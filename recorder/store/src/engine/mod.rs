@@ -33,8 +33,7 @@ use parking_lot::{Condvar, Mutex};
 use tidewire_table::part::Cache;
 
 use crate::base::{
-    FORMAT_VERSION, JOURNAL, Manifest, PARTS, StoreError, StoreOptions, WITH_EVENTS, WorkerStatus,
-    mount,
+    FORMAT_VERSION, JOURNAL, Manifest, PARTS, StoreError, StoreOptions, WorkerStatus, mount,
 };
 use crate::index::LateRows;
 use crate::journal::queue::CommitQueue;
@@ -105,7 +104,7 @@ impl Engine {
             acknowledged: AtomicU64::new(recovered.floor),
             loading: AtomicU64::new(u64::MAX),
             changed: AtomicU64::new(0),
-            has_events_format: (manifest.format >= WITH_EVENTS).into(),
+            known_format: manifest.format.into(),
             sealed_below: AtomicU64::new(0),
             state: Mutex::new(State {
                 journal: CommitQueue::after(recovered.floor),

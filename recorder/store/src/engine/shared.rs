@@ -49,8 +49,8 @@ pub struct Shared {
     pub written: AtomicU64,
     /// Counts deletions.
     pub deletions: AtomicU64,
-    /// Whether the manifest is known to allow event tables and decimals.
-    pub has_events_format: AtomicBool,
+    /// A format version that the manifest is known to have reached.
+    pub known_format: AtomicU64,
     /// Whether it is in a cluster.
     pub is_replica: AtomicBool,
     /// The clock of a simulation.

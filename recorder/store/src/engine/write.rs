@@ -8,7 +8,7 @@ use tidewire_table::{Batch, Run, Table, wire};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::base::{Manifest, StoreError, WITH_EVENTS};
+use crate::base::{Manifest, StoreError, WITH_EVENTS, WITH_TYPED_FIELDS};
 use crate::journal::record::{batch_crc, rows_head, rows_len};
 use crate::rows::batch::encode;
 use crate::rows::invalid_batch;
@@ -95,13 +95,14 @@ impl Shared {
         Ok(seq)
     }
 
-    /// Older releases would merge the rows of an event table, and misread decimals.
+    /// Older releases would merge the rows of an event table, and misread decimals, timestamps and lists.
     fn raise_format(&self, runs: &[(Arc<Table>, Run)]) -> Result<(), StoreError> {
-        if !self.has_events_format.load(Ordering::Acquire)
-            && runs.iter().any(|(table, _)| table.schema.read().has_special_columns())
+        let needed = runs.iter().filter_map(|(table, _)| needed_format(table)).max();
+        if let Some(needed) = needed
+            && self.known_format.load(Ordering::Acquire) < needed
         {
-            Manifest::raise(&*self.options.files, &self.dir, WITH_EVENTS)?;
-            self.has_events_format.store(true, Ordering::Release);
+            Manifest::raise(&*self.options.files, &self.dir, needed)?;
+            self.known_format.fetch_max(needed, Ordering::Release);
         }
         Ok(())
     }
@@ -136,4 +137,13 @@ impl Shared {
         self.flush.notify_all();
         self.await_worker(state, |state| &state.flush.worker)
     }
+}
+
+/// The format version that the columns of a table need, unless any will do.
+fn needed_format(table: &Table) -> Option<u64> {
+    let schema = table.schema.read();
+    if schema.has_timestamps_or_lists() {
+        return Some(WITH_TYPED_FIELDS);
+    }
+    schema.has_special_columns().then_some(WITH_EVENTS)
 }

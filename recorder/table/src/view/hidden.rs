@@ -1,19 +1,20 @@
-//! The columns that a view can read beside its fields: arrival numbers, and decimals as they are stored.
+//! The columns that a view can read beside its fields: arrival numbers, and decimals and timestamps as they are stored.
 
 use super::TableView;
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
 use crate::events::{ARRIVAL, ARRIVAL_FIELD};
+use crate::logical::{Conversion, LogicalType};
 use crate::schema::{Field, Schema};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hidden {
     /// Their indices follow those of the fields.
     columns: Vec<HiddenColumn>,
-    /// The fields that are exact decimals.
-    exact: Vec<(usize, DecimalType)>,
-    /// The decimal columns of all fields.
-    decimals: Vec<(u32, DecimalType)>,
+    /// The fields that have a logical type.
+    types: Vec<(usize, LogicalType)>,
+    /// The columns of all fields whose cells are converted.
+    conversions: Vec<(u32, Conversion)>,
 }
 
 #[derive(Clone, Debug)]
@@ -31,12 +32,13 @@ impl Hidden {
             return all;
         }
         for (at, field) in fields.iter().enumerate() {
-            let exact = shown.decimal(&field.name).filter(|_| field.kind == Kind::Float);
-            all.exact.extend(exact.map(|ty| (at, ty)));
+            let ty = shown.logical_type(&field.name);
+            let is_converted = matches!(ty, Some(LogicalType::Decimal(_) | LogicalType::Timestamp));
+            all.types.extend(ty.map(|ty| (at, ty)));
             for number in &field.columns {
                 let Some(column) = stored.columns().get(*number as usize) else { continue };
-                all.decimals.extend(column.decimal().map(|ty| (*number, ty)));
-                if exact.is_some() {
+                all.conversions.extend(Conversion::of(column).map(|it| (*number, it)));
+                if is_converted {
                     let (name, kind) = (column.name.clone(), column.kind);
                     let stored = Field { name, kind, columns: vec![*number] };
                     all.columns.push(HiddenColumn { stored, of: Some(at) });
@@ -51,8 +53,15 @@ impl Hidden {
         all
     }
 
+    fn conversion(&self, column: u32) -> Option<Conversion> {
+        self.conversions.iter().find(|(number, _)| *number == column).map(|(_, it)| *it)
+    }
+
     fn decimal(&self, column: u32) -> Option<DecimalType> {
-        self.decimals.iter().find(|(number, _)| *number == column).map(|(_, ty)| *ty)
+        match self.conversion(column)? {
+            Conversion::DecimalsToFloats(ty) => Some(ty),
+            Conversion::TimestampsToTexts => None,
+        }
     }
 }
 
@@ -69,22 +78,34 @@ impl TableView {
         Some(self.fields.len() + self.hidden.columns.iter().position(|it| it.of.is_none())?)
     }
 
-    /// The type of a field that holds exact decimals. Read by its own index, it has floats.
+    /// The logical type of a field. Read by its own index, the field has floats or strings.
+    pub fn logical_type(&self, field: usize) -> Option<&LogicalType> {
+        self.hidden.types.iter().find(|(at, _)| *at == field).map(|(_, ty)| ty)
+    }
+
+    /// The type of a field that holds exact decimals.
     pub fn decimal(&self, field: usize) -> Option<DecimalType> {
-        self.hidden.exact.iter().find(|(at, _)| *at == field).map(|(_, ty)| *ty)
+        match self.logical_type(field)? {
+            LogicalType::Decimal(ty) => Some(*ty),
+            _ => None,
+        }
     }
 
-    /// The indices of the columns of such a field, each with its type. One without a type has plain numbers. A row has a value in
-    /// at most one of them.
+    /// The indices of the columns of a decimal or timestamp field, as they are stored. A row has a value in at most one of them.
+    pub fn stored_columns(&self, field: usize) -> Vec<usize> {
+        let all = (self.fields.len()..).zip(&self.hidden.columns);
+        all.filter(|(_, it)| it.of == Some(field)).map(|(at, _)| at).collect()
+    }
+
+    /// The same for a decimal field, each with its type. One without a type has plain numbers.
     pub fn decimal_columns(&self, field: usize) -> Vec<(usize, Option<DecimalType>)> {
-        let own =
-            (self.fields.len()..).zip(&self.hidden.columns).filter(|(_, it)| it.of == Some(field));
-        own.map(|(at, it)| (at, self.hidden.decimal(it.stored.columns[0]))).collect()
+        let columns = self.stored_columns(field).into_iter();
+        columns.map(|at| (at, self.hidden.decimal(self.field(at).columns[0]))).collect()
     }
 
-    /// The type of a column of a field, if its values must be converted.
-    pub(super) fn decimals_as_floats(&self, field: &Field, column: u32) -> Option<DecimalType> {
-        self.hidden.decimal(column).filter(|_| field.kind == Kind::Float)
+    /// How the cells of a column become those of a field, unless they are the same.
+    pub(super) fn conversion(&self, field: &Field, column: u32) -> Option<Conversion> {
+        self.hidden.conversion(column).filter(|it| it.kind() == field.kind)
     }
 
     /// For a merge of layers: the field of each column that is read, and the column of arrival numbers if it must be read after them.

@@ -4,8 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::{Fail, Layer, TableView};
-use crate::cells::{Cells, Kind, Value, Values};
-use crate::decimal::DecimalType;
+use crate::cells::{Cells, Value};
 use crate::error::TableError;
 use crate::part::BlockRows;
 use crate::schema::Field;
@@ -69,8 +68,8 @@ impl TableView {
             let field = self.field(*field);
             let mut column = |number: u32| {
                 let cells = self.column(layer, block, number, fail)?;
-                Ok(cells.map(|cells| match self.decimals_as_floats(field, number) {
-                    Some(ty) => floats(ty, &cells),
+                Ok(cells.map(|cells| match self.conversion(field, number) {
+                    Some(conversion) => CellsRef::Shared(Arc::new(conversion.apply(&cells))),
                     None => cells,
                 }))
             };
@@ -85,10 +84,6 @@ impl TableView {
     }
 }
 
-fn floats<'a>(ty: DecimalType, stored: &Cells) -> CellsRef<'a> {
-    CellsRef::Shared(Arc::new(ty.floats(stored)))
-}
-
 /// Widens the columns of a field into one. The last one with a value wins.
 fn widen<'a>(field: &Field, mut columns: Vec<CellsRef<'a>>) -> Option<CellsRef<'a>> {
     if columns.len() < 2 && columns.iter().all(|cells| cells.kind() == field.kind) {
@@ -96,11 +91,11 @@ fn widen<'a>(field: &Field, mut columns: Vec<CellsRef<'a>>) -> Option<CellsRef<'
     }
     let rows = columns[0].len();
     let newest = |row: usize| columns.iter().rev().find_map(|cells| cells.get(row));
-    let mut wide = Cells { values: Values::Float(Vec::with_capacity(rows)), valid: None };
-    debug_assert_eq!(field.kind, Kind::Float, "only numbers share a field");
+    // Only numbers share a field, which then has floats, or strings of several logical types.
+    let mut wide = Cells::with_capacity(field.kind, rows);
     for row in 0..rows {
         match newest(row) {
-            Some(Value::Float(value)) => wide.push(Value::Float(value)),
+            Some(value @ (Value::Float(_) | Value::Text(_))) => wide.push(value),
             Some(Value::Integer(value)) => wide.push(Value::Float(value as f64)),
             Some(Value::Unsigned(value)) => wide.push(Value::Float(value as f64)),
             _ => wide.fill_to(row + 1),

@@ -227,7 +227,7 @@ impl TableView {
         let known = want.fields.iter().map(|field| {
             let field = self.field(*field);
             let [column] = field.columns[..] else { return None };
-            let is_stored = self.decimals_as_floats(field, column).is_none();
+            let is_stored = self.conversion(field, column).is_none();
             is_stored.then(|| part.known(block, column).unwrap_or(nothing))
         });
         Some((part.block_len(block) as usize, known.collect::<Option<_>>()?))

@@ -9,6 +9,7 @@ use arrow::array::{
     StringArray, StringBuilder, TimestampNanosecondArray, UInt64Array, new_null_array,
 };
 use arrow::buffer::NullBuffer;
+use arrow::compute::cast;
 use arrow::datatypes::{
     DataType, Field, Float64Type, Int32Type, Int64Type, Schema, SchemaRef, TimestampNanosecondType,
     UInt64Type,
@@ -79,6 +80,15 @@ impl Layout {
                 ));
                 continue;
             }
+            if column.is_timestamp() {
+                let field = names.field(column.field(), "timestamp", timestamp_type());
+                fields.push(stored_as(field, column));
+                continue;
+            }
+            if column.list_type().is_some() {
+                fields.push(stored_as(names.field(column.field(), "list", DataType::Utf8), column));
+                continue;
+            }
             if column.is_arrival() {
                 fields.push(stored_as(names.field("_arrival", "number", DataType::Int64), column));
                 continue;
@@ -118,6 +128,9 @@ impl Layout {
             arrays.push(match run.column(*number) {
                 Some(cells) if field.data_type().is_decimal() => {
                     decimals::to_arrow(&array(cells, &rows), field.data_type())?
+                }
+                Some(cells) if field.data_type().is_temporal() => {
+                    cast(&array(cells, &rows), field.data_type())?
                 }
                 Some(cells) => array(cells, &rows),
                 None => new_null_array(field.data_type(), run.len()),
@@ -248,7 +261,10 @@ fn put(all: &mut Batch, table: &TableName, batch: &RecordBatch) -> Result<(), Pa
             tags.push((name(field), tag.keys(), values));
             continue;
         }
-        let array = decimals::from_arrow(array, field)?;
+        let array = match array.data_type() {
+            DataType::Timestamp(..) => cast(array, &DataType::Int64)?,
+            _ => decimals::from_arrow(array, field)?,
+        };
         let kind = match array.data_type() {
             DataType::Float64 => Kind::Float,
             DataType::Int64 => Kind::Integer,

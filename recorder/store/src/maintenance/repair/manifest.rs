@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Damage;
 use crate::base::{
-    INDEX, JOURNAL, MANIFEST, Manifest, PARTS, StoreError, StoreOptions, WITH_EVENTS, now_ns,
+    INDEX, JOURNAL, MANIFEST, Manifest, NEWEST_FORMAT, PARTS, StoreError, StoreOptions, now_ns,
 };
 use crate::catalog::CATALOG;
 
@@ -24,7 +24,7 @@ pub fn read(dir: &Path) -> Result<(Manifest, Option<Damage>), StoreError> {
     };
     let mut manifest = Manifest::new(&StoreOptions::default(), now_ns());
     // The features that the files use are unknown, and older releases might take some for damage.
-    manifest.format = WITH_EVENTS;
+    manifest.format = NEWEST_FORMAT;
     let what = format!("{what}; it is recreated with the defaults of `tidewire record`");
     Ok((manifest, Some(Damage::new(&dir.join(MANIFEST), 0, what))))
 }
