@@ -7,7 +7,7 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreReader};
 
 use crate::influxql::deletion_in;
-use crate::source::{Catalog, TableSource};
+use crate::source::{Catalog, TableId, TableSource};
 
 /// A topic or row table, as of the moment when [`Engine::table`](crate::Engine::table) returned it.
 #[derive(Clone)]
@@ -35,6 +35,11 @@ impl TableHandle {
     /// `false` for a topic that a recorder has discovered, but of which it has no sample.
     pub fn was_written(&self) -> bool {
         self.table.was_written()
+    }
+
+    /// Whether it has the samples of a topic, and not the rows of a table.
+    pub fn is_topic(&self) -> bool {
+        matches!(self.table.id(), TableId::Topic(_))
     }
 
     /// Whether it is an event table, which keeps every row of one series and time.

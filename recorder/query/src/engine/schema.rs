@@ -11,6 +11,7 @@ use tidewire_store::{Rollup, StoreError, TableName, TopicSummary};
 use super::Engine;
 use crate::error::QueryError;
 use crate::output::JSON_MARK;
+use crate::source::lists::{counts_from_zero, list_type};
 use crate::source::{Catalog, ReadScope, Role, TableId, TableSource};
 
 /// The extent of a row table costs a look into its files, or a call to each group. Tables after this time get none.
@@ -128,7 +129,8 @@ fn describe(
 fn kind(column: &Field) -> &'static str {
     let is_json = column.metadata().contains_key(JSON_MARK);
     match column.data_type() {
-        _ if is_json && crate::source::lists::list_type(column).is_some() => "list",
+        // The dashboard counts the elements of a "list" from 0.
+        _ if is_json && list_type(column).is_some_and(|ty| counts_from_zero(&ty)) => "list",
         _ if is_json => "other",
         ty if ty.is_floating() => "float",
         ty if ty.is_decimal() => "decimal",

@@ -21,6 +21,7 @@ use tidewire_store::rollups::{Coverage, Ranges};
 use super::aggregates::{Input, RollupAggregate};
 use super::choice::{add_clean, coverage, expired, for_expired};
 use super::warnings::{approximate, beginnings, cut, missing, uncounted, unknown};
+use crate::source::lists::list_type;
 use crate::source::{Catalog, Filter, Role, TableSource, depends_only_on, time_literal, time_type};
 use crate::sql::series::looks_outside;
 use crate::sql::{Provider, SECOND, interval, unit};
@@ -102,6 +103,12 @@ impl UseRollups {
         let Some((times, tag_filters)) = conditions(filters, &is_source_tag) else {
             return Ok(None);
         };
+        // The first and last value in a rollup are plain text, without the type that makes them lists.
+        let schema = source.schema();
+        let is_list = |name| schema.field_with_name(name).is_ok_and(|it| list_type(it).is_some());
+        if functions.iter().any(|it| it.prefers_raw_rows() && is_list(it.field())) {
+            return Ok(None);
+        }
         let keys = groups.group_expr.iter().chain(&tag_filters).flat_map(Expr::column_refs);
         let tags: Vec<&str> = keys.map(|it| &*it.name).filter(|name| *name != "time").collect();
         if !tags.iter().all(|tag| is_source_tag(tag))

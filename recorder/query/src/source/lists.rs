@@ -1,4 +1,4 @@
-//! The Arrow types of sequences and arrays.
+//! The Arrow types of sequences and arrays, and of the list fields of tables.
 //!
 //! Such a member is a column of JSON text, whose metadata has its type as a list. A hidden column has the list itself. See
 //! `docs/decisions/0026-lists-in-sql.md`.
@@ -12,6 +12,7 @@ use tidewire_idl::{Definition, FixedType, Member, Primitive, TypeDescriptor, Typ
 
 use super::column::Digits;
 use super::time_type;
+use crate::output::JSON_MARK;
 
 /// The metadata of a JSON column that has its type as a list.
 const LIST_TYPE: &str = "tidewire.list";
@@ -49,6 +50,17 @@ pub(crate) fn counts_from_zero(ty: &DataType) -> bool {
 /// The type of a column of JSON text as a list, if it has one.
 pub(crate) fn list_type(field: &Field) -> Option<DataType> {
     field.metadata().get(LIST_TYPE).filter(|_| field.data_type().is_string())?.parse().ok()
+}
+
+/// Makes a column of text one of JSON that has this type as a list.
+pub(super) fn with_list_type(mut text: Field, list: &DataType) -> Field {
+    text.metadata_mut().insert(JSON_MARK.to_owned(), String::new());
+    // Arrow does not read back a member's name with quotes or backslashes. Such a column stays text, rather than lose that member.
+    let name = list.to_string();
+    if name.parse::<DataType>().is_ok_and(|read| read == *list) {
+        text.metadata_mut().insert(LIST_TYPE.to_owned(), name);
+    }
+    text
 }
 
 pub(crate) fn is_duration(seconds: &Field) -> bool {

@@ -8,6 +8,7 @@ mod conformance;
 mod continuous;
 mod distributed;
 mod errors;
+mod fields;
 mod fixed;
 mod frames;
 mod functions;

@@ -1,7 +1,8 @@
-//! An Arrow column of a topic under construction.
+//! An Arrow column of a topic, or of the lists of a table, under construction.
 
 mod decimal;
 mod fill;
+mod json;
 mod nested;
 
 use std::mem::take;
@@ -19,7 +20,7 @@ use tidewire_text::Decimal;
 
 pub(crate) use decimal::Digits;
 pub(crate) use fill::Selection;
-pub(crate) use nested::lists_from_json;
+pub(crate) use json::lists_from_json;
 
 /// Unlike Arrow's builders it can be truncated, for a sample that fails half-way.
 pub(crate) struct ColumnBuffer {

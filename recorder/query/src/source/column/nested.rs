@@ -1,8 +1,6 @@
-//! Appends decoded values of any shape, also from their JSON text.
+//! Appends decoded values of any shape.
 
-use datafusion::arrow::array::{ArrayRef, StringArray};
-use datafusion::arrow::datatypes::DataType;
-use datafusion::common::{Result, exec_datafusion_err};
+use datafusion::arrow::compute::kernels::cast_utils::string_to_timestamp_nanos;
 use serde_json::Value as Json;
 use tidewire_idl::Value;
 use tidewire_text::Decimal;
@@ -29,6 +27,10 @@ impl ColumnBuffer {
                     member.value(found.map_or(&Value::Null, |(_, value)| value));
                 }
                 self.valid.append_non_null();
+            }
+            // The lists of a table have their times as strings.
+            (Data::Nanoseconds(..), Value::String(text)) => {
+                string_to_timestamp_nanos(text).into_iter().for_each(|it| self.time(it));
             }
             (Data::Nanoseconds(..), _) => {
                 let part = |name| value.get(name).and_then(Value::as_i64);
@@ -76,34 +78,6 @@ fn decimal(value: &Value) -> Option<Decimal> {
         Value::F64(number) => Decimal::parse(&number.to_string()),
         _ => {
             value.as_decimal().or_else(|| Some(Decimal { units: value.as_i64()?.into(), scale: 0 }))
-        }
-    }
-}
-
-/// Parses the JSON text of a column as lists of this type.
-pub(crate) fn lists_from_json(texts: &StringArray, ty: &DataType) -> Result<ArrayRef> {
-    let mut column = ColumnBuffer::new(ty);
-    for text in texts {
-        let json = text.map_or(Ok(Json::Null), serde_json::from_str);
-        let json = json.map_err(|error| exec_datafusion_err!("a list is not JSON: {error}"))?;
-        column.value(&untyped(json));
-    }
-    Ok(column.finish()?)
-}
-
-fn untyped(json: Json) -> Value {
-    match json {
-        Json::Null => Value::Null,
-        Json::Bool(value) => Value::Bool(value),
-        Json::Number(number) => {
-            let integer =
-                number.as_i64().map(Value::I64).or_else(|| number.as_u64().map(Value::U64));
-            integer.or_else(|| number.as_f64().map(Value::F64)).unwrap_or_default()
-        }
-        Json::String(text) => Value::String(text),
-        Json::Array(items) => Value::Sequence(items.into_iter().map(untyped).collect()),
-        Json::Object(members) => {
-            Value::Struct(members.into_iter().map(|(name, it)| (name, untyped(it))).collect())
         }
     }
 }

@@ -10,12 +10,14 @@ use datafusion::arrow::array::{
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
-use tidewire_store::{Cells, Kind, Piece, TableView, Values};
+use tidewire_store::{Cells, Kind, LogicalType, Piece, TableView, Values};
 use tidewire_table::arrival;
 
-use super::decimals::{self, DecimalBuilder};
+use super::decimals::DecimalBuilder;
+use super::lists::ListBuilder;
 use super::schema::{ColumnSource, data_type};
 use super::texts::{TextBuilder, text_bytes};
+use super::timestamps::TimestampBuilder;
 use crate::error::QueryError;
 
 /// A batch ends when its strings exceed this size.
@@ -36,6 +38,8 @@ enum Column {
     /// The field's index among those that are read.
     Field(usize, Builder),
     Decimal(DecimalBuilder),
+    Timestamp(TimestampBuilder),
+    List(ListBuilder),
     Arrival(usize, Int64Builder),
 }
 
@@ -57,9 +61,16 @@ impl RowBatchBuilder {
         max_rows: usize,
     ) -> Result<Self> {
         let mut columns = Vec::with_capacity(sources.len());
+        // A list field and its hidden column read the same cells.
         let mut read = |place: usize| {
-            fields.push(place);
-            fields.len() - 1
+            fields.iter().position(|known| *known == place).unwrap_or_else(|| {
+                fields.push(place);
+                fields.len() - 1
+            })
+        };
+        let place_of = |name: &str| {
+            let place = view.fields().iter().position(|field| *field.name == *name);
+            place.ok_or_else(|| type_changed(name))
         };
         for (source, column) in sources.iter().zip(schema.fields()) {
             columns.push(match source {
@@ -70,22 +81,27 @@ impl RowBatchBuilder {
                     Column::Tag(view.all_series().tag(name), StringBuilder::new())
                 }
                 ColumnSource::Field(name) => {
-                    let place = view.fields().iter().position(|field| field.name == *name);
-                    let place = place.ok_or_else(|| type_changed(name))?;
+                    let place = place_of(name)?;
                     let kind = view.fields()[place].kind;
-                    match view.decimal(place) {
-                        Some(ty) if decimals::data_type(ty) == *column.data_type() => {
-                            let stored = view.decimal_columns(place).into_iter();
-                            Column::Decimal(DecimalBuilder::new(
-                                ty,
-                                stored.map(|(at, ty)| (read(at), ty)).collect(),
-                            ))
-                        }
-                        None if data_type(kind) == *column.data_type() => {
-                            Column::Field(read(place), Builder::new(kind))
-                        }
-                        _ => return Err(type_changed(name)),
+                    let logical_type = view.logical_type(place);
+                    if data_type(kind, logical_type) != *column.data_type() {
+                        return Err(type_changed(name));
                     }
+                    match logical_type {
+                        Some(LogicalType::Decimal(ty)) => {
+                            let stored = view.decimal_columns(place).into_iter();
+                            let stored = stored.map(|(at, ty)| (read(at), ty));
+                            Column::Decimal(DecimalBuilder::new(*ty, stored.collect()))
+                        }
+                        Some(LogicalType::Timestamp) => {
+                            let stored = view.stored_columns(place).into_iter().map(&mut read);
+                            Column::Timestamp(TimestampBuilder::new(stored.collect()))
+                        }
+                        _ => Column::Field(read(place), Builder::new(kind)),
+                    }
+                }
+                ColumnSource::List(name) => {
+                    Column::List(ListBuilder::new(read(place_of(name)?), column.data_type()))
                 }
                 ColumnSource::Arrival => {
                     let place = view.arrival().ok_or_else(|| type_changed(column.name()))?;
@@ -120,6 +136,8 @@ impl RowBatchBuilder {
                     builder.append(piece.cells[*place], at..at + count);
                 }
                 Column::Decimal(builder) => builder.append(piece.cells, at..at + count),
+                Column::Timestamp(builder) => builder.append(piece.cells, at..at + count),
+                Column::List(builder) => builder.append(piece.cells, at..at + count),
                 Column::Arrival(place, numbers) => {
                     (at..at + count)
                         .for_each(|row| numbers.append_value(arrival(piece.cells[*place], row)));
@@ -135,6 +153,7 @@ impl RowBatchBuilder {
         let rows = (piece.times.len() - from).min(self.max_rows - self.rows).min(wanted);
         let texts = self.columns.iter().filter_map(|column| match column {
             Column::Field(place, Builder::Text(_)) => piece.cells[*place],
+            Column::List(builder) => piece.cells[builder.place],
             _ => None,
         });
         let texts: Vec<&Cells> = texts.collect();
@@ -155,18 +174,31 @@ impl RowBatchBuilder {
 
     /// For each column that is a field with statistics, its index among those that are read.
     pub(crate) fn places(&self) -> Vec<Option<usize>> {
-        let place =
-            |column: &Column| if let Column::Field(at, _) = column { Some(*at) } else { None };
+        let place = |column: &Column| match column {
+            Column::Field(at, _) => Some(*at),
+            Column::Timestamp(builder) => builder.only_column(),
+            _ => None,
+        };
         self.columns.iter().map(place).collect()
     }
 
-    /// The name of a decimal column with values that it could not show exactly.
-    pub(crate) fn inexact_column(&self) -> Option<&str> {
-        let at = self
-            .columns
-            .iter()
-            .position(|it| matches!(it, Column::Decimal(it) if it.is_inexact))?;
-        Some(self.schema.field(at).name())
+    /// A warning about a column with values that its type could not show.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.columns.iter().zip(self.schema.fields()).find_map(|(column, field)| {
+            let what = match column {
+                Column::Decimal(it) if it.is_inexact => {
+                    "a decimal column, and some of its values were written as floats with more digits: they are shown rounded, or as NULL if they do not fit"
+                }
+                Column::Timestamp(it) if it.has_misfits => {
+                    "a timestamp column, and some of its values were written as strings that are no time from 1677 to 2262: they are NULL here, and InfluxQL shows them"
+                }
+                Column::List(it) if it.has_misfits => {
+                    "a list column, and some of its values were written as strings that are no JSON array: as lists they are NULL"
+                }
+                _ => return None,
+            };
+            Some(format!("\"{}\" is {what}", field.name().trim_end_matches("[]")))
+        })
     }
 
     pub(crate) fn rows(&self) -> usize {
@@ -182,21 +214,23 @@ impl RowBatchBuilder {
     }
 
     pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
-        let finish = |column: &mut Column| -> ArrayRef {
-            match column {
+        let finish = |column: &mut Column| -> Result<ArrayRef> {
+            Ok(match column {
                 Column::Time(times) => Arc::new(times.finish()),
                 Column::Tag(_, texts) => Arc::new(texts.finish()),
                 Column::Field(_, Builder::Text(texts)) => Arc::new(texts.finish()),
                 Column::Field(_, Builder::Float(values)) => Arc::new(values.finish()),
                 Column::Decimal(values) => values.finish(),
+                Column::Timestamp(values) => values.finish(),
+                Column::List(values) => values.finish()?,
                 Column::Field(_, Builder::Integer(values)) | Column::Arrival(_, values) => {
                     Arc::new(values.finish())
                 }
                 Column::Field(_, Builder::Unsigned(values)) => Arc::new(values.finish()),
                 Column::Field(_, Builder::Boolean(values)) => Arc::new(values.finish()),
-            }
+            })
         };
-        let arrays = self.columns.iter_mut().map(finish).collect();
+        let arrays = self.columns.iter_mut().map(finish).collect::<Result<_>>()?;
         // A count needs no column.
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         (self.rows, self.bytes) = (0, 0);

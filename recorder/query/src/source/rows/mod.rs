@@ -3,10 +3,12 @@
 mod batch;
 mod chunk;
 mod decimals;
+mod lists;
 mod scan;
 mod schema;
 mod series;
 mod texts;
+mod timestamps;
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, OnceLock};

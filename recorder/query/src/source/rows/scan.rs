@@ -270,10 +270,8 @@ impl BatchScan for RowScan {
             }
             (at, some) = (end, (2 * some).min(1 << 10));
         }
-        if let Some(column) = batch.inexact_column() {
-            self.warning.get_or_init(|| {
-                format!("\"{column}\" is a decimal column, and some of its values were written as floats with more digits: they are shown rounded, or as NULL if they do not fit")
-            });
+        if let Some(warning) = batch.warning() {
+            self.warning.get_or_init(|| warning);
         }
         if !batch.is_empty() {
             sink.send(batch.finish()?, &runs, &[])?;

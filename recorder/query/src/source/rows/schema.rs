@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use tidewire_influxql::FieldType;
-use tidewire_store::{DecimalType, Kind, TableView};
+use tidewire_store::{Kind, LogicalType, TableView};
 
-use super::decimals;
+use super::{decimals, lists};
+use crate::source::lists::{column_of, with_list_type};
 use crate::source::{Role, time_type};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub(crate) enum ColumnSource {
     Time,
     Tag(Arc<str>),
     Field(Arc<str>),
+    /// The hidden column with the lists of a field, which itself is JSON text.
+    List(Arc<str>),
     Arrival,
 }
 
@@ -25,7 +28,7 @@ pub(crate) const ARRIVAL_COLUMN: &str = "_arrival";
 #[derive(Debug)]
 pub(crate) struct RowSchema {
     pub(crate) schema: SchemaRef,
-    /// The same, then the arrival numbers of an event table.
+    /// The same, then the lists of list fields, and the arrival numbers of an event table.
     pub(crate) scan_schema: SchemaRef,
     /// One for each field of the scan schema.
     pub(crate) sources: Vec<ColumnSource>,
@@ -50,11 +53,11 @@ impl RowColumns {
 
     pub fn layout(&self) -> RowSchema {
         let fields = self.schema.fields();
-        let decimal = |at: usize| self.schema.decimal(&fields[at].name);
+        let logical_type = |at: usize| self.schema.logical_type(&fields[at].name);
         RowSchema::of(
             self.tags.iter().collect(),
             &fields,
-            &decimal,
+            &logical_type,
             self.schema.arrival().is_some(),
         )
     }
@@ -71,7 +74,7 @@ impl RowSchema {
         Self::of(
             tags.collect(),
             view.map_or(&[], TableView::fields),
-            &|at| view?.decimal(at),
+            &|at| view?.logical_type(at).cloned(),
             is_events,
         )
     }
@@ -79,28 +82,43 @@ impl RowSchema {
     fn of(
         mut tags: Vec<&Arc<str>>,
         stored: &[tidewire_store::Field],
-        decimal: &dyn Fn(usize) -> Option<DecimalType>,
+        logical_type: &dyn Fn(usize) -> Option<LogicalType>,
         is_events: bool,
     ) -> Self {
         let mut fields = vec![Field::new("time", time_type(), false)];
         let mut sources = vec![ColumnSource::Time];
         let mut taken = HashSet::from(["time".to_owned()]);
-        let mut add = |name: &Arc<str>, ty: DataType, source: ColumnSource| {
-            fields.push(Field::new(free(name, &mut taken), ty, true));
-            sources.push(source);
-        };
         tags.sort_unstable();
-        tags.into_iter().for_each(|tag| add(tag, DataType::Utf8, ColumnSource::Tag(tag.clone())));
+        for tag in tags {
+            fields.push(Field::new(free(tag, &mut taken), DataType::Utf8, true));
+            sources.push(ColumnSource::Tag(tag.clone()));
+        }
+        let mut hidden = Vec::new();
         for (at, field) in stored.iter().enumerate() {
-            let ty = decimal(at).map_or_else(|| data_type(field.kind), decimals::data_type);
-            add(&field.name, ty, ColumnSource::Field(field.name.clone()));
+            let logical_type = logical_type(at);
+            let ty = data_type(field.kind, logical_type.as_ref());
+            let mut column = Field::new(free(&field.name, &mut taken), ty, true);
+            if let Some(LogicalType::List(types)) = &logical_type {
+                column = with_list_type(column, &lists::data_type(types));
+                let source = ColumnSource::List(field.name.clone());
+                hidden.extend(column_of(&column).map(|lists| (lists, source)));
+            }
+            fields.push(column);
+            sources.push(ColumnSource::Field(field.name.clone()));
         }
         let schema = Arc::new(Schema::new(fields.clone()));
-        if !is_events {
+        hidden.retain(|(lists, _)| !taken.contains(lists.name()));
+        if is_events {
+            let arrival = Field::new(free(ARRIVAL_COLUMN, &mut taken), DataType::Int64, false);
+            hidden.push((arrival, ColumnSource::Arrival));
+        }
+        if hidden.is_empty() {
             return Self { scan_schema: schema.clone(), schema, sources };
         }
-        fields.push(Field::new(free(ARRIVAL_COLUMN, &mut taken), DataType::Int64, false));
-        sources.push(ColumnSource::Arrival);
+        for (column, source) in hidden {
+            fields.push(column);
+            sources.push(source);
+        }
         Self { schema, scan_schema: Arc::new(Schema::new(fields)), sources }
     }
 
@@ -111,7 +129,7 @@ impl RowSchema {
             ColumnSource::Field(name) if **name == **self.schema.field(column).name() => {
                 Role::Field
             }
-            ColumnSource::Field(_) => Role::Derived,
+            ColumnSource::Field(_) | ColumnSource::List(_) => Role::Derived,
             ColumnSource::Arrival => Role::Arrival,
         }
     }
@@ -128,7 +146,16 @@ fn free(name: &str, taken: &mut HashSet<String>) -> String {
     names.find(|name| taken.insert(name.clone())).unwrap_or_default()
 }
 
-pub(crate) fn data_type(kind: Kind) -> DataType {
+/// The type of a field in SQL.
+pub(super) fn data_type(kind: Kind, logical_type: Option<&LogicalType>) -> DataType {
+    match logical_type {
+        Some(LogicalType::Decimal(ty)) => decimals::data_type(*ty),
+        Some(LogicalType::Timestamp) => time_type(),
+        _ => plain_type(kind),
+    }
+}
+
+fn plain_type(kind: Kind) -> DataType {
     match kind {
         Kind::Float => DataType::Float64,
         Kind::Integer => DataType::Int64,

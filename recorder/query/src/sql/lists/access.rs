@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 
 use super::as_list;
-use super::convert::{TO_LIST, to_list};
+use super::convert::{TO_LIST, ToList, to_list};
 use crate::source::lists::{NANOSECONDS, SECONDS, counts_from_zero, list_type};
 use crate::sql::SECOND;
 
@@ -31,6 +31,13 @@ impl ExprPlanner for ListAccess {
         let Ok((_, field)) = access.expr.to_field(schema) else {
             return Ok(PlannerResult::Original(access));
         };
+        // The list field of a table counts from 1, as DataFusion's lists do.
+        if list_type(&field).is_some_and(|ty| !counts_from_zero(&ty))
+            && !matches!(access.field_access, GetFieldAccess::NamedStructField { .. })
+        {
+            let expr = ScalarUDF::from(ToList::implicit()).call(vec![access.expr]);
+            return Ok(PlannerResult::Original(RawFieldAccessExpr { expr, ..access }));
+        }
         let is_ours = list_type(&field).is_some() || is_from_topic(&access.expr, schema);
         Ok(PlannerResult::Planned(match &access.field_access {
             GetFieldAccess::ListIndex { key } if is_ours => {

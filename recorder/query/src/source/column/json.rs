@@ -1,0 +1,154 @@
+//! Appends JSON text while it is parsed, without a tree of values in between.
+
+use std::fmt;
+
+use datafusion::arrow::array::{ArrayRef, StringArray};
+use datafusion::arrow::datatypes::{DataType, Fields};
+use datafusion::common::{Result, exec_datafusion_err};
+use serde::Deserialize;
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::Value as Json;
+use tidewire_idl::Value;
+
+use super::{ColumnBuffer, Data};
+
+/// Parses the JSON text of a column as lists of this type.
+pub(crate) fn lists_from_json(texts: &StringArray, ty: &DataType) -> Result<ArrayRef> {
+    let mut column = ColumnBuffer::new(ty);
+    for text in texts {
+        let parsed = column.json(text.unwrap_or("null"));
+        parsed.map_err(|error| exec_datafusion_err!("a list is not JSON: {error}"))?;
+    }
+    Ok(column.finish()?)
+}
+
+impl ColumnBuffer {
+    /// Appends a value as [`Self::value`] does, or nothing if the text is not JSON.
+    pub(crate) fn json(&mut self, text: &str) -> serde_json::Result<()> {
+        let rows = self.len();
+        let mut parser = serde_json::Deserializer::from_str(text);
+        let parsed = Appender(self).deserialize(&mut parser).and_then(|()| parser.end());
+        if parsed.is_err() {
+            self.truncate(rows);
+        }
+        parsed
+    }
+}
+
+/// Appends the next value of a parser.
+struct Appender<'a>(&'a mut ColumnBuffer);
+
+impl Appender<'_> {
+    fn append<E>(self, value: &Value) -> Result<(), E> {
+        self.0.value(value);
+        Ok(())
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Appender<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Appender<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<(), E> {
+        self.append(&Value::Null)
+    }
+
+    fn visit_bool<E: de::Error>(self, flag: bool) -> Result<(), E> {
+        self.append(&Value::Bool(flag))
+    }
+
+    fn visit_i64<E: de::Error>(self, number: i64) -> Result<(), E> {
+        self.append(&Value::I64(number))
+    }
+
+    fn visit_u64<E: de::Error>(self, number: u64) -> Result<(), E> {
+        self.append(&i64::try_from(number).map_or(Value::U64(number), Value::I64))
+    }
+
+    fn visit_f64<E: de::Error>(self, number: f64) -> Result<(), E> {
+        self.append(&Value::F64(number))
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<(), E> {
+        self.append(&Value::String(text.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
+        let Data::List { ends, items, .. } = &mut self.0.data else {
+            return self.append(&untyped(Json::deserialize(SeqAccessDeserializer::new(elements))?));
+        };
+        while elements.next_element_seed(Appender(items))?.is_some() {}
+        ends.push(items.len());
+        self.0.valid.append_non_null();
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        let rows = self.0.len();
+        let Data::Struct(fields, members) = &mut self.0.data else {
+            return self.append(&untyped(Json::deserialize(MapAccessDeserializer::new(entries))?));
+        };
+        while let Some(index) = entries.next_key_seed(MemberIndex(fields))? {
+            // Of several entries with one name, the first one counts.
+            match index.filter(|at| members[*at].len() == rows) {
+                Some(at) => entries.next_value_seed(Appender(&mut members[at]))?,
+                None => entries.next_value().map(|_: IgnoredAny| ())?,
+            }
+        }
+        members.iter_mut().for_each(|member| member.pad(rows + 1));
+        self.0.valid.append_non_null();
+        Ok(())
+    }
+}
+
+/// Looks up the next key of a parser among the members of a struct.
+struct MemberIndex<'a>(&'a Fields);
+
+impl<'de> DeserializeSeed<'de> for MemberIndex<'_> {
+    type Value = Option<usize>;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Self::Value, D::Error> {
+        parser.deserialize_str(self)
+    }
+}
+
+impl Visitor<'_> for MemberIndex<'_> {
+    type Value = Option<usize>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the name of a member")
+    }
+
+    fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
+        Ok(self.0.find(name).map(|(at, _)| at))
+    }
+}
+
+fn untyped(json: Json) -> Value {
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(value) => Value::Bool(value),
+        Json::Number(number) => {
+            let integer =
+                number.as_i64().map(Value::I64).or_else(|| number.as_u64().map(Value::U64));
+            integer.or_else(|| number.as_f64().map(Value::F64)).unwrap_or_default()
+        }
+        Json::String(text) => Value::String(text),
+        Json::Array(items) => Value::Sequence(items.into_iter().map(untyped).collect()),
+        Json::Object(members) => {
+            Value::Struct(members.into_iter().map(|(name, it)| (name, untyped(it))).collect())
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! List fields, which a table stores as JSON text. `docs/reference/file-formats.md` describes how their types are written.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::datatypes::{DataType, Field, Fields};
+use datafusion::error::Result;
+use serde_json::Value as Json;
+use tidewire_store::{Cells, Decimal, Value};
+
+use crate::source::column::{ColumnBuffer, Digits};
+use crate::source::time_type;
+
+pub(super) struct ListBuilder {
+    /// The field's index among those that are read.
+    pub place: usize,
+    lists: ColumnBuffer,
+    /// Whether a string was no list.
+    pub has_misfits: bool,
+}
+
+impl ListBuilder {
+    pub fn new(place: usize, ty: &DataType) -> Self {
+        Self { place, lists: ColumnBuffer::new(ty), has_misfits: false }
+    }
+
+    pub fn append(&mut self, cells: &[Option<&Cells>], rows: Range<usize>) {
+        for row in rows {
+            let Some(Value::Text(text)) = cells[self.place].and_then(|cells| cells.get(row)) else {
+                self.lists.null();
+                continue;
+            };
+            if !text.trim_start().starts_with('[') || self.lists.json(text).is_err() {
+                self.lists.null();
+                self.has_misfits = true;
+            }
+        }
+    }
+
+    pub fn finish(&mut self) -> Result<ArrayRef> {
+        Ok(self.lists.finish()?)
+    }
+}
+
+/// The type that holds the lists of all columns of a field.
+pub(super) fn data_type(stored: &[Arc<str>]) -> DataType {
+    let types = stored.iter().filter_map(|ty| serde_json::from_str(ty).ok());
+    let all = types.map(|ty| parse(&ty)).reduce(|all, ty| union(&all, &ty));
+    without_nulls(&all.unwrap_or_else(|| list(DataType::Null)))
+}
+
+/// Its subscripts count from 1, as in the programs that write such lists.
+fn list(element: DataType) -> DataType {
+    DataType::new_list(element, true)
+}
+
+fn member(name: &str, ty: DataType) -> Field {
+    Field::new(name, ty, true)
+}
+
+fn parse(ty: &Json) -> DataType {
+    match ty {
+        Json::Array(element) => list(element.first().map_or(DataType::Null, parse)),
+        Json::Object(members) => {
+            DataType::Struct(members.iter().map(|(name, ty)| member(name, parse(ty))).collect())
+        }
+        Json::String(name) => match name.as_str() {
+            "null" => DataType::Null,
+            "boolean" => DataType::Boolean,
+            "integer" => DataType::Int64,
+            "unsigned" => DataType::UInt64,
+            "float32" => DataType::Float32,
+            "float" => DataType::Float64,
+            "timestamp" => time_type(),
+            other => decimal(other).unwrap_or(DataType::Utf8),
+        },
+        _ => DataType::Utf8,
+    }
+}
+
+/// Parses `decimal(18,4)`.
+fn decimal(name: &str) -> Option<DataType> {
+    let (precision, scale) = name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
+    let precision = precision.parse().ok().filter(|it| (1..=Decimal::MAX_DIGITS).contains(it))?;
+    Digits::of(&DataType::Decimal128(precision, scale.parse().ok()?)).map(Digits::data_type)
+}
+
+/// A type that holds the values of two. Text holds all.
+fn union(one: &DataType, other: &DataType) -> DataType {
+    match (one, other) {
+        _ if one == other => one.clone(),
+        (DataType::Null, ty) | (ty, DataType::Null) => ty.clone(),
+        (DataType::List(one), DataType::List(other)) => {
+            list(union(one.data_type(), other.data_type()))
+        }
+        (DataType::Struct(one), DataType::Struct(other)) => {
+            DataType::Struct(member_union(one, other))
+        }
+        _ if one.is_numeric() && other.is_numeric() => {
+            let both = digits(one).zip(digits(other)).and_then(|(one, other)| one.union(other));
+            both.map_or(DataType::Float64, Digits::data_type)
+        }
+        _ => DataType::Utf8,
+    }
+}
+
+fn digits(ty: &DataType) -> Option<Digits> {
+    if ty.is_integer() { Some(Digits::INTEGER) } else { Digits::of(ty) }
+}
+
+/// The members of one struct, and then those that only the other has.
+fn member_union(one: &Fields, other: &Fields) -> Fields {
+    let mut members = Vec::new();
+    for own in one {
+        let same = other.find(own.name()).map_or(own, |(_, same)| same);
+        members.push(member(own.name(), union(own.data_type(), same.data_type())));
+    }
+    let added = other.iter().filter(|it| one.find(it.name()).is_none());
+    members.extend(added.map(|it| Field::clone(it)));
+    members.into()
+}
+
+/// Elements of which no file has stated a type are strings.
+fn without_nulls(ty: &DataType) -> DataType {
+    match ty {
+        DataType::Null => DataType::Utf8,
+        DataType::List(element) => list(without_nulls(element.data_type())),
+        DataType::Struct(members) => DataType::Struct(
+            members.iter().map(|it| member(it.name(), without_nulls(it.data_type()))).collect(),
+        ),
+        other => other.clone(),
+    }
+}
