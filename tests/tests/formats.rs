@@ -207,6 +207,21 @@ fn a_recording_of_format_5_is_read_and_knows_its_imports() {
 }
 
 #[test]
+fn a_recording_of_format_6_has_its_timestamps_and_lists() {
+    let scratch = tempfile::tempdir().unwrap();
+    unpack("6/fields.tar.zst", scratch.path());
+    let of = |name: &str| scratch.path().join("format-6").join(name);
+    let (dir, file) = (of("fields"), of("second.parquet"));
+    cli(&["verify", text(&dir)]).succeeds();
+    let import = ["import", text(&file), "--table", "books", "--tag", "symbol", "--json"];
+    let imported = cli(&[&import[..], &["-d", text(&dir)]].concat()).succeeds().json();
+    assert_eq!(imported[0]["rows"], 0);
+    let sql =
+        "SELECT *, CAST(time - sent AS BIGINT) AS delay, bids[1] AS best FROM books ORDER BY time";
+    same_rows(&dir, sql, &json(of("answers").join("books.json")), &[]);
+}
+
+#[test]
 fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay() {
     let scratch = tempfile::tempdir().unwrap();
     unpack("2/rollups.tar.zst", scratch.path());

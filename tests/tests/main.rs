@@ -23,6 +23,7 @@ mod docs;
 mod durable_bridge;
 mod events;
 mod faults;
+mod fields;
 mod forecast;
 mod formats;
 mod import_archives;

@@ -4,6 +4,7 @@ use crate::cell::{CellKind, sort};
 use crate::historian::is_state;
 use crate::number::{self, Shape};
 use crate::precision::Precision;
+use crate::time::is_iso_time;
 
 /// The type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +46,7 @@ pub struct Column {
     pub(crate) has_states: bool,
     /// The first number that its type does not keep.
     pub(crate) rounded: Option<String>,
+    pub(crate) holds_times: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -105,6 +107,8 @@ pub(crate) struct ColumnStats {
     flags: u64,
     numbers: u64,
     texts: u64,
+    /// How many texts are ISO 8601 times, up to the first one that is not.
+    times: u64,
     first_text: Example,
     /// Numbers that fit an `i64`, and those that fit a `u64`.
     signed: u64,
@@ -164,6 +168,7 @@ impl ColumnStats {
                 }
             }
             CellKind::Text => {
+                self.times += u64::from(self.times == self.texts && is_iso_time(text));
                 self.texts += 1;
                 // Free text is not searched.
                 let is_few = self.numbers > 0 || self.texts <= SEARCHED_TEXTS;
@@ -234,6 +239,11 @@ impl ColumnStats {
     pub fn is_mixed(&self) -> (bool, bool) {
         let is_mixed = self.numbers > 0 && self.texts > 0;
         (is_mixed, is_mixed && self.has_state)
+    }
+
+    /// Only ISO 8601 times and missing values.
+    pub fn is_times(&self) -> bool {
+        self.times > 0 && self.times == self.texts && self.numbers + self.flags == 0
     }
 
     /// Only booleans and missing values.

@@ -334,6 +334,7 @@ impl<'a> Inference<'a> {
                 is_empty: stats.has_no_value(),
                 behind,
                 has_states,
+                holds_times: stats.is_times() && !is_series && !text.contains(&at),
                 rounded: stats.rounded().filter(|_| stats.whole().is_none()).map(str::to_owned),
             });
         }

@@ -63,6 +63,7 @@ pub use rows::{Row, Rows};
 pub use sheet::Sheet;
 pub use source::no_text;
 pub use table::Table;
+pub use time::{is_iso_time, zone};
 
 /// Columns that hold labels of anomalies, not measurements.
 pub const LABELS: [&str; 2] = ["anomaly", "changepoint"];

@@ -335,6 +335,11 @@ impl Column {
         self.is_empty
     }
 
+    /// Whether each of its values so far [looks like a time](crate::is_iso_time), and no option has asked for strings.
+    pub fn holds_times(&self) -> bool {
+        self.holds_times
+    }
+
     /// Whether each of its numbers has a unit suffix.
     pub fn is_measured(&self) -> bool {
         self.behind.is_some()

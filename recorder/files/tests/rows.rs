@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, Float64Array, Int64Array, RecordBatch, StringArray, TimestampMillisecondArray,
+    ArrayRef, Float64Array, Int64Array, ListArray, RecordBatch, StringArray,
+    TimestampMillisecondArray,
 };
+use arrow::datatypes::Int64Type;
 use arrow_ipc::writer::{FileWriter, StreamWriter};
 use parquet::arrow::ArrowWriter;
 use tidewire_files::rows::{Imported, Options, RowsError, import};
@@ -309,4 +311,30 @@ fn compressed_text_is_read_and_a_workbook_is_named() {
     assert!(error.contains("damaged or cut off"), "{error}");
     let error = text("book.xlsx", "PK\u{3}\u{4}\u{14}\0", &Options::default()).unwrap_err();
     assert!(error.to_string().contains("workbook is damaged or cut off"), "{error}");
+}
+
+#[test]
+fn a_list_from_parquet_is_recognised_in_json() {
+    let dir = tempfile::tempdir().unwrap();
+    let levels = ListArray::from_iter_primitive::<Int64Type, _, _>([Some([Some(9), Some(10)])]);
+    let columns: [(&str, ArrayRef); 2] = [
+        ("time", Arc::new(TimestampMillisecondArray::from(vec![1_777_636_800_000]))),
+        ("levels", Arc::new(levels)),
+    ];
+    let batch = RecordBatch::try_from_iter(columns).unwrap();
+    let (first, second) = (dir.path().join("t.parquet"), dir.path().join("t.jsonl"));
+    let mut parquet =
+        ArrowWriter::try_new(File::create(&first).unwrap(), batch.schema(), None).unwrap();
+    parquet.write(&batch).unwrap();
+    parquet.close().unwrap();
+    let store = store(dir.path());
+    take(&first, &store, &Options::default()).unwrap();
+    let again = |levels: &str| {
+        let line = format!("{{\"time\": \"2026-05-01T12:00:00Z\", \"levels\": {levels}}}\n");
+        std::fs::write(&second, line).unwrap();
+        take(&second, &store, &Options::default())
+    };
+    let error = again("[9,11]").unwrap_err().to_string();
+    assert!(error.contains("was `[9, 10]`, and here it is `[9, 11]`"), "{error}");
+    assert_eq!(again("[9,10]").unwrap().known, 1);
 }

@@ -301,6 +301,9 @@ fn zone_name(zone: &TimeZone) -> String {
 }
 
 /// The zone that a user names.
+///
+/// # Errors
+/// It is neither the name of a zone nor an offset.
 pub fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
     if name.trim().is_empty() {
         return Ok(None);

@@ -7,6 +7,7 @@ mod counts;
 mod detect;
 mod fold;
 mod format;
+mod iso;
 mod names;
 pub(crate) mod parse;
 mod parser;
@@ -16,6 +17,8 @@ pub(crate) mod spread;
 mod unnamed;
 
 pub(crate) use columns::TimeColumns;
-pub(crate) use detect::{FormatDetector, zone};
+pub(crate) use detect::FormatDetector;
+pub use detect::zone;
 pub(crate) use format::Format;
+pub use iso::is_iso_time;
 pub(crate) use parser::{TimeParser, TimeSpec};

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 use tidewire_store::tables::Named;
-use tidewire_store::{Field, StoreError, StoreReader, TableView};
+use tidewire_store::{Field, LogicalType, StoreError, StoreReader, TableView};
 use tidewire_table::Layer;
 
 const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
@@ -68,7 +68,13 @@ fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
     let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
     tags.sort_unstable();
     let field = |(at, it): (usize, &Field)| {
-        (it.name.to_string(), view.decimal(at).map_or(it.kind.name(), |_| "decimal"))
+        let ty = match view.logical_type(at) {
+            Some(LogicalType::Decimal(_)) => "decimal",
+            Some(LogicalType::Timestamp) => "timestamp",
+            Some(LogicalType::List(_)) => "list",
+            _ => it.kind.name(),
+        };
+        (it.name.to_string(), ty)
     };
     TableSummary {
         name: named.title,

@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_store::{Kind, Piece, Rows, TableView, Value, Want};
+use tidewire_store::{Cells, Kind, Piece, Rows, TableView, Value, Want};
+use tidewire_table::timestamp_text;
 
 /// A decimal with up to this many digits is the shortest one of its float.
 pub const FLOAT_DIGITS: u8 = 15;
@@ -42,7 +43,11 @@ impl Conflicts {
         }
         let decimals: Vec<_> = rows.columns().map(|about| about.decimal()).collect();
         let decimal = |column: usize, row: usize| decimals[column]?.read(rows.get(column, row)?);
+        let timestamps = timestamp_texts(rows);
         let value = |column: usize, row: usize| {
+            if let Some(texts) = &timestamps[column] {
+                return texts.get(row);
+            }
             decimal(column, row)
                 .map(|it| Value::Float(it.to_f64()))
                 .or_else(|| rows.get(column, row))
@@ -84,6 +89,21 @@ impl Conflicts {
         before.read_past_damage(&want, &mut take, &mut |_| {});
         (known, whole)
     }
+}
+
+/// For each column of timestamps, the strings that a view has of them.
+fn timestamp_texts(rows: &Rows) -> Vec<Option<Cells>> {
+    let texts = |column: usize| {
+        let mut texts = Cells::new(Kind::Text);
+        for row in 0..rows.places().len() {
+            match rows.get(column, row) {
+                Some(Value::Integer(time)) => texts.push(Value::Text(&timestamp_text(time))),
+                _ => texts.fill_to(row + 1),
+            }
+        }
+        texts
+    };
+    rows.columns().enumerate().map(|(at, it)| it.is_timestamp().then(|| texts(at))).collect()
 }
 
 /// The series of some rows that a table may have in a time range, ascending.

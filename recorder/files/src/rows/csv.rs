@@ -4,11 +4,12 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-use tidewire_csv::{Cell, Column as Source, Kind, Line, Reading, Whole};
+use tidewire_csv::{Cell, Column as Source, Kind, Line, Reading, Whole, is_iso_time};
 use tidewire_store::{Decimal, Value};
 
 use super::error::Abort;
 use super::sink::{Column, Sink};
+use super::typed::Declared;
 use super::{RowsError, Settings, common};
 
 pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(), Abort> {
@@ -19,6 +20,7 @@ pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(),
     sink.about.facts.push(common::tags(&columns));
     sink.about.notes.extend(reading.guesses().iter().cloned());
     let decimals = decimals(path, &reading, &columns, settings, sink)?;
+    let timestamps = timestamps(&reading, &columns, sink);
     let sources = reading.columns().to_vec();
     // Each column with states has a second one for them.
     let states: Vec<usize> = (0..sources.len()).filter(|at| sources[*at].has_states()).collect();
@@ -58,6 +60,10 @@ pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(),
                 let state = values[*at].take_if(|value| matches!(value, Value::Text(_)));
                 *is_seen |= state.is_some();
                 values.push(state);
+            }
+            // The other texts of such a column mark missing values.
+            for at in &timestamps {
+                values[*at].take_if(|it| matches!(it, Value::Text(text) if !is_iso_time(text)));
             }
             exact.iter().for_each(|(at, text)| values[*at] = Some(Value::Text(text)));
             sink.row(row.time_ns, &columns, &values)
@@ -138,6 +144,17 @@ fn decimals(
         }
     }
     Ok(decimals)
+}
+
+/// The indices of the columns that are timestamp fields.
+fn timestamps(reading: &Reading, columns: &[Column], sink: &mut Sink<'_>) -> Vec<usize> {
+    let mut timestamps = Vec::new();
+    for (at, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
+        if source.holds_times() && !column.is_tag && sink.declare(column, Declared::TimeTexts) {
+            timestamps.push(at);
+        }
+    }
+    timestamps
 }
 
 /// A number in the type of its column.

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::{ControlFlow, RangeInclusive};
 
 use tidewire_store::{Decimal, Piece, Rows, TableView, Value, Want};
-use tidewire_table::{Column, arrival};
+use tidewire_table::{Column, arrival, timestamp_text};
 
 use super::conflicts::{FLOAT_DIGITS, series_of, shown_time};
 
@@ -229,6 +229,10 @@ impl EventMatcher {
             let (field, value) = (column.field(), value(at).filter(|_| !column.is_arrival())?);
             let number = match (column.decimal(), value) {
                 (Some(ty), _) => ty.read(value)?,
+                // A replay or an export writes it again as a string.
+                (_, Value::Integer(time)) if column.is_timestamp() => {
+                    return Some(self.hasher.hash_one((field, timestamp_text(time))));
+                }
                 (_, Value::Text(text)) => return Some(self.hasher.hash_one((field, text))),
                 (_, Value::Boolean(flag)) => return Some(self.hasher.hash_one((field, flag))),
                 (_, Value::Float(number)) => {

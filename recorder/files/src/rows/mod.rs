@@ -40,6 +40,7 @@ mod rejects;
 mod rerun;
 mod sink;
 mod times;
+mod typed;
 pub(crate) mod xlsx;
 
 use std::path::Path;
@@ -137,6 +138,8 @@ pub(crate) fn import_input(
     let refuse = RejectLog::new(&input.name, rejects);
     let mut sink = Sink::new(path, store, access, table, refuse, progress);
     (sink.replace, sink.events) = (options.replace, options.events);
+    // The readers that use a zone report an invalid one.
+    sink.typed.zone = tidewire_csv::zone(&options.reading.zone).ok().flatten();
     let read = |sink: &mut Sink<'_>| match kind {
         Kind::Csv => csv::read(path, options, sink),
         Kind::Json => json::read(path, options, sink),

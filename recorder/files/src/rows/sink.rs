@@ -4,13 +4,14 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidewire_store::{Batch, DecimalType, Kind, Rows, Store, TableName, Value};
+use tidewire_store::{Batch, DecimalType, Kind, LogicalType, Rows, Store, TableName, Value};
 
 use super::destination::Destination;
 use super::error::Abort;
 use super::import_log::{Entry, ImportLog};
 use super::rejects::RejectLog;
 use super::times::{TimeError, Times};
+use super::typed::{Declared, TypedFields};
 use super::{Imported, RowsError, TableCount};
 use crate::{Access, PROGRESS_INTERVAL};
 
@@ -38,6 +39,7 @@ pub struct Sink<'a> {
     decimal_indices: Vec<Option<usize>>,
     /// The declared decimal fields of the current table.
     decimals: BTreeMap<String, DecimalType>,
+    pub typed: TypedFields,
     cells: usize,
     bytes: usize,
     times: Times,
@@ -102,6 +104,7 @@ impl<'a> Sink<'a> {
             indices: Vec::new(),
             decimal_indices: Vec::new(),
             decimals: BTreeMap::new(),
+            typed: TypedFields::default(),
             cells: 0,
             bytes: 0,
             times: Times::new(true),
@@ -137,6 +140,7 @@ impl<'a> Sink<'a> {
         self.ties = None;
         self.tables.values_mut().for_each(Destination::restart);
         self.refuse.restart();
+        self.typed.restart();
         self.about = About::default();
     }
 
@@ -150,6 +154,7 @@ impl<'a> Sink<'a> {
         self.flush()?;
         self.times.forget();
         self.decimals.clear();
+        self.typed.forget_declarations();
         (self.table, self.ties) = (table, None);
         Ok(())
     }
@@ -189,6 +194,25 @@ impl<'a> Sink<'a> {
         }
     }
 
+    /// Declares a field of the current table as a timestamp or a list. Returns `false` if it has another type in the recording: a
+    /// field keeps its type, so its values must then be given as they always were.
+    pub fn declare(&mut self, column: &Column, ty: Declared) -> bool {
+        let stored = self.stored_type(&column.name);
+        if self.is_field(&column.name) && !stored.is_some_and(|stored| ty.fits(&stored)) {
+            let title = self.store.catalog().title(&self.table);
+            self.about.notes.push(format!(
+                "`{}` is not a {} in table `{title}`, so it is imported as text. {}",
+                column.name,
+                ty.name(),
+                self.reimport_hint(&title)
+            ));
+            return false;
+        }
+        self.typed.declare(&column.name, ty);
+        self.indices.clear();
+        true
+    }
+
     /// Whether a field was declared as a decimal, or is one in the recording.
     pub fn is_decimal(&self, name: &str) -> bool {
         self.decimals.contains_key(name) || self.is_stored_decimal(name)
@@ -199,6 +223,11 @@ impl<'a> Sink<'a> {
             .tables()
             .table(&self.table)
             .is_some_and(|it| it.schema.read().decimal(name).is_some())
+    }
+
+    /// The logical type of a field in the current table of the recording.
+    pub fn stored_type(&self, name: &str) -> Option<LogicalType> {
+        self.store.tables().table(&self.table)?.schema.read().logical_type(name)
     }
 
     /// Whether the current table of the recording has a field of this name.
@@ -253,13 +282,18 @@ impl<'a> Sink<'a> {
         let rows = self.batch.rows(&self.table);
         let mut tags: Vec<(&str, Cow<'_, str>)> = Vec::new();
         let indices = self.indices.iter_mut().zip(&self.decimal_indices);
-        for ((column, cell), (indices, decimal)) in columns.iter().zip(cells).zip(indices) {
+        let given = columns.iter().zip(cells).enumerate();
+        for ((at, (column, cell)), (indices, decimal)) in given.zip(indices) {
             let Some(value) = cell else { continue };
             if let Value::Text(text) = value {
                 self.bytes += text.len();
             }
             if column.is_tag {
                 tags.push((&column.name, text(value)));
+                continue;
+            }
+            if let Some((place, stored)) = self.typed.convert(at, column, *value, time) {
+                rows.set(place, stored);
                 continue;
             }
             // NaN and other text stay what they are.
@@ -316,6 +350,7 @@ impl<'a> Sink<'a> {
             Some(rows.decimal_column(&column.name, ty))
         };
         self.decimal_indices = columns.iter().map(decimal).collect();
+        self.typed.prepare(columns, stored.as_deref(), rows);
         if self.ties.is_none() {
             let table = self.table.clone();
             let is_legacy = stored.is_some()
@@ -465,6 +500,7 @@ impl<'a> Sink<'a> {
             notes: std::mem::take(&mut self.about.notes),
             ..Imported::default()
         };
+        all.notes.extend(self.typed.notes());
         if self.times.moved > 0 {
             all.notes.push(format!(
                 "{} with the time of another one: each is 1 ns later than the one before it, as when this file was first imported. To keep the times, delete the table and import it again",

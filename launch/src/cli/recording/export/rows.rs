@@ -110,10 +110,14 @@ fn write(
     let period =
         if limits.is_empty() { String::new() } else { format!(" WHERE {}", limits.join(" AND ")) };
     let (sql, tags) = match (source, args.sql.as_deref()) {
-        (Some(source), _) => (
-            format!("SELECT * FROM {}{period} ORDER BY time", output::quoted(source.name())),
-            source.tags()?.into_iter().collect(),
-        ),
+        (Some(source), _) => {
+            // The list fields of a table came from such a file. A topic's sequences stay JSON text.
+            let lists = !source.is_topic() && matches!(format, Format::Parquet | Format::Arrow);
+            let name = output::quoted(source.name());
+            let sql =
+                format!("SELECT * FROM {name}{period} ORDER BY time SETTINGS lists = {lists}");
+            (sql, source.tags()?.into_iter().collect())
+        }
         (None, sql) => (sql.unwrap_or_default().to_owned(), BTreeSet::new()),
     };
     let what = || format!("cannot write {}", file.display());

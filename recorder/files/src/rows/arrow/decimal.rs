@@ -22,7 +22,7 @@ fn declared(ty: &DataType) -> Option<(u8, i8)> {
 }
 
 /// The precision and scale that a table gives a decimal type. `None` if it is none, or too wide.
-fn narrow(ty: &DataType) -> Option<(u8, u8)> {
+pub fn narrow(ty: &DataType) -> Option<(u8, u8)> {
     let (precision, scale) = declared(ty)?;
     let (precision, scale) = match u8::try_from(scale) {
         Ok(scale) => (precision.max(scale), scale),

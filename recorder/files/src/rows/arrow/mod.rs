@@ -1,7 +1,9 @@
 //! Parquet and Arrow files, whose columns are typed.
 
 mod decimal;
+mod field;
 pub mod lengths;
+mod list;
 pub mod plain;
 mod time;
 
@@ -24,6 +26,7 @@ use super::error::Abort;
 use super::sink::{Column, Sink};
 use super::{Kind, RowsError, Settings};
 use crate::catch_panic;
+use field::Conversion;
 use plain::{Plain, columns};
 use time::Times;
 
@@ -95,17 +98,23 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
             .map(|(_, column)| column.clone())
             .collect::<Vec<_>>(),
     ));
-    let texts: Vec<&str> = all
-        .iter()
-        .enumerate()
-        .filter(|(at, (_, array))| {
-            !times.columns().contains(at) && Plain::mapping(array.data_type()).is_shown
-        })
-        .map(|(_, (name, _))| &**name)
-        .collect();
+    let zone = sink.typed.zone.clone();
+    let mut conversions = Vec::new();
+    let mut texts: Vec<&str> = Vec::new();
+    for (at, (name, array)) in all.iter().enumerate() {
+        if times.columns().contains(&at) {
+            conversions.push(None);
+            continue;
+        }
+        let conversion = Conversion::choose(&own[at], array, sink);
+        if conversion == Conversion::Plain && Plain::mapping(array.data_type()).is_shown {
+            texts.push(name);
+        }
+        conversions.push(Some(conversion));
+    }
     if !texts.is_empty() {
         sink.about.notes.push(format!(
-            "columns that are neither numbers, strings nor booleans are imported as text: `{}`",
+            "columns of a type that a table does not have are imported as text: `{}`",
             texts.join("`, `")
         ));
     }
@@ -124,14 +133,9 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
         };
         let all = columns(&batch).map_err(|error| invalid(&error))?;
         let instants = times.read(&all).map_err(|error| invalid(&error))?;
-        let plain =
-            all.iter().enumerate().map(|(at, (_, array))| match times.columns().contains(&at) {
-                true => Ok(None),
-                false => match decimal::texts(array)? {
-                    Some(texts) => Ok(Some(Plain::Text(texts))),
-                    None => Plain::new(array).map(Some),
-                },
-            });
+        let plain = all.iter().zip(&conversions).map(|((_, array), conversion)| {
+            conversion.map(|it| it.apply(array, zone.as_ref())).transpose()
+        });
         let plain =
             plain.collect::<Result<Vec<Option<Plain>>, _>>().map_err(|error| invalid(&error))?;
         for (at, time) in instants.into_iter().enumerate() {

@@ -248,6 +248,14 @@ fn unit(ty: &DataType) -> Option<i64> {
     })
 }
 
+/// The nanoseconds of a timestamp column. `None` if some time lies beyond what they can count.
+pub fn nanoseconds(array: &ArrayRef) -> Result<Option<Int64Array>, ArrowError> {
+    let Some(unit) = unit(array.data_type()) else { return Ok(None) };
+    let counts = counts(array)?;
+    let times: Int64Array = counts.unary_opt(|count| count.checked_mul(unit));
+    Ok((times.null_count() == counts.null_count()).then_some(times))
+}
+
 fn counts(array: &ArrayRef) -> Result<Int64Array, ArrowError> {
     let array = match array.data_type() {
         DataType::Date32 => cast(array, &DataType::Int32)?,

@@ -150,7 +150,7 @@ impl<'a> Databases<'a> {
             for field in view.fields() {
                 let column = &schema.columns()[field.columns[0] as usize];
                 let (name, kind) = (column.field(), field.kind.name());
-                if field.columns.len() > 1 && column.decimal().is_none() {
+                if field.columns.len() > 1 && !column.has_logical_type() {
                     self.note(format!("`{name}` of `{title}` has numbers of several types: they are read as floats"));
                 }
                 if *name != *field.name {

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 use tidewire_csv::Reading;
-use tidewire_store::{Decimal, Value};
+use tidewire_store::{Decimal, LogicalType, Value};
 
 use exact::Exact;
 use number::Numbers;
@@ -19,6 +19,7 @@ use stream::each;
 use super::common;
 use super::error::Abort;
 use super::sink::{Column, Sink};
+use super::typed::{Declared, list_text};
 use super::{RowsError, Settings};
 
 /// Rows from which the time column and its format are detected.
@@ -78,9 +79,13 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
         }
     }
     let mut numbers = Numbers::new(reading.columns(), &has_numbers);
+    let timestamps = reading.columns().iter().filter(|column| column.holds_times());
+    let timestamps: Vec<usize> = timestamps.map(|column| column.place()).collect();
     let is_tag = |name: &String| options.tags.contains(name) || name.eq_ignore_ascii_case("point");
     let mut columns: Vec<Column> = Vec::new();
     let (mut lists, mut exact) = (Vec::new(), Exact::default());
+    // The members that are list fields in the recording.
+    let mut list_fields = Vec::new();
     // The members that make a row's time: tags name the series that a local time is placed in.
     let mut needed = times.clone();
     for at in (0..object.names.len()).filter(|at| is_tag(&object.names[*at])) {
@@ -96,6 +101,12 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
             }
             if options.exact.contains(name) {
                 sink.decimal(&columns[at], Decimal::MAX_DIGITS, 0);
+            }
+            if matches!(sink.stored_type(&columns[at].name), Some(LogicalType::List(_))) {
+                list_fields.push(at);
+            }
+            if timestamps.contains(&at) {
+                sink.declare(&columns[at], Declared::TimeTexts);
             }
             if sink.is_decimal(&columns[at].name) {
                 exact.members.push(at);
@@ -128,6 +139,9 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
             .enumerate()
             .map(|(at, cell)| {
                 let list = cell.as_ref().filter(|cell| cell.is_array())?;
+                if list_fields.contains(&at) {
+                    return list_text(list).ok();
+                }
                 if !lists.contains(&at) {
                     lists.push(at);
                 }
