@@ -2,15 +2,13 @@
 
 use super::block::by_instance::is_by_instance;
 use super::block::encode::Sealed;
-use super::block::header::BlockHeader;
+use super::block::header::{BY_INSTANCE, BlockHeader};
 use super::block::lag::ReceptionLag;
 use crate::catalog::Named;
 use crate::journal::record::{u32_at, u64_at};
 
 /// The flag of a block whose compression was deferred.
 const DEFERRED: u32 = 1;
-/// The flag of a block that is ordered by instance. Its data says so too.
-const BY_INSTANCE: u32 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {

@@ -3,6 +3,10 @@
 use crate::journal::record::{array_at, u32_at, u64_at};
 
 const VERSION: u8 = 1;
+/// The version of a block by instance. An earlier release then refuses the file of a peer, and does not copy what it cannot decode.
+const BY_INSTANCE_VERSION: u8 = 2;
+/// The flag of a block that is ordered by instance. Its data says so too.
+pub(crate) const BY_INSTANCE: u32 = 2;
 const FIXED: usize = 64;
 const STAT: usize = 28;
 /// The offset of the flags, which earlier releases write as zero and ignore.
@@ -64,7 +68,7 @@ impl BlockHeader {
 
     pub(crate) fn write_with(&self, flags: u32) -> Vec<u8> {
         let mut out = Vec::with_capacity(FIXED + self.stats.len() * STAT + 4);
-        out.push(VERSION);
+        out.push(if flags & BY_INSTANCE == 0 { VERSION } else { BY_INSTANCE_VERSION });
         out.push(self.encoding as u8);
         out.extend_from_slice(&(self.stats.len() as u16).to_le_bytes());
         out.extend_from_slice(&self.count.to_le_bytes());
@@ -96,7 +100,7 @@ impl BlockHeader {
         if crc32fast::hash(body) != u32_at(crc, 0) {
             return Err("the block header's checksum is wrong".into());
         }
-        if body[0] != VERSION {
+        if !matches!(body[0], VERSION | BY_INSTANCE_VERSION) {
             return Err(format!("block version {} is not known", body[0]));
         }
         let encoding = match body[1] {
