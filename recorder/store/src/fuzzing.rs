@@ -4,6 +4,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, TypeDescriptor};
 
 use crate::journal::record::SampleHead;
 use crate::journal::segment::{HEADER, Head, JOURNAL_MAGIC, read_header, walk};
+use crate::samples::block::by_instance::InstanceIndex;
 use crate::samples::block::{decode, encode, pick};
 use crate::samples::{BlockHeader, OpenBlock, Plan};
 
@@ -24,6 +25,10 @@ pub fn open(
     let names: Vec<&str> = plan.iter().flat_map(Plan::stat_names).collect();
     if let Ok(Some(leaves)) = pick::leaves(header, data, plan.as_ref(), &names) {
         assert_eq!(leaves.values.len(), names.len());
+    }
+    if let Some(index) = plan.as_ref().and_then(|plan| InstanceIndex::read(header, data, plan).ok())
+    {
+        assert_eq!(index.pages().last().map_or(0, |page| page.rows.end), header.alive as usize);
     }
     let rows = decode::rows(header, data, plan.as_ref())?;
     let samples = rows.into_samples(&"fuzz".into());
