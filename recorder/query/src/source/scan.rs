@@ -57,7 +57,12 @@ pub(crate) trait BatchScan: Any + Send + Sync {
     /// Whether it can read a partition with [`Partition::is_ordered`].
     fn can_order(&self) -> bool;
 
-    /// Visits those blocks of a partition that have a summary. It decodes nothing and reports no damage, but may read
+    /// Whether it leaves out most rows for a sink with [`BatchSink::wanted_ends`].
+    fn finds_instance_ends(&self) -> bool {
+        false
+    }
+
+    /// Visits those blocks of a partition that have a summary. It decodes next to nothing and reports no damage, but may read
     /// files. It may stop once `visit` returns `false`.
     fn summaries(
         &self,

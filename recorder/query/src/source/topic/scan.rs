@@ -153,6 +153,17 @@ impl BatchScan for TopicScan {
         })
     }
 
+    fn finds_instance_ends(&self) -> bool {
+        let mut all_rows = 0;
+        let mut rows_by_instance = 0;
+        for chunk in self.intact_chunks(&self.series, &self.filter.times()) {
+            let rows = u64::from(chunk.header().alive);
+            all_rows += rows;
+            rows_by_instance += if chunk.is_by_instance() { rows } else { 0 };
+        }
+        rows_by_instance * 2 > all_rows
+    }
+
     fn summaries(
         &self,
         partition: &Partition,

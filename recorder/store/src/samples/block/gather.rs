@@ -28,10 +28,25 @@ pub fn gather_leaf(parts: &[&Leaf], order: &[u32]) -> Option<Leaf> {
 
 /// The values at some indices of the concatenated parts.
 pub fn gather<T: Copy>(parts: &[&[T]], order: &[u32]) -> Vec<T> {
+    let total: usize = parts.iter().map(|part| part.len()).sum();
     match parts {
         [values] => order.iter().map(|at| values[*at as usize]).collect(),
+        // Looking through the parts for each of a few values is faster than copying all of them.
+        _ if order.len() * parts.len() < total => {
+            order.iter().filter_map(|at| value_at(parts, *at as usize)).collect()
+        }
         _ => gather(&[&parts.concat()[..]], order),
     }
+}
+
+fn value_at<T: Copy>(parts: &[&[T]], mut at: usize) -> Option<T> {
+    for part in parts {
+        if let Some(value) = part.get(at) {
+            return Some(*value);
+        }
+        at -= part.len();
+    }
+    None
 }
 
 fn gather_texts(parts: &[&Leaf], order: &[u32]) -> Option<Texts> {

@@ -65,7 +65,14 @@ impl RunAggregateExec {
     fn new(old: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
         let plan = Aggregation::new(old, shortcuts)?;
         let properties = old.properties().clone();
-        let partitions = split(&*plan.input.scan, properties.partitioning.partition_count());
+        let scan = &*plan.input.scan;
+        let count = properties.partitioning.partition_count();
+        let partitions = if plan.instance_ends().is_some() && scan.finds_instance_ends() {
+            // Each range of time would have the ends of all instances.
+            Partition::shares(scan, scan.series(), count)
+        } else {
+            split(scan, count)
+        };
         Some(Self { plan: Arc::new(plan), partitions, properties })
     }
 }
