@@ -20,6 +20,7 @@ use tidewire_store::{
 
 use crate::common::{lazy, sample};
 
+const MS: i64 = 1_000_000;
 const TOPIC: &str = "fleet";
 const IDL: &str = "
     @final struct Leg { sequence<short> stops; };
@@ -45,8 +46,8 @@ fn vehicle(number: i64, random: &mut StdRng) -> Sample {
     let encoding = if number % 5 == 0 { Encoding::XCDR1.big_endian() } else { Encoding::XCDR1 };
     let payload = encode(&VEHICLE, &Value::from_json(&VEHICLE, &json).unwrap(), encoding).unwrap();
     let delay = if number % 37 == 0 { 20 } else { 0 };
-    let mut sample = sample("east", 20 + number / 4 - delay, number as u64 + 1, &payload);
-    sample.info.reception_time = 1_000 + number;
+    let mut sample = sample("east", (20 + number / 4 - delay) * MS, number as u64 + 1, &payload);
+    sample.info.reception_time = (1_000 + number) * MS;
     sample.info.writer = Guid([random.random_range(1..4); 16]);
     sample.info.key = KeyReader::new(&VEHICLE).unwrap().key_hash(&payload).unwrap();
     if number % 101 == 100 {
@@ -229,7 +230,7 @@ fn compaction_orders_ordinary_blocks_and_deletion_keeps_the_order() {
     for samples in SAMPLES.chunks(750) {
         for sample in samples {
             let mut later = sample.clone();
-            later.info.source_time += 1_000;
+            later.info.source_time += 1_000 * MS;
             store.append(topic, &later).unwrap();
             expected.push(later);
         }
@@ -238,9 +239,10 @@ fn compaction_orders_ordinary_blocks_and_deletion_keeps_the_order() {
     store.maintain().unwrap();
     assert_by_instance(dir.path(), &expected);
 
-    store.delete_samples(TOPIC, &(100..=1_100)).unwrap();
+    let deleted = 100 * MS..=1_100 * MS;
+    store.delete_samples(TOPIC, &deleted).unwrap();
     store.close().unwrap();
-    expected.retain(|sample| !(100..=1_100).contains(&sample.info.source_time));
+    expected.retain(|sample| !deleted.contains(&sample.info.source_time));
     assert_by_instance(dir.path(), &expected);
 }
 
@@ -256,6 +258,20 @@ fn blocks_do_not_grow_if_very_many_series_have_keys() {
     append_all(&store, topic, &SAMPLES);
     store.close().unwrap();
     assert!(chunks(dir.path()).iter().all(|chunk| chunk.header().payload_bytes < 17 << 10));
+}
+
+#[test]
+fn a_fast_series_is_recorded_by_instance_only_if_it_has_very_many() {
+    for (instances, is_by_instance) in [(100, false), (1_000, true)] {
+        let mut samples = SAMPLES.clone();
+        for (number, sample) in (0u32..).zip(&mut samples) {
+            sample.info.reception_time = number.into();
+            sample.info.key.0 = [0; 16];
+            sample.info.key.0[..4].copy_from_slice(&(number % instances).to_be_bytes());
+        }
+        let dir = record(&samples, 16 << 10);
+        assert_eq!(chunks(dir.path()).iter().any(Chunk::is_by_instance), is_by_instance);
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use super::write::Origin;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_len};
+use crate::samples::block::by_instance::is_worth_recording_by_instance;
 
 /// A longer batch releases the lock in between, so that it delays no commit and meets backpressure.
 const MAX_RUN_BYTES: usize = 512 << 10;
@@ -118,7 +119,7 @@ impl Shared {
     fn push(&self, state: &mut State, head: &SampleHead, payload: &[u8]) -> bool {
         let block_bytes = self.options.block_bytes;
         state.samples.push(&state.tables.volumes, block_bytes, head, payload, |rows| {
-            state.topics.grow(rows, block_bytes)
+            state.topics.grow(rows, block_bytes, is_worth_recording_by_instance)
         });
         let full = full_batch_bytes(&self.options, state);
         state.journal.push(head.seq, full, |out| record::put_unchecked_sample(out, head, payload))

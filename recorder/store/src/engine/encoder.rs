@@ -35,7 +35,11 @@ pub fn run_encoder(shared: &Shared) {
         let mut encoded = Vec::with_capacity(blocks.len());
         for (rows, plan) in blocks {
             let plan = plan.as_deref();
-            let sealed = match encode_by_instance(&rows, plan, shared.options.block_bytes) {
+            let block_bytes = shared.options.block_bytes;
+            // A burst has large blocks too, but no time to order them.
+            let by_instance =
+                rows.grown_limit.and_then(|_| encode_by_instance(&rows, plan, block_bytes));
+            let sealed = match by_instance {
                 Some(sealed) => sealed,
                 None if may_defer => encode_or_defer(&rows, plan),
                 None => encode(&rows, plan),

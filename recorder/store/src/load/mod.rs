@@ -16,7 +16,7 @@ use tidewire_idl::Sample;
 use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::journal::record::{MAX_BODY, SAMPLE_FIXED, SampleHead};
-use crate::samples::block::by_instance::mixes_instances;
+use crate::samples::block::by_instance::{mixes_instances, suits_instances};
 use crate::samples::{
     BLOCK_PERIOD_NS, BlockLimit, FramedSample, MAX_BLOCK_SAMPLES, OpenBlock, Plan,
 };
@@ -177,7 +177,7 @@ impl Load<'_> {
         let block_bytes = shared.options.block_bytes;
         if rows.is_full(
             |rows| BlockLimit::ordinary(block_bytes).is_reached(rows),
-            |rows| shared.state.lock().topics.grow(rows, block_bytes),
+            |rows| shared.state.lock().topics.grow(rows, block_bytes, suits_instances),
         ) {
             let rows = open.swap_remove(own);
             self.send(at, Job::Rows(rows))?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidewire_idl::{Guid, InstanceState, KeyHash};
 
-use super::block::by_instance::{BlockLimit, encode_searchable, suits_instances};
+use super::block::by_instance::{BlockLimit, encode_searchable, is_fast, suits_instances};
 use super::block::decode::Decoded;
 use super::block::encode::Sealed;
 use super::block::header::BlockHeader;
@@ -79,19 +79,32 @@ impl<'f> StoredBlock<'f> {
     }
 
     /// Whether it is not worth merging.
-    fn is_large(self, limit: BlockLimit) -> bool {
-        let header = &self.entry().header;
+    fn is_settled(self, limit: BlockLimit, sizes: MergeSizes) -> bool {
+        let Block { header, is_by_instance, .. } = self.entry();
+        let is_spared = sizes.spares_fast_series
+            && !is_by_instance
+            && is_fast(header.payload_bytes, header.min_time, header.max_time);
+        let limit = if is_spared { BlockLimit::ordinary(sizes.block_bytes) } else { limit };
         header.payload_bytes as usize * 2 > limit.payload_bytes
             || header.count as usize * 2 > limit.samples
     }
 }
 
-/// Merges the blocks of some files, the oldest file first, into blocks of about `enough` payload bytes. Those of many instances grow
-/// to `grown_limit`. `None` if it was interrupted.
+/// How large merged blocks become.
+#[derive(Clone, Copy, Debug)]
+pub struct MergeSizes {
+    /// The payload bytes of an ordinary block.
+    pub block_bytes: usize,
+    /// The limit of a block by instance. `None` if no block is to grow.
+    pub grown_limit: Option<BlockLimit>,
+    /// Whether full ordinary blocks of a fast series stay as they are. Ordering them would take as long as recording them did.
+    pub spares_fast_series: bool,
+}
+
+/// Merges the blocks of some files, the oldest file first. `None` if it was interrupted.
 pub fn merge_blocks(
     files: &[Arc<SampleFile>],
-    enough: usize,
-    grown_limit: Option<BlockLimit>,
+    sizes: MergeSizes,
     plan: impl Fn(u32) -> Option<Arc<Plan>>,
     interrupted: &dyn Fn() -> bool,
 ) -> Result<Option<Vec<(u32, Sealed)>>, StoreError> {
@@ -109,26 +122,26 @@ pub fn merge_blocks(
         let series = own[0].entry().series;
         let plan = plan(series);
         let plan = plan.as_deref();
-        let limit = match grown_limit {
+        let limit = match sizes.grown_limit {
             Some(limit) if has_many_instances(own, plan)? => limit,
-            _ => BlockLimit::ordinary(enough),
+            _ => BlockLimit::ordinary(sizes.block_bytes),
         };
         let mut rest = own;
         while !rest.is_empty() {
             if interrupted() {
                 return Ok(None);
             }
-            let (group, later) = rest.split_at(group_len(rest, limit));
+            let (group, later) = rest.split_at(group_len(rest, limit, sizes));
             rest = later;
             if let [only] = group
-                && (only.is_large(limit) || only.entry().is_by_instance)
+                && (only.is_settled(limit, sizes) || only.entry().is_by_instance)
             {
                 merged.push((series, only.file.copy(only.number)?));
                 continue;
             }
             let mut rows = OpenBlock::new(series, (0, 0));
             group.iter().try_for_each(|block| block.unpack_into(&mut rows, plan))?;
-            merged.push((series, encode_searchable(&rows, plan, enough)));
+            merged.push((series, encode_searchable(&rows, plan, sizes.block_bytes)));
         }
     }
     Ok(Some(merged))
@@ -148,13 +161,15 @@ fn has_many_instances(blocks: &[StoredBlock<'_>], plan: Option<&Plan>) -> Result
 }
 
 /// How many of the first blocks make up the next one: at least one.
-fn group_len(blocks: &[StoredBlock<'_>], limit: BlockLimit) -> usize {
+fn group_len(blocks: &[StoredBlock<'_>], limit: BlockLimit, sizes: MergeSizes) -> usize {
     let mut samples = 0;
     let mut payload_bytes = 0;
     let fitting = blocks.iter().take_while(|block| {
         samples += block.entry().header.count as usize;
         payload_bytes += block.entry().header.payload_bytes as usize;
-        !block.is_large(limit) && samples <= limit.samples && payload_bytes <= limit.payload_bytes
+        !block.is_settled(limit, sizes)
+            && samples <= limit.samples
+            && payload_bytes <= limit.payload_bytes
     });
     fitting.count().max(1)
 }

@@ -22,6 +22,6 @@ pub(crate) use buffer::{BLOCK_PERIOD_NS, EncodedCut, SampleBuffers, rows_cost};
 pub(crate) use deferred::DeferredFiles;
 pub(crate) use directory::{Block, Directory};
 pub(crate) use file::{SampleFile, image, salvage};
-pub(crate) use merge::{merge_blocks, select, unpack};
+pub(crate) use merge::{MergeSizes, merge_blocks, select, unpack};
 pub(crate) use remote::{RemoteSampleFile, SampleSource};
 pub(crate) use topics::Topics;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::block::by_instance::{BlockLimit, suits_instances};
+use super::block::by_instance::BlockLimit;
 use super::block::plan::Plan;
 use super::block::rows::OpenBlock;
 use crate::base::StoreError;
@@ -128,10 +128,15 @@ impl Topics {
         BlockLimit::grown(block_bytes, keyed.map(|topic| topic.series.len()).sum())
     }
 
-    /// The limit to which a block of the ordinary size grows on, if it is worth ordering by instance.
-    pub fn grow(&self, rows: &OpenBlock, block_bytes: usize) -> Option<BlockLimit> {
+    /// The limit to which a block of the ordinary size grows on, if it `is_worth` ordering by instance.
+    pub fn grow(
+        &self,
+        rows: &OpenBlock,
+        block_bytes: usize,
+        is_worth: fn(&OpenBlock, &Plan) -> bool,
+    ) -> Option<BlockLimit> {
         let plan = self.of_series(rows.series)?.plan.as_ref()?;
-        suits_instances(rows, plan).then(|| self.grown_limit(block_bytes))?
+        is_worth(rows, plan).then(|| self.grown_limit(block_bytes))?
     }
 
     /// The topic name of a series.

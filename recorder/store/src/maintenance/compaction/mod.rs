@@ -17,7 +17,7 @@ use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volumes};
 use crate::rows::{RowFile, TableState};
-use crate::samples::{SampleFile, merge_blocks};
+use crate::samples::{MergeSizes, SampleFile, merge_blocks};
 use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
 
 /// How often an idle thread checks for work.
@@ -35,7 +35,7 @@ pub struct Compactor {
     /// Files that are not compacted, because one of them is damaged.
     excluded: HashSet<u64>,
     pub threshold: Threshold,
-    /// Whether deferred compression waits while the store is behind.
+    /// Whether recording comes first: deferred compression waits while the store is behind, and fast series are not ordered by instance.
     awaits_calm: bool,
 }
 
@@ -218,10 +218,11 @@ impl Compactor {
         let mut charge = Charge::default();
         charge.set(chosen.iter().map(|file| file.entry.bytes as usize).sum());
         let plan = |series: u32| shared.plan_of(series);
-        let enough = shared.options.block_bytes;
+        let block_bytes = shared.options.block_bytes;
+        let grown_limit = shared.state.lock().topics.grown_limit(block_bytes);
+        let sizes = MergeSizes { block_bytes, grown_limit, spares_fast_series: self.awaits_calm };
         let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
-        let grown_limit = shared.state.lock().topics.grown_limit(enough);
-        let merged = merge_blocks(&chosen, enough, grown_limit, plan, &interrupted);
+        let merged = merge_blocks(&chosen, sizes, plan, &interrupted);
         let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
         let Some(blocks) = merged else { return Ok(false) };
         let old: Vec<Entry> = chosen.iter().map(|file| file.entry).collect();

@@ -8,6 +8,14 @@ use crate::samples::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 /// With fewer instances, reading all of them costs too little to pay for the order.
 const MIN_INSTANCES: usize = 8;
 
+/// Grown blocks do not fit into the processor's cache, so ordering them costs throughput from this rate on.
+const FAST_BYTES_PER_SECOND: u128 = 8_000_000;
+const NS_PER_SECOND: u128 = 1_000_000_000;
+
+/// A fast series is ordered as it is recorded only if a block of the ordinary size has this many instances. Such a block has
+/// few samples of each, which makes it slow to query. A block of the longest samples has 128.
+const MIN_INSTANCES_IF_FAST: usize = 120;
+
 /// Longer samples are bound by the speed of memory when they are recorded, and ordering would copy them once more.
 const MAX_MEAN_PAYLOAD_BYTES: usize = 512;
 
@@ -55,6 +63,44 @@ pub fn suits_instances(rows: &OpenBlock, plan: &Plan) -> bool {
     let Some(first_data) = rows.state.iter().position(|state| *state == 0) else { return false };
     let mean_bytes = rows.payloads().len() / rows.len();
     mixes_instances(plan, rows.key.iter(), rows.payload(first_data), mean_bytes)
+}
+
+/// As [`suits_instances`], for samples that are arriving now.
+pub fn is_worth_recording_by_instance(rows: &OpenBlock, plan: &Plan) -> bool {
+    if plan.keys().is_empty() || rows.payloads().len() > MAX_MEAN_PAYLOAD_BYTES * rows.len() {
+        return false;
+    }
+    let is_affordable = !arrived_fast(rows) || has_many_instances(&rows.key);
+    is_affordable && suits_instances(rows, plan)
+}
+
+/// Whether so many payload bytes between two times are a rate at which throughput matters more than order.
+pub fn is_fast(payload_bytes: u64, first: i64, last: i64) -> bool {
+    u128::from(payload_bytes) * NS_PER_SECOND
+        > FAST_BYTES_PER_SECOND * u128::from(last.abs_diff(first))
+}
+
+/// It judges by the fastest quarter, since a busy recorder receives with pauses.
+fn arrived_fast(rows: &OpenBlock) -> bool {
+    let quarter_rows = (rows.len() / 4).max(2);
+    let quarter_bytes = (rows.payloads().len() / 4) as u64;
+    let mut quarters = rows.reception.chunks_exact(quarter_rows);
+    quarters.any(|times| is_fast(quarter_bytes, times[0], times[quarter_rows - 1]))
+}
+
+/// Estimates whether there are [`MIN_INSTANCES_IF_FAST`] instances. It runs under the store's lock, so it only counts the bits that
+/// the hashes set in a small table.
+fn has_many_instances(hashes: &[KeyHash]) -> bool {
+    const TABLE_BITS: u32 = 12;
+    /// The odd number next to 2^64 divided by the golden ratio, which spreads similar keys over the high bits.
+    const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+    let mut table = [false; 1 << TABLE_BITS];
+    for hash in hashes {
+        let bits = u128::from_be_bytes(hash.0);
+        let folded = ((bits >> 64) as u64).rotate_left(32) ^ (bits as u64).wrapping_mul(SPREAD);
+        table[(folded.wrapping_mul(SPREAD) >> (u64::BITS - TABLE_BITS)) as usize] = true;
+    }
+    table.iter().filter(|is_set| **is_set).count() >= MIN_INSTANCES_IF_FAST
 }
 
 /// As [`suits_instances`], from the samples' key hashes, one payload and their mean size. The hashes are only a hint: the order

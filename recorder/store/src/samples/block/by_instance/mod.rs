@@ -16,4 +16,6 @@ mod limit;
 
 pub use encode::{encode_by_instance, encode_searchable};
 pub use index::{INDEX_PREFIX_BYTES, InstanceIndex, InstancePage, Part, index_len, is_by_instance};
-pub use limit::{BlockLimit, mixes_instances, suits_instances};
+pub use limit::{
+    BlockLimit, is_fast, is_worth_recording_by_instance, mixes_instances, suits_instances,
+};
