@@ -42,7 +42,7 @@ fn is_column(name: &str, tables: &[Arc<dyn TableSource>]) -> bool {
 }
 
 /// The planner writes the type around every literal: `round(x,Int64(2))` is read as `round(x,2)`.
-fn plain(name: &str) -> String {
+pub(super) fn plain(name: &str) -> String {
     const WRAPPERS: [&str; 6] = ["Utf8(", "Int64(", "Float64(", "Boolean(", "UInt64(", "Int32("];
     let mut out = String::with_capacity(name.len());
     let mut rest = name;

@@ -1,5 +1,8 @@
 //! Translates DataFusion's errors into ones that a user can act on.
 
+mod debug_text;
+mod wording;
+
 use std::io::ErrorKind;
 
 use datafusion::common::SchemaError;
@@ -8,7 +11,7 @@ use datafusion::sql::sqlparser::parser::ParserError;
 use tidewire_idl::nearest;
 use tidewire_store::StoreError;
 
-use super::{asof, functions, memory, series};
+use super::{asof, memory};
 use crate::error::{QueryError, quote_hint};
 
 impl QueryError {
@@ -30,7 +33,7 @@ impl QueryError {
             DataFusionError::SQL(error, _) => syntax(&error, sql, topics),
             DataFusionError::SchemaError(error, _) => schema(*error),
             DataFusionError::External(error) => match error.downcast::<QueryError>() {
-                Ok(error) => *error,
+                Ok(error) => with_quote_hint(*error, sql, topics),
                 Err(error) => match error.downcast::<StoreError>() {
                     // This is temporary.
                     Ok(source)
@@ -45,22 +48,7 @@ impl QueryError {
                     Err(error) => Self::Plan(error.to_string()),
                 },
             },
-            other => {
-                let what = plain(&other.strip_backtrace());
-                match functions::OVER
-                    .iter()
-                    .chain(&series::OVER)
-                    .find(|name| what.contains(&format!("Invalid function '{name}'")))
-                {
-                    Some(name) => Self::Plan(format!(
-                        "{name} needs ordered rows: write {name}(…) OVER (PARTITION BY point ORDER BY time)"
-                    )),
-                    None if what.contains("Arithmetic overflow") => {
-                        Self::Plan(format!("{what}\n  hint: {}", super::decimals::CAST_HINT))
-                    }
-                    None => Self::Plan(what),
-                }
-            }
+            other => Self::Plan(wording::readable(&other.strip_backtrace())),
         }
     }
 }
@@ -120,32 +108,12 @@ fn unwrap(error: DataFusionError) -> DataFusionError {
     }
 }
 
-fn plain(message: &str) -> String {
-    let message = message.split("\n\nbacktrace").next().unwrap_or(message);
-    let prefixes =
-        ["Error during planning: ", "Execution error: ", "This feature is not implemented: "];
-    let message = prefixes.iter().find_map(|p| message.strip_prefix(p)).unwrap_or(message);
-    // DataFusion wraps a function's own message in one about its signature.
-    if let Some((_, why)) = message.split_once("user-defined coercion failed with: ") {
-        return plain(why.split(". No function matches").next().unwrap_or(why));
+/// A name such as `plant/2nd` without its quotes is the likelier cause of a syntax error than what our own hint says.
+fn with_quote_hint(mut error: QueryError, sql: &str, topics: &[String]) -> QueryError {
+    if let QueryError::Syntax { hint, .. } = &mut error {
+        *hint = quote_hint(sql, topics).or(hint.take());
     }
-    if let Some(what) = message.strip_prefix("Internal error: ") {
-        // The rest asks for a bug report to DataFusion.
-        let what = what.split("\nThis issue was likely caused").next().unwrap_or(what);
-        return match what.contains("Utf8") {
-            true => "sum, avg and similar functions take numbers, and a column here has strings\n  hint: DESCRIBE shows what \
-                     each column holds; CAST(column AS DOUBLE) converts strings to numbers"
-                .to_owned(),
-            false => what.to_owned(),
-        };
-    }
-    if message.contains("Timestamp(") && message.contains("Int64") {
-        return format!("{message}\n  hint: write a time as '2026-01-31T12:00:00Z'");
-    }
-    if message.contains("error parsing time") || message.contains("Error parsing timestamp") {
-        return format!("{message}\n  hint: write a complete time: '2026-01-31 12:00:00'");
-    }
-    message.to_owned()
+    error
 }
 
 fn syntax(error: &ParserError, sql: &str, topics: &[String]) -> QueryError {
@@ -163,15 +131,30 @@ fn syntax(error: &ParserError, sql: &str, topics: &[String]) -> QueryError {
         }
         None => (text.clone(), 0, 0),
     };
+    // The parser prints the debug text of this token.
+    let message = if message.starts_with("No infix parser for token") {
+        format!("the operator {} is not supported", word_at(sql, line, column))
+    } else {
+        message
+    };
     let asof = || message.contains("MATCH_CONDITION").then(|| asof::USAGE.to_owned());
     let hint = quote_hint(sql, topics).or_else(asof);
     QueryError::Syntax { message, line, column, hint }
 }
 
+/// The letters or the signs that begin at a position, which counts from 1.
+fn word_at(sql: &str, line: u64, column: u64) -> String {
+    let line = sql.split('\n').nth(line.saturating_sub(1) as usize).unwrap_or_default();
+    let mut rest = line.chars().skip(column.saturating_sub(1) as usize).peekable();
+    let is_word = rest.peek().is_some_and(|first| first.is_alphanumeric());
+    rest.take_while(|it| !it.is_whitespace() && it.is_alphanumeric() == is_word).collect()
+}
+
 fn schema(error: SchemaError) -> QueryError {
     match error {
         SchemaError::FieldNotFound { field, valid_fields } => {
-            let mut known: Vec<String> = valid_fields.iter().map(|c| c.name.clone()).collect();
+            let mut known: Vec<String> =
+                valid_fields.iter().map(|c| debug_text::remove(&c.name)).collect();
             known.dedup();
             // `a.b` of an unknown relation `a` may well be meant as the flat column "a.b".
             let name = match &field.relation {
@@ -187,6 +170,6 @@ fn schema(error: SchemaError) -> QueryError {
             "column \"{}\" is in more than one table: write it with its table's name or alias",
             field.name
         )),
-        other => QueryError::Plan(other.to_string()),
+        other => QueryError::Plan(wording::readable(&other.to_string())),
     }
 }

@@ -1,0 +1,83 @@
+//! Removes the debug text of Rust values, which many of DataFusion's messages contain.
+
+/// Replaces each struct, with the variants and lists around it, by an ellipsis. Options lose their `Some`.
+pub(super) fn remove(message: &str) -> String {
+    let message = with_plain_intervals(message);
+    let mut kept = String::new();
+    let mut rest = message.as_str();
+    while let Some(brace) = find_struct(rest) {
+        let start = value_start(&rest[..brace]);
+        let end = start + value_length(&rest[start..]);
+        kept.push_str(&rest[..start]);
+        kept.push('…');
+        rest = &rest[end..];
+    }
+    kept.push_str(rest);
+    without_options(&kept)
+}
+
+/// An interval is displayed as `IntervalMonthDayNano("IntervalMonthDayNano { months: 0, days: 1, nanoseconds: 0 }")`.
+fn with_plain_intervals(message: &str) -> String {
+    let mut pieces = message.split("IntervalMonthDayNano(\"IntervalMonthDayNano { ");
+    let mut kept = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (fields, rest) = piece.split_once(" }\")").unwrap_or(("", piece));
+        let parts = fields.split(", ").filter_map(|field| field.split_once(": "));
+        let parts = parts.filter(|(_, count)| *count != "0");
+        let parts: Vec<String> = parts.map(|(unit, count)| format!("{count} {unit}")).collect();
+        let length = if parts.is_empty() { "0".to_owned() } else { parts.join(" ") };
+        kept.push_str(&format!("INTERVAL '{length}'{rest}"));
+    }
+    kept
+}
+
+fn is_word_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '_'
+}
+
+/// Where the first `Name { field: ` has the space before its brace. A quoted value of the user's is no debug text.
+fn find_struct(text: &str) -> Option<usize> {
+    text.match_indices(" { ").map(|(at, _)| at).find(|at| {
+        let before_name = text[..*at].trim_end_matches(is_word_character);
+        let has_name = text[before_name.len()..].starts_with(|it: char| it.is_ascii_uppercase());
+        let after_field = text[at + " { ".len()..].trim_start_matches(is_word_character);
+        has_name && after_field.starts_with(": ") && !before_name.ends_with(['\'', '"'])
+    })
+}
+
+/// Goes back over the struct's name, and over each `Variant(` or `[` that has it as its first element.
+fn value_start(before_brace: &str) -> usize {
+    before_brace.trim_end_matches(|it| is_word_character(it) || it == '(' || it == '[').len()
+}
+
+/// The bytes up to the bracket that closes the first one. Brackets in strings do not count.
+fn value_length(value: &str) -> usize {
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
+    let mut characters = value.char_indices();
+    while let Some((at, character)) = characters.next() {
+        match character {
+            '\\' if is_in_string => _ = characters.next(),
+            '"' => is_in_string = !is_in_string,
+            '(' | '[' | '{' if !is_in_string => depth += 1,
+            ')' | ']' | '}' if !is_in_string && depth <= 1 => return at + 1,
+            ')' | ']' | '}' if !is_in_string => depth -= 1,
+            _ => {}
+        }
+    }
+    value.len()
+}
+
+fn without_options(message: &str) -> String {
+    let mut kept = String::new();
+    let mut rest = message;
+    while let Some(start) = rest.find("Some(") {
+        let option = &rest[start..start + value_length(&rest[start..])];
+        let content = &option["Some(".len()..];
+        kept.push_str(&rest[..start]);
+        kept.push_str(content.strip_suffix(')').unwrap_or(content));
+        rest = &rest[start + option.len()..];
+    }
+    kept.push_str(rest);
+    kept.replace(", None)", ")")
+}
