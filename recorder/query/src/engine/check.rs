@@ -3,7 +3,7 @@
 use datafusion::execution::context::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, SelectItem, SetExpr, Statement as SqlStatement,
+    Expr, Ident, SelectFlavor, SelectItem, SetExpr, Statement as SqlStatement,
 };
 
 use crate::error::{QueryError, verb};
@@ -42,6 +42,7 @@ fn select_columns(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
 
 fn columns(body: &SetExpr) -> Option<Vec<String>> {
     let select = match body {
+        SetExpr::Select(select) if select.flavor == SelectFlavor::FromFirstNoSelect => return None,
         SetExpr::Select(select) => select,
         SetExpr::Query(query) => return columns(&query.body),
         SetExpr::SetOperation { left, .. } => return columns(left),

@@ -20,7 +20,7 @@ use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{
     Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables,
-    statement_to_plan, temporal, workarounds,
+    statement_to_plan, syntax, temporal, workarounds,
 };
 
 /// A statement before any row is read.
@@ -82,6 +82,7 @@ impl Shared {
         let listed_schema = names::listed_schema(&known, scope);
         let mut state = sessions.start_in(&listed_schema, scope.time_range()).map_err(failed)?;
         let mut statement = limits::parse(&state, sql).map_err(failed)?;
+        syntax::check_statement(&mut statement)?;
         match &statement {
             Statement::Statement(ast) => match **ast {
                 SqlStatement::ShowTables { .. } => {
@@ -154,6 +155,8 @@ impl Shared {
             lists::accept_text(&mut state).map_err(failed)?;
             names::inner(&mut statement).into_iter().for_each(lists::wrap_operands);
         }
+        // IMPORTANT: this comes after the macros and the other additions to the syntax, since it refuses what the planner lacks.
+        let findings = syntax::prepare(&mut statement, &state)?;
         for reference in state.resolve_table_references(&statement).map_err(failed)? {
             let written = written(&reference);
             if written.starts_with("information_schema.") {
@@ -175,6 +178,7 @@ impl Shared {
             workarounds::rename_sort_keys(sql);
         }
         let mut logical = statement_to_plan(&state, statement).await.map_err(failed)?;
+        logical = findings.complete(logical, &state).map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;
         }

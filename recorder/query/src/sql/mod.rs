@@ -30,6 +30,7 @@ mod session;
 mod shortcuts;
 mod show_tables;
 mod signs;
+pub(crate) mod syntax;
 pub(crate) mod temporal;
 mod top_k;
 mod unframed;

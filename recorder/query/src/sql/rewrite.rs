@@ -1,16 +1,15 @@
-//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `locf` without OVER, lateral `unnest`, and the functions of [`macros`].
+//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `FROM` without `SELECT`, `locf` without OVER, lateral `unnest`, and the functions of [`macros`].
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Function, Ident, JoinConstraint, JoinOperator, ObjectName, Query, Select,
-    SelectItem, SetExpr, Statement, VisitMut, VisitorMut, WindowSpec, WindowType,
+    Expr, Function, Ident, Query, SelectFlavor, SelectItem, SetExpr, Statement, TableFactor,
+    TableWithJoins, VisitMut, VisitorMut, WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
 use crate::error::QueryError;
-use crate::sql::asof::ASOF;
 use crate::sql::series::FILL_FUNCTIONS;
-use crate::sql::{lists, macros};
+use crate::sql::{lists, macros, syntax};
 
 /// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition.
 pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
@@ -27,7 +26,14 @@ impl VisitorMut for Rewriter {
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
         lists::lateral_unnest(query);
-        joins(&mut query.body)
+        rewrite_selects(&mut query.body)
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<String> {
+        match factor {
+            TableFactor::NestedJoin { table_with_joins, .. } => rewrite_joins(table_with_joins),
+            _ => ControlFlow::Continue(()),
+        }
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
@@ -58,17 +64,28 @@ fn is_fill_call(call: &Function) -> bool {
     call.over.is_none() && macros::name_among(call, &FILL_FUNCTIONS).is_some()
 }
 
-fn joins(body: &mut SetExpr) -> ControlFlow<String> {
+fn rewrite_selects(body: &mut SetExpr) -> ControlFlow<String> {
     match body {
         SetExpr::Select(select) => {
+            if select.flavor == SelectFlavor::FromFirstNoSelect {
+                select.flavor = SelectFlavor::FromFirst;
+                select.projection.push(SelectItem::Wildcard(WildcardAdditionalOptions::default()));
+            }
             select.projection.iter_mut().for_each(named);
-            joins_of(select)
+            select.from.iter_mut().try_for_each(rewrite_joins)
         }
         SetExpr::SetOperation { left, right, .. } => {
-            joins(left)?;
-            joins(right)
+            rewrite_selects(left)?;
+            rewrite_selects(right)
         }
         _ => ControlFlow::Continue(()),
+    }
+}
+
+fn rewrite_joins(tables: &mut TableWithJoins) -> ControlFlow<String> {
+    match tables.joins.iter_mut().try_for_each(syntax::asof::translate) {
+        Ok(()) => ControlFlow::Continue(()),
+        Err(why) => ControlFlow::Break(why),
     }
 }
 
@@ -80,62 +97,5 @@ fn named(item: &mut SelectItem) {
     {
         let alias = Ident::with_quote('"', expr.to_string());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
-    }
-}
-
-/// An ASOF JOIN becomes a LEFT JOIN that calls a function of its condition, which `asof` finds in the plan.
-fn joins_of(select: &mut Select) -> ControlFlow<String> {
-    for join in select.from.iter_mut().flat_map(|table| &mut table.joins) {
-        let JoinOperator::AsOf { match_condition, constraint } = &join.join_operator else {
-            continue;
-        };
-        let condition = Expr::Function(macros::call(ASOF, [match_condition.clone()]));
-        let on = match constraint {
-            JoinConstraint::On(on) => Some(on.clone()),
-            JoinConstraint::Using(columns) => match equal(match_condition, columns) {
-                Some(on) => Some(on),
-                None => {
-                    return ControlFlow::Break(
-                        "USING needs the names of both tables in MATCH_CONDITION: (a.time >= b.time)".into(),
-                    );
-                }
-            },
-            JoinConstraint::None => None,
-            JoinConstraint::Natural => {
-                return ControlFlow::Break("ASOF JOIN cannot be NATURAL".into());
-            }
-        };
-        let on = on.into_iter().fold(condition, both);
-        join.join_operator = JoinOperator::LeftOuter(JoinConstraint::On(on));
-    }
-    ControlFlow::Continue(())
-}
-
-fn both(one: Expr, other: Expr) -> Expr {
-    macros::binary(one, BinaryOperator::And, other)
-}
-
-/// `a.pump = b.pump` for USING (pump), with the tables of the condition.
-fn equal(condition: &Expr, columns: &[ObjectName]) -> Option<Expr> {
-    let (one, other) = match condition {
-        Expr::Nested(inner) => return equal(inner, columns),
-        Expr::BinaryOp { left, op: BinaryOperator::And, .. } => return equal(left, columns),
-        Expr::BinaryOp { left, right, .. } => (table(left)?, table(right)?),
-        _ => return None,
-    };
-    let equal = columns.iter().map(|column| {
-        let own = |table: &[Ident]| {
-            let column = column.0.iter().filter_map(|part| part.as_ident()).cloned();
-            Box::new(Expr::CompoundIdentifier(table.iter().cloned().chain(column).collect()))
-        };
-        Expr::BinaryOp { left: own(one), op: BinaryOperator::Eq, right: own(other) }
-    });
-    equal.reduce(both)
-}
-
-fn table(column: &Expr) -> Option<&[Ident]> {
-    match column {
-        Expr::CompoundIdentifier(parts) => parts.split_last().map(|(_, table)| table),
-        _ => None,
     }
 }

@@ -17,7 +17,7 @@ use super::limits::{self, BoundedFanOut, CancellableJoins, LargeValues};
 use super::lists::ListAccess;
 use super::shortcuts::{Shortcut, Shortcuts};
 use super::workarounds::types;
-use super::{asof, functions, names, workarounds};
+use super::{asof, functions, names, syntax, workarounds};
 use crate::source::TimeRange;
 
 /// A session with our functions and limits. Building it takes longer than a small query, so each statement gets a copy.
@@ -30,6 +30,8 @@ impl Sessions {
     pub fn new(runtime: Arc<RuntimeEnv>, disabled: &[Shortcut]) -> Result<Self> {
         let config = SessionConfig::new()
             .with_information_schema(true)
+            // `syntax::subquery_order` does this where the order cannot matter.
+            .set_bool("datafusion.sql_parser.enable_subquery_sort_elimination", false)
             .with_default_catalog_and_schema(names::CATALOG, names::SCHEMA);
         let config = workarounds::without_top_groups(asof::configure(config));
         let config = workarounds::nullability::without_nullability_check(config);
@@ -51,6 +53,7 @@ impl Sessions {
         limits::register(&mut state)?;
         functions::register(&mut state)?;
         types::complete(&mut state)?;
+        syntax::register(&mut state)?;
         let frame_calls = FrameCalls::new(&state)?;
         state.add_analyzer_rule(Arc::new(frame_calls));
         Ok(Self(Box::new(state)))

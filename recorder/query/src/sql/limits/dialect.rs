@@ -1,4 +1,4 @@
-//! DataFusion's default dialect of SQL, with a limit on the parser's steps.
+//! DataFusion's default dialect of SQL, with PostgreSQL's precedence and a limit on the parser's steps.
 //!
 //! When `CAST(…)` or `CASE …` fails to parse, the parser reads the same text again as a call or a name. So an error below 40 of them
 //! takes 2⁴⁰ steps.
@@ -11,6 +11,8 @@ use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
+
+use crate::sql::syntax::precedence;
 
 /// Operands that the parser may begin: so many for each byte of the statement, and some more.
 const STEPS_PER_BYTE: usize = 2;
@@ -45,9 +47,28 @@ macro_rules! as_generic {
 }
 
 impl Dialect for BoundedDialect {
-    fn parse_prefix(&self, _: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+    fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         self.steps_left.set(self.steps_left.get().saturating_sub(1));
-        self.is_exhausted().then_some(Err(ParserError::RecursionLimitExceeded))
+        if self.is_exhausted() {
+            return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        precedence::parse_signed(parser)
+    }
+
+    fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        precedence::of_token(&parser.peek_token_ref().token).map(Ok)
+    }
+
+    fn prec_value(&self, class: Precedence) -> u8 {
+        precedence::of_class(class)
+    }
+
+    fn supports_order_by_all(&self) -> bool {
+        true
+    }
+
+    fn supports_numeric_literal_underscores(&self) -> bool {
+        true
     }
 
     fn parse_infix(

@@ -1,23 +1,18 @@
 //! Nesting that the parser does not count, and recurses over: types, `EXPLAIN EXPLAIN …` and `INTERVAL INTERVAL …`.
 
-use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 pub(super) const MAX_NESTING: usize = 256;
 
 /// Whether a statement nests more than [`MAX_NESTING`] deep.
-pub(super) fn is_too_deep(sql: &str) -> bool {
-    if sql.len() <= MAX_NESTING {
-        return false;
-    }
-    // The parser reports what is no token.
-    let Ok(tokens) = Tokenizer::new(&GenericDialect, sql).tokenize() else { return false };
+pub(super) fn is_too_deep(tokens: &[TokenWithSpan]) -> bool {
     // For each open bracket, whether it is the `<` of a type.
     let mut open: Vec<bool> = Vec::new();
     let (mut before, mut explains, mut intervals) = (Keyword::NoKeyword, 0, 0);
     let (mut has_arrow_type, mut in_strings) = (false, 0);
-    for token in tokens.iter().filter(|token| !matches!(token, Token::Whitespace(_))) {
+    for token in tokens.iter().map(|it| &it.token).filter(|it| !matches!(it, Token::Whitespace(_)))
+    {
         let mut keyword = Keyword::NoKeyword;
         match token {
             Token::LParen | Token::LBracket | Token::LBrace => open.push(false),

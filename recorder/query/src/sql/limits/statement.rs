@@ -11,14 +11,16 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, TableFactor,
-    VisitMut, VisitorMut,
+    BinaryOperator, Expr, GroupByExpr, GroupByWithModifier, Ident, Query, Select, SelectItem,
+    SetExpr, TableFactor, VisitMut, VisitorMut,
 };
+use datafusion::sql::sqlparser::parser::ParserError;
+use datafusion::sql::sqlparser::tokenizer::Tokenizer;
 
 use super::dialect::BoundedDialect;
 use super::nesting::{MAX_NESTING, is_too_deep};
 use crate::error::QueryError;
-use crate::sql::names;
+use crate::sql::{names, syntax};
 
 const MAX_STATEMENT_BYTES: usize = 1 << 20;
 
@@ -53,14 +55,18 @@ pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFu
             "the statement has more than {MAX_SUBSCRIPTS} subscripts in a row"
         )));
     }
-    if is_too_deep(sql) {
+    let dialect = BoundedDialect::for_statement(sql);
+    let tokens =
+        Tokenizer::new(&dialect, sql).tokenize_with_location().map_err(ParserError::from)?;
+    if is_too_deep(&tokens) {
         return Err(refuse(format!(
             "the statement nests more than {MAX_NESTING} brackets, types or keywords"
         )));
     }
-    let dialect = BoundedDialect::for_statement(sql);
+    let tokens =
+        syntax::tokens::translate(tokens).map_err(|it| DataFusionError::External(Box::new(it)))?;
     let depth = state.config().options().sql_parser.recursion_limit;
-    let parser = DFParserBuilder::new(sql).with_dialect(&dialect).with_recursion_limit(depth);
+    let parser = DFParserBuilder::new(tokens).with_dialect(&dialect).with_recursion_limit(depth);
     let statements = parser.build()?.parse_statements();
     if dialect.is_exhausted() {
         return Err(refuse(format!(
@@ -165,10 +171,15 @@ impl VisitorMut for Limits {
                 "a SELECT computes more than {MAX_COMPUTED_COLUMNS} columns: split it, or use InfluxQL's `mean(*)`"
             ));
         }
-        let GroupByExpr::Expressions(groups, _) = &select.group_by else {
+        let GroupByExpr::Expressions(groups, modifiers) = &select.group_by else {
             return ControlFlow::Continue(());
         };
-        if groups.iter().map(grouping_sets).fold(1, usize::saturating_mul) > MAX_GROUPING_SETS {
+        let sets = match modifiers.first() {
+            Some(GroupByWithModifier::Cube) => 1 << groups.len().min(31),
+            Some(GroupByWithModifier::Rollup) => groups.len() + 1,
+            _ => groups.iter().map(grouping_sets).fold(1, usize::saturating_mul),
+        };
+        if sets > MAX_GROUPING_SETS {
             return ControlFlow::Break(format!(
                 "GROUP BY makes more than {MAX_GROUPING_SETS} grouping sets: name those that you need with GROUPING SETS"
             ));

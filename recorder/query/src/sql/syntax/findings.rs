@@ -1,0 +1,41 @@
+//! What can only be judged with the whole statement, or with its plan.
+
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Result, plan_err};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::LogicalPlan;
+
+use super::{marks, subquery_order};
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The columns of `* REPLACE (… AS column)`. The planner skips one that does not exist.
+    pub(super) replaced_columns: Vec<String>,
+    pub(super) counts_rows_of_table: bool,
+    pub(super) has_outer_join: bool,
+}
+
+impl Findings {
+    /// Finishes the translations that need to know the columns.
+    pub fn complete(&self, plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+        // The plan of `DESCRIBE SELECT …` has only the result's columns.
+        if !matches!(plan, LogicalPlan::DescribeTable(_)) {
+            self.replaced_columns.iter().try_for_each(|name| require_replaced(&plan, name))?;
+        }
+        let completed = plan.transform_up_with_subqueries(|node| {
+            marks::replace(node, state)?.transform_data(subquery_order::drop_unseen)
+        })?;
+        Ok(completed.data)
+    }
+}
+
+fn require_replaced(plan: &LogicalPlan, column: &str) -> Result<()> {
+    let search = plan.apply_with_subqueries(|node| {
+        let is_found = node.schema().has_column_with_unqualified_name(column);
+        Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    if search == TreeNodeRecursion::Stop {
+        return Ok(());
+    }
+    plan_err!("no column \"{column}\" to REPLACE\n  hint: write its name as DESCRIBE shows it")
+}
