@@ -31,5 +31,6 @@ mod series;
 mod shards;
 mod shortcuts;
 mod sql;
+mod syntax;
 mod times;
 mod workarounds;

@@ -1,0 +1,53 @@
+//! DataFusion's own errors reach the user without Rust's debug text.
+
+use super::{Session, assert_readable};
+
+#[test]
+fn wrong_arguments_name_the_function_and_the_types() {
+    Session::new().assert_errors(&[(
+        "SELECT sum(book) FROM orders",
+        "sum does not take the arguments (Utf8)",
+    )]);
+}
+
+#[test]
+fn no_function_answers_wrong_arguments_with_debug_text() {
+    let session = Session::new();
+    let names = session.result("SELECT DISTINCT routine_name FROM information_schema.routines");
+    let mut refused = 0;
+    for name in names.split(' ') {
+        let sql = format!(r#"SELECT "{name}"({{'a': 1}}, INTERVAL '1 day')"#);
+        if let Err(error) = session.engine.sql_blocking(&sql) {
+            assert_readable(&sql, &error.to_string());
+            refused += 1;
+        }
+    }
+    assert!(refused > 200, "{refused}");
+}
+
+#[test]
+fn a_misplaced_expression_is_told_where_it_belongs() {
+    Session::new().assert_errors(&[
+        ("SELECT n FROM orders WHERE row_number() OVER () = 1", "QUALIFY"),
+        ("SELECT sum(rank() OVER (ORDER BY n)) FROM orders", "a window function is allowed only"),
+        ("SELECT sum(max(n)) FROM orders", "an aggregate is allowed only"),
+        ("SELECT n FROM orders WHERE unnest([n]) = 1", "unnest is allowed only"),
+        ("SELECT n FROM orders LIMIT (SELECT max(n) FROM orders)", "take a constant"),
+        ("SELECT sum(n) FILTER (WHERE price) FROM orders", "FILTER takes a condition"),
+        ("SELECT n FROM orders GROUP BY book", "column \"orders.n\" must appear in the GROUP BY"),
+    ]);
+}
+
+#[test]
+fn values_are_shown_as_sql_writes_them() {
+    Session::new().assert_errors(&[
+        ("SELECT 1, 1", "the expression \"1\" at position 0"),
+        ("SELECT INTERVAL '2 days', INTERVAL '2 days'", "INTERVAL '2 days'"),
+        ("SELECT x FROM (SELECT INTERVAL '2 days')", "INTERVAL '2 days'"),
+        ("SELECT CAST('a' AS INT)", "Cannot cast string 'a'"),
+        ("SELECT 1 / 0", "nullif"),
+        ("SELECT regexp_match(book, '(') FROM orders", "unclosed group"),
+        ("SELECT @a", "variables"),
+        ("SELECT a.b.c.d.e.f.g FROM orders", "so many dots"),
+    ]);
+}
