@@ -212,6 +212,8 @@ fn what_has_no_result_is_refused() {
         ("sum(TIMESTAMP '2200-01-01' - time)", "out of range"),
         ("local + INTERVAL '300 years'", "out of range"),
         ("pause / 0", "division by zero"),
+        ("percentile_disc(0.5) WITHIN GROUP (ORDER BY wait)", "does not take intervals"),
+        ("arg_max(price, wait) OVER ()", "does not take intervals"),
         ("date_diff('fortnight', time, time)", "no unit 'fortnight'"),
         ("to_char(time, 'YYYY Q')", "pattern at 'Q'"),
     ] {

@@ -40,6 +40,7 @@ pub(super) struct SpanAggregates {
     count: Arc<AggregateUDF>,
     min: Arc<AggregateUDF>,
     max: Arc<AggregateUDF>,
+    arg_extremes: [Arc<AggregateUDF>; 2],
 }
 
 /// The calls of a new node.
@@ -55,6 +56,21 @@ impl Calls {
     }
 }
 
+/// The function of an aggregate over a group or a frame, its arguments, and whether it has `DISTINCT`.
+fn parts_of_call(call: &Expr) -> Option<(&Arc<AggregateUDF>, &[Expr], bool)> {
+    match call {
+        Expr::Alias(alias) => parts_of_call(&alias.expr),
+        Expr::AggregateFunction(it) => Some((&it.func, &it.params.args, it.params.distinct)),
+        Expr::WindowFunction(it) => match &it.fun {
+            WindowFunctionDefinition::AggregateUDF(function) => {
+                Some((function, &it.params.args, it.params.distinct))
+            }
+            WindowFunctionDefinition::WindowUDF(_) => None,
+        },
+        _ => None,
+    }
+}
+
 /// A call of an aggregate function with one argument, over a group or a frame.
 struct SpanCall<'e> {
     call: &'e Expr,
@@ -67,18 +83,10 @@ struct SpanCall<'e> {
 
 impl<'e> SpanCall<'e> {
     fn of(call: &'e Expr, schema: &DFSchema) -> Option<Self> {
-        let (function, arguments, is_distinct) = match call {
-            Expr::Alias(alias) => return Self::of(&alias.expr, schema),
-            Expr::AggregateFunction(it) => (&it.func, &it.params.args, it.params.distinct),
-            Expr::WindowFunction(it) => match &it.fun {
-                WindowFunctionDefinition::AggregateUDF(function) => {
-                    (function, &it.params.args, it.params.distinct)
-                }
-                WindowFunctionDefinition::WindowUDF(_) => return None,
-            },
-            _ => return None,
-        };
-        let [argument] = &arguments[..] else { return None };
+        if let Expr::Alias(alias) = call {
+            return Self::of(&alias.expr, schema);
+        }
+        let (function, [argument], is_distinct) = parts_of_call(call)? else { return None };
         let ty = argument.get_type(schema).ok()?;
         span_type(&ty)?;
         let original = original_of(function);
@@ -111,6 +119,7 @@ impl SpanAggregates {
             count: registry.udaf("count")?,
             min: registry.udaf("min")?,
             max: registry.udaf("max")?,
+            arg_extremes: [registry.udaf("arg_min")?, registry.udaf("arg_max")?],
         })
     }
 
@@ -123,8 +132,26 @@ impl SpanAggregates {
         Ok(corrected.map_or(Transformed::no(node), Transformed::yes))
     }
 
+    /// Refuses the functions that rank intervals themselves, since they would do so field by field.
+    fn check_ranking(&self, calls: &[Expr], schema: &DFSchema) -> Result<()> {
+        for (function, arguments, _) in calls.iter().filter_map(parts_of_call) {
+            let ranked = if function.supports_within_group_clause() {
+                arguments.first()
+            } else if self.arg_extremes.contains(function) {
+                arguments.get(1)
+            } else {
+                None
+            };
+            if ranked.is_some_and(|key| is_interval(key, schema)) {
+                return no_intervals(function);
+            }
+        }
+        Ok(())
+    }
+
     fn correct_aggregate(&self, old: &Aggregate) -> Result<Option<LogicalPlan>> {
         let schema = old.input.schema();
+        self.check_ranking(&old.aggr_expr, schema)?;
         if let [Expr::GroupingSet(sets)] = &old.group_expr[..]
             && sets.distinct_expr().into_iter().any(|key| is_interval(key, schema))
         {
@@ -155,6 +182,7 @@ impl SpanAggregates {
 
     fn correct_window(&self, old: &Window) -> Result<Option<LogicalPlan>> {
         let schema = old.input.schema();
+        self.check_ranking(&old.window_expr, schema)?;
         if !old.window_expr.iter().any(|call| self.faulty(call, schema).is_some()) {
             return Ok(None);
         }
@@ -202,10 +230,7 @@ impl SpanAggregates {
             return Ok(UNPACK.call([calls.add(call.with(call.function, PACK.call([argument()])))]));
         }
         if *call.function != self.sum && *call.function != self.avg {
-            return plan_err!(
-                "{} does not take intervals\n  hint: extract(epoch FROM …) converts one to seconds",
-                call.function.name()
-            );
+            return no_intervals(call.function);
         }
         let parts = match call.ty {
             DataType::Duration(_) => vec![cast(cast(argument(), DURATION), DataType::Int64)],
@@ -224,6 +249,13 @@ impl SpanAggregates {
         let total = TOTAL.call([divisor].into_iter().chain(sums).collect::<Vec<_>>());
         Ok(cast(total, call.ty.clone()))
     }
+}
+
+fn no_intervals<T>(function: &AggregateUDF) -> Result<T> {
+    plan_err!(
+        "{} does not take intervals\n  hint: extract(epoch FROM …) converts one to seconds",
+        function.name()
+    )
 }
 
 fn field_types(types: &[DataType]) -> Option<CallTypes> {
