@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use smallvec::SmallVec;
 use tidewire_store::{Batch, DecimalType, Kind, LogicalType, Rows, Store, TableName, Value};
 
 use super::destination::Destination;
@@ -280,7 +281,7 @@ impl<'a> Sink<'a> {
             self.prepare(columns)?;
         }
         let rows = self.batch.rows(&self.table);
-        let mut tags: Vec<(&str, Cow<'_, str>)> = Vec::new();
+        let mut tags: SmallVec<[(&str, Cow<'_, str>); 8]> = SmallVec::new();
         let indices = self.indices.iter_mut().zip(&self.decimal_indices);
         let given = columns.iter().zip(cells).enumerate();
         for ((at, (column, cell)), (indices, decimal)) in given.zip(indices) {

@@ -10,8 +10,8 @@ const MAX_TRACKED_ROWS: usize = 20_000_000;
 /// The times that the series of a table have so far.
 #[derive(Debug)]
 pub struct Times {
-    /// For the last row of each series, its time in the file and its assigned time.
-    last: HashMap<u32, (i64, i64)>,
+    /// By the number of a series: the time of its last row in the file, and its assigned time.
+    last: Vec<Option<(i64, i64)>>,
     /// Each used time, and a later one that may be free; only for unordered times.
     taken: Option<HashMap<(u32, i64), i64>>,
     /// Rows whose time was moved.
@@ -30,7 +30,7 @@ pub enum TimeError {
 impl Times {
     /// `ascend`: whether times ascend in each series.
     pub fn new(ascend: bool) -> Self {
-        Self { last: HashMap::new(), taken: (!ascend).then(HashMap::new), moved: 0 }
+        Self { last: Vec::new(), taken: (!ascend).then(HashMap::new), moved: 0 }
     }
 
     /// Begins with another table.
@@ -41,15 +41,18 @@ impl Times {
 
     /// Assigns a time that no other row of the series has.
     pub fn place(&mut self, series: u32, time: i64) -> Result<i64, TimeError> {
+        if self.last.len() <= series as usize {
+            self.last.resize(series as usize + 1, None);
+        }
         let own = match &mut self.taken {
-            None => match self.last.get_mut(&series) {
+            None => match &mut self.last[series as usize] {
                 Some((declared, _)) if time < *declared => return Err(TimeError::Back),
                 Some((declared, own)) => {
                     (*declared, *own) = (time, time.max(own.saturating_add(1)));
                     *own
                 }
-                None => {
-                    self.last.insert(series, (time, time));
+                first @ None => {
+                    *first = Some((time, time));
                     time
                 }
             },

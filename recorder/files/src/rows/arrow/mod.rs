@@ -138,6 +138,7 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
         });
         let plain =
             plain.collect::<Result<Vec<Option<Plain>>, _>>().map_err(|error| invalid(&error))?;
+        let mut cells = Vec::new();
         for (at, time) in instants.into_iter().enumerate() {
             row += 1;
             let too_long = wide.iter().find_map(|column| match plain[*column].as_ref()?.get(at)? {
@@ -149,8 +150,9 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
             });
             match too_long.map_or(time, Err) {
                 Ok(time) => {
-                    let cells = plain.iter().map(|column| column.as_ref()?.get(at));
-                    sink.row(time, &own, &cells.collect::<Vec<_>>())?;
+                    cells.clear();
+                    cells.extend(plain.iter().map(|column| column.as_ref()?.get(at)));
+                    sink.row(time, &own, &cells)?;
                 }
                 Err(reason) => sink.refuse.put(row, reason, "")?,
             }

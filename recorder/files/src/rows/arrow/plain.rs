@@ -77,6 +77,7 @@ impl Plain {
     }
 
     /// The value of a row. NaN counts as null.
+    #[inline]
     pub fn get(&self, row: usize) -> Option<Value<'_>> {
         Some(match self {
             Self::Float(array) if array.is_valid(row) && !array.value(row).is_nan() => {
