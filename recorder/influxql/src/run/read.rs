@@ -62,11 +62,11 @@ impl<'t> BoundTable<'t> {
             let columns = chunk.columns;
             return take(&Rows { bound: self, series, times: chunk.times, columns });
         }
-        let numbers: Vec<Option<Numbers>> = self
+        let numbers: Vec<Option<CastColumn>> = self
             .indices
             .iter()
             .map(|index| match index {
-                Binding::Field(at, Some(to)) => cast(&chunk.columns[*at].cells, *to),
+                Binding::Field(at, Some(to)) => CastColumn::of(&chunk.columns[*at], *to),
                 _ => None,
             })
             .collect();
@@ -87,10 +87,9 @@ impl<'t> BoundTable<'t> {
             .enumerate()
             .map(|(i, index)| match index {
                 Binding::Field(at, None) => chunk.columns[*at],
-                Binding::Field(at, Some(_)) => match &numbers[i] {
-                    Some(numbers) => Column { cells: numbers.cells(), ..chunk.columns[*at] },
-                    None => NOTHING,
-                },
+                Binding::Field(_, Some(_)) => {
+                    numbers[i].as_ref().map_or(NOTHING, CastColumn::column)
+                }
                 Binding::Tag(_) if self.inner => {
                     Column { cells: Cells::String(&texts[i]), valid: None }
                 }
@@ -145,6 +144,27 @@ fn index(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -
         fields.len() - 1
     });
     Binding::Field(at, (kind != wanted).then_some(wanted))
+}
+
+/// A column cast to another type of number.
+struct CastColumn {
+    numbers: Numbers,
+    valid: Option<Vec<bool>>,
+}
+
+impl CastColumn {
+    fn of(column: &Column<'_>, to: FieldType) -> Option<Self> {
+        let valid = match column.cells {
+            // NaN counts as null, which an integer cannot express.
+            Cells::Float(cells) => Some((0..cells.len()).map(|row| column.has(row)).collect()),
+            _ => column.valid.map(<[bool]>::to_vec),
+        };
+        Some(Self { numbers: cast(&column.cells, to)?, valid })
+    }
+
+    fn column(&self) -> Column<'_> {
+        Column { cells: self.numbers.cells(), valid: self.valid.as_deref() }
+    }
 }
 
 /// Numbers cast to another type.

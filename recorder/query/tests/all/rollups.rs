@@ -438,3 +438,26 @@ fn windows_of_any_length_reach_back_as_far_as_rollups() {
     let gone = one("SELECT stddev(celsius) FROM pump");
     assert!(gone.notes().join("; ").contains("a rollup covers them"), "{gone}");
 }
+
+#[test]
+fn nan_of_a_topic_counts_in_sql_and_not_in_influxql() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(common::open(dir.path()));
+    let mut types = tidewire_idl::TypeRegistry::new();
+    types.add_str("tank.idl", "struct Tank { double level; };").unwrap();
+    let levels = [Json::from(2.0), Json::from("NaN"), Json::from(3.0)];
+    let times = (0..).map(|minute| begin() + minute * MINUTE);
+    let samples = times.zip(levels.map(|level| serde_json::json!({ "level": level })));
+    common::publish(&store, "pumped", &types.get("Tank").unwrap(), samples);
+    store.sync().unwrap();
+    assert!(Builder::new(store.clone(), vec![rollup_spec(60)]).run_once().unwrap() > 0);
+
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT count(level), isnan(sum(level)) FROM pumped";
+    assert!(format!("{:?}", query(&engine, &format!("EXPLAIN {sql}"))).contains("rollup_1m"));
+    assert_eq!(query(&engine, sql), [[Json::from(3), Json::from(true)]]);
+    for field in ["level", "level::integer"] {
+        let counted = engine.influxql(&format!("SELECT count({field}) FROM pumped")).unwrap();
+        assert_eq!(counted.rows().next().unwrap().last(), Some(&Json::from(2)), "{field}");
+    }
+}

@@ -26,7 +26,8 @@ pub(super) fn emit(
 ) -> ControlFlow<()> {
     let fields = &batch.columns()[1..];
     let converted: Vec<Converted<'_>> = fields.iter().map(|array| converted(array)).collect();
-    let valid: Vec<Option<Vec<bool>>> = fields.iter().map(|array| valid(array)).collect();
+    // NaN is not marked as NULL here, since a rollup must know that it has left a value out.
+    let valid: Vec<Option<Vec<bool>>> = fields.iter().map(|array| not_null(array)).collect();
     let columns = fields.iter().zip(&converted).zip(&valid);
     let columns: Vec<Column<'_>> = columns
         .map(|((array, converted), valid)| Column {
@@ -75,6 +76,12 @@ fn cells<'a>(array: &'a dyn Array, converted: &'a Converted<'_>) -> Cells<'a> {
         (_, DataType::UInt64) => Cells::Unsigned(array.as_primitive::<UInt64Type>().values()),
         _ => Cells::Nothing,
     }
+}
+
+/// Which rows are not NULL, unless all are.
+fn not_null(array: &dyn Array) -> Option<Vec<bool>> {
+    let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0)?;
+    Some(nulls.iter().collect())
 }
 
 /// The validity of each row, unless all are valid. NaN counts as NULL.
