@@ -19,8 +19,8 @@ use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{
-    Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables,
-    statement_to_plan, syntax, temporal, workarounds,
+    Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables, syntax, temporal,
+    workarounds,
 };
 
 /// A statement before any row is read.
@@ -177,7 +177,9 @@ impl Shared {
             workarounds::merge_join_keys(sql, &state, &hidden).map_err(failed)?;
             workarounds::rename_sort_keys(sql);
         }
-        let mut logical = statement_to_plan(&state, statement).await.map_err(failed)?;
+        let mut logical =
+            workarounds::plan_statement(&mut state, statement).await.map_err(failed)?;
+        logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;
         logical = findings.complete(logical, &state).map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;

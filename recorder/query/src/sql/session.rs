@@ -40,6 +40,7 @@ impl Sessions {
             .with_runtime_env(runtime)
             .with_default_features()
             .with_analyzer_rules(workarounds::analyzer_rules())
+            .with_optimizer_rules(workarounds::optimizer_rules())
             .with_physical_optimizer_rules(workarounds::physical_rules())
             .with_query_planner(Arc::new(workarounds::CorrectingPlanner))
             .with_optimizer_rule(Arc::new(LargeValues))

@@ -18,7 +18,10 @@ use futures::future::BoxFuture;
 use super::aggregate_statistics::TrustedStatistics;
 use super::outer_constants::OuterJoinConstants;
 use super::subquery_order::OrderBelowSubqueries;
-use super::{expression_order, filter_bounds};
+use super::{
+    expression_order, filter_bounds, lone_offset, null_filters, one_sided_joins, physical_filters,
+    repeated_order, unproven_order,
+};
 
 /// DataFusion's physical rules, and ours that must come before or in place of them.
 pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
@@ -28,7 +31,9 @@ pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Syn
         let is_replaced = (&*rule as &dyn Any).is::<AggregateStatistics>();
         rules.push(if is_replaced { Arc::new(TrustedStatistics) } else { rule });
     }
-    rules
+    one_sided_joins::guard_projections(&mut rules);
+    unproven_order::repair_before_check(&mut rules);
+    physical_filters::without_filter_pushdown(rules)
 }
 
 /// DataFusion's physical planner, on a corrected plan.
@@ -62,9 +67,12 @@ fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
     if matches!(&plan, LogicalPlan::Explain(explain) if !explain.logical_optimization_succeeded) {
         return Ok(plan);
     }
+    let plan = lone_offset::limit_inner_offsets(plan).data()?;
     let corrected = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
-        other => expression_order::hide_false_orders(other),
+        other => repeated_order::without_repeated_keys(other)?
+            .transform_data(null_filters::reject_null)?
+            .transform_data(expression_order::hide_false_orders),
     });
     corrected.data()
 }

@@ -3,6 +3,7 @@
 //! A test that fails after an upgrade means that the fault is gone: delete the test and the module that it names.
 
 mod aggregates;
+mod plans;
 mod relational;
 mod show_columns;
 mod types;

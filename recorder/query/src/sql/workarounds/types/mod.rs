@@ -10,6 +10,7 @@ mod decimal_rounding;
 mod instants;
 mod interval_order;
 mod interval_sums;
+mod negation;
 mod operands;
 mod span_aggregates;
 mod span_parts;
@@ -116,6 +117,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     operands::align(expr, schema)?
         .transform_data(|expr| Ok(casts::correct(expr, schema)))?
         .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?
+        .transform_data(|expr| Ok(negation::correct(expr, schema)))?
         .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?

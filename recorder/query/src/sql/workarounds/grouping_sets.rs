@@ -1,0 +1,81 @@
+//! Computes the keys of `ROLLUP`, `CUBE` and `GROUPING SETS` below the aggregate.
+//!
+//! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
+//! and the statement fails. No rule rewrites a plain column.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{Column, Result};
+use datafusion::functions_aggregate::grouping::Grouping;
+use datafusion::logical_expr::utils::grouping_set_to_exprlist;
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
+
+/// This must come before any other rewrite of the plan's expressions.
+pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let rewritten = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Aggregate(aggregate)
+            if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) =>
+        {
+            with_plain_keys(aggregate)
+        }
+        other => Ok(Transformed::no(other)),
+    });
+    rewritten.data()
+}
+
+fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
+    let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
+    let computed: Vec<Expr> =
+        keys.into_iter().filter(|key| !matches!(key, Expr::Column(_))).cloned().collect();
+    if computed.is_empty() {
+        return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
+    }
+
+    let mut inputs: Vec<Expr> = aggregate.input.schema().iter().map(Expr::from).collect();
+    inputs.extend(computed.iter().enumerate().map(|(at, key)| key.clone().alias(key_name(at))));
+    let input = LogicalPlan::Projection(Projection::try_new(inputs, aggregate.input)?);
+
+    let sets = aggregate.group_expr.into_iter().map(|set| with_columns(set, &computed));
+    let calls = aggregate.aggr_expr.into_iter().map(|call| {
+        // `grouping` finds its arguments among the keys.
+        if is_grouping(&call) { with_columns(call, &computed) } else { Ok(call) }
+    });
+    let plain = Aggregate::try_new(
+        Arc::new(input),
+        sets.collect::<Result<_>>()?,
+        calls.collect::<Result<_>>()?,
+    )?;
+
+    let names = plain.schema.iter().zip(aggregate.schema.iter());
+    // A later rule hides this column if the statement calls `grouping`.
+    let visible = names.filter(|((_, field), _)| field.name() != Aggregate::INTERNAL_GROUPING_ID);
+    let outputs = visible.map(|(new, (table, field))| {
+        if new.1.name() == field.name() {
+            Expr::from(new)
+        } else {
+            Expr::from(new).alias_qualified(table.cloned(), field.name())
+        }
+    });
+    let renamed = Projection::try_new(outputs.collect(), Arc::new(LogicalPlan::Aggregate(plain)))?;
+    Ok(Transformed::yes(LogicalPlan::Projection(renamed)))
+}
+
+fn key_name(number: usize) -> String {
+    format!("__set_key_{number}")
+}
+
+fn is_grouping(call: &Expr) -> bool {
+    matches!(call, Expr::AggregateFunction(call) if call.func.inner().is::<Grouping>())
+}
+
+/// Replaces the computed keys among the direct operands of an expression.
+fn with_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
+    let replaced = expr.map_children(|operand| {
+        Ok(match computed.iter().position(|key| *key == operand) {
+            Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
+            None => Transformed::no(operand),
+        })
+    });
+    replaced.data()
+}

@@ -1,0 +1,57 @@
+//! Keeps projections from moving into the inputs of mark joins, and of semi and anti joins that return their right side.
+//!
+//! DataFusion assumes that the columns of any join are those of its left input, followed by those of its right one.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{JoinType, Result};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
+
+/// Puts our rule in each place of [`ProjectionPushdown`].
+pub(super) fn guard_projections(rules: &mut [Arc<dyn PhysicalOptimizerRule + Send + Sync>]) {
+    for rule in rules {
+        if (&**rule as &dyn Any).is::<ProjectionPushdown>() {
+            *rule = Arc::new(GuardedProjectionPushdown);
+        }
+    }
+}
+
+/// Applies DataFusion's rule to the parts of a plan that have no such join.
+#[derive(Debug)]
+struct GuardedProjectionPushdown;
+
+impl PhysicalOptimizerRule for GuardedProjectionPushdown {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        config: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if !plan.exists(|node| Ok(is_misread(node)))? {
+            return ProjectionPushdown::new().optimize(plan, config);
+        }
+        plan.map_children(|input| self.optimize(input, config).map(Transformed::yes)).data()
+    }
+
+    fn name(&self) -> &str {
+        "GuardedProjectionPushdown"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+fn is_misread(node: &Arc<dyn ExecutionPlan>) -> bool {
+    let of_hash_join = node.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
+    let of_loop_join = node.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type);
+    matches!(
+        of_hash_join.or(of_loop_join),
+        Some(JoinType::RightSemi | JoinType::RightAnti | JoinType::LeftMark | JoinType::RightMark)
+    )
+}

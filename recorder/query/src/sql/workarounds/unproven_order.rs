@@ -1,0 +1,67 @@
+//! Sorts again where DataFusion can no longer prove an order that it has planned.
+//!
+//! It shortens a sort whose keys are known to be equal. A later rule may lose that knowledge, and its last check then rejects the plan.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_expr::{LexOrdering, OrderingRequirements};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::sanity_checker::SanityCheckPlan;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
+
+/// Puts our rule in place of [`SanityCheckPlan`].
+pub(super) fn repair_before_check(rules: &mut [Arc<dyn PhysicalOptimizerRule + Send + Sync>]) {
+    for rule in rules {
+        if (&**rule as &dyn Any).is::<SanityCheckPlan>() {
+            *rule = Arc::new(RepairAndCheck);
+        }
+    }
+}
+
+#[derive(Debug)]
+struct RepairAndCheck;
+
+impl PhysicalOptimizerRule for RepairAndCheck {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        config: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let check = SanityCheckPlan::new();
+        check
+            .optimize(plan.clone(), config)
+            .or_else(|_| check.optimize(plan.transform_up(sort_inputs).data()?, config))
+    }
+
+    fn name(&self) -> &str {
+        "RepairAndCheck"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+fn sort_inputs(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+    let mut requirements = node.required_input_ordering().into_iter();
+    node.map_children(|input| sorted(input, requirements.next().flatten()))
+}
+
+fn sorted(
+    input: Arc<dyn ExecutionPlan>,
+    required: Option<OrderingRequirements>,
+) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+    let Some(required) = required.map(OrderingRequirements::into_single) else {
+        return Ok(Transformed::no(input));
+    };
+    if input.equivalence_properties().ordering_satisfy_requirement(required.clone())? {
+        return Ok(Transformed::no(input));
+    }
+    let sort = SortExec::new(LexOrdering::from(required), input).with_preserve_partitioning(true);
+    Ok(Transformed::yes(Arc::new(sort)))
+}

@@ -1,0 +1,126 @@
+//! Faults in how aggregates, sorts and joins are planned, each with plain DataFusion's result and ours.
+
+use serde_json::{Value as Json, json};
+use tidewire_query::Engine;
+
+use super::plain;
+use crate::common;
+
+/// Three rows, of which one has no `ok`.
+const ROWS: &str = "(VALUES (1, 1.5, true), (2, 1.25, false), (4, 2.5, NULL)) t (n, x, ok)";
+
+/// Fails unless we have the right rows, and plain DataFusion has others or none.
+#[track_caller]
+fn assert_corrected(module: &str, sql: &str, right: &Json) {
+    let dir = tempfile::tempdir().unwrap();
+    common::open(dir.path()).close().unwrap();
+    assert_eq!(&common::rows(&Engine::open(dir.path()).unwrap(), sql), right, "{sql}");
+
+    let theirs = std::panic::catch_unwind(|| plain(sql).ok()).unwrap_or_default();
+    let gone = format!("DataFusion has the right result of {sql} now: delete workarounds/{module}");
+    assert_ne!(theirs, Some(as_text(right)), "{gone}");
+}
+
+/// The rows as [`plain`] writes them.
+fn as_text(rows: &Json) -> String {
+    let text = rows.to_string().replace("],[", " ").replace("null", "");
+    text.replace(['[', ']', '"'], "")
+}
+
+#[test]
+fn a_constant_key_gives_no_group_without_rows() {
+    let sql = format!("SELECT count(*) FROM {ROWS} WHERE n > 9 GROUP BY 'all'");
+    assert_corrected("constant_groups.rs", &sql, &json!([]));
+}
+
+#[test]
+fn a_condition_without_columns_removes_the_total() {
+    let never = format!("(SELECT max(n) FROM {ROWS}) = 0");
+    let sql = format!("SELECT * FROM (SELECT count(*) FROM {ROWS} WHERE ok) WHERE {never}");
+    assert_corrected("constant_groups.rs", &sql, &json!([]));
+}
+
+#[test]
+fn a_random_condition_chooses_whole_groups() {
+    let groups = "SELECT value % 50, count(*) AS n FROM range(5000) WHERE value >= 0 GROUP BY 1";
+    let sql = format!("SELECT min(n) FROM ({groups}) WHERE random() < 0.7");
+    assert_corrected("constant_groups.rs", &sql, &json!([[100]]));
+}
+
+#[test]
+fn keys_of_grouping_sets_can_be_computed() {
+    let key = "n % (1 + 1)";
+    let sql = format!(
+        "SELECT {key} AS k, grouping({key}), count(*) FROM {ROWS} GROUP BY ROLLUP ({key}) ORDER BY k"
+    );
+    assert_corrected("grouping_sets.rs", &sql, &json!([[0, 0, 2], [1, 0, 1], [null, 1, 3]]));
+}
+
+#[test]
+fn a_sort_key_can_be_repeated() {
+    let sql = format!("SELECT DISTINCT ON (n % 2) n FROM {ROWS} ORDER BY n % 2, x, x DESC");
+    assert_corrected("repeated_order.rs", &sql, &json!([[2], [1]]));
+}
+
+#[test]
+fn a_test_of_truth_can_be_a_key() {
+    let sql = format!("SELECT DISTINCT ok IS TRUE AS is_ok FROM {ROWS} ORDER BY is_ok");
+    assert_corrected("nullability.rs", &sql, &json!([[false], [true]]));
+}
+
+#[test]
+fn expressions_can_differ_only_in_a_cast() {
+    let sql = format!("SELECT max(x), max(CAST(x AS INT)) FROM {ROWS}");
+    assert_corrected("cast_names.rs", &sql, &json!([[2.5, 2]]));
+    let sql = format!("SELECT x, x::int FROM {ROWS} WHERE n = 1");
+    assert_corrected("cast_names.rs", &sql, &json!([[1.5, 1]]));
+}
+
+#[test]
+fn a_negated_decimal_can_be_a_key() {
+    let prices =
+        format!("SELECT n, CAST(x AS DECIMAL(5, 2)) AS price FROM {ROWS} ORDER BY x LIMIT 9");
+    let sql = format!("SELECT n, rank() OVER (ORDER BY -price) FROM ({prices}) ORDER BY n");
+    assert_corrected("types/negation.rs", &sql, &json!([[1, 2], [2, 3], [4, 1]]));
+}
+
+#[test]
+fn a_filter_above_an_outer_join_tells_the_sides_apart() {
+    let right = format!("(SELECT * FROM {ROWS} WHERE x > 1.3) b");
+    let join = format!("(SELECT * FROM {ROWS}) a RIGHT JOIN {right} ON a.n = b.n + 1");
+    let sql = format!("SELECT b.n FROM {join} WHERE b.x IN (7, 8, 9, a.x)");
+    assert_corrected("physical_filters.rs", &sql, &json!([]));
+}
+
+#[test]
+fn a_mark_join_keeps_its_columns() {
+    let exists = format!("EXISTS (SELECT 1 FROM (SELECT x FROM {ROWS}) b WHERE t.x > b.x)");
+    let sql = format!("SELECT n FROM {ROWS} WHERE ok OR {exists} ORDER BY n");
+    assert_corrected("one_sided_joins.rs", &sql, &json!([[1], [4]]));
+}
+
+#[test]
+fn a_rank_can_be_negated() {
+    let sql = format!("SELECT -rank() OVER (ORDER BY n) AS k FROM {ROWS} ORDER BY k");
+    assert_corrected("types/negation.rs", &sql, &json!([[-3], [-2], [-1]]));
+}
+
+#[test]
+fn an_offset_in_a_subquery_keeps_its_order() {
+    let sql = format!("SELECT n FROM (SELECT n FROM {ROWS} ORDER BY x OFFSET 1) ORDER BY n");
+    assert_corrected("lone_offset.rs", &sql, &json!([[1], [4]]));
+}
+
+#[test]
+fn a_filter_that_is_null_rejects_its_row() {
+    let last = "last_value(n ORDER BY x) FILTER (WHERE NOT ok)";
+    let sql = format!("SELECT {last} FROM {ROWS} GROUP BY n > 0");
+    assert_corrected("null_filters.rs", &sql, &json!([[2]]));
+}
+
+#[test]
+fn a_union_can_be_sorted_by_equal_columns() {
+    let side = format!("SELECT n % 3 AS a, n % 3 AS b FROM {ROWS} WHERE n > 1");
+    let sql = format!("{side} UNION ALL {side} ORDER BY b, a");
+    assert_corrected("unproven_order.rs", &sql, &json!([[1, 1], [1, 1], [2, 2], [2, 2]]));
+}
