@@ -11,7 +11,7 @@ FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 # Build scripts run the IDL compiler, which would otherwise be optimised for them.
 CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
-.PHONY: help demo build package wheel release-check test fuzz oracle soak day lint manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
+.PHONY: help demo build package wheel release-check test fuzz oracle differential soak day lint manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -36,6 +36,9 @@ fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuz
 oracle: setup-build setup-test ## compare the recorder with its reference model for FOR, such as 30m, on fresh seeds (SEED=N repeats a run)
 	@TIDEWIRE_ORACLE_FOR=$(FOR) TIDEWIRE_ORACLE_SEED=$(or $(SEED),$(shell date +%s)) deploy/test.sh -p tidewire-server --profile oracle
 
+differential: build setup-test ## compare generated SQL with DuckDB for FOR seconds, on fresh seeds (SEED=N repeats a run)
+	@$(TIDEWIRE_VENV)/bin/python tests/differential/run.py $(TIDEWIRE) --seconds $(FOR) --seed $(or $(SEED),$(shell date +%s))
+
 soak: setup-build ## run the bus for FOR seconds while its processes are killed, stopped and restarted (SEED=N repeats a run)
 	@cargo run --locked --profile demo -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))
 
@@ -46,6 +49,7 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	npm --prefix recorder/server/page run --silent check
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
+	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml

@@ -19,6 +19,7 @@ mod dashboard;
 mod dds_examples;
 mod deletes;
 mod demo;
+mod differential;
 mod docs;
 mod durable_bridge;
 mod events;
