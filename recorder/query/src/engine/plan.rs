@@ -181,6 +181,7 @@ impl Shared {
             workarounds::plan_statement(&mut state, statement).await.map_err(failed)?;
         logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;
         logical = findings.complete(logical, &state).map_err(failed)?;
+        logical = workarounds::limit_inner_offsets(logical).map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;
         }

@@ -1,15 +1,20 @@
 //! Gives an `OFFSET` in a subquery a `LIMIT` that no result reaches.
 //!
-//! DataFusion moves an outer sort below an `OFFSET` without a `LIMIT`, in place of the sort that decides which rows it skips.
+//! DataFusion moves an outer sort below an `OFFSET` without a `LIMIT`, in place of the sort that decides which rows it skips. With a
+//! `LIMIT`, the logical optimiser ties the offset to its own sort.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{LogicalPlan, lit};
 
 /// An offset can be added to this without overflow.
 const ALL_ROWS: i64 = i64::MAX / 4;
 
-pub(super) fn limit_inner_offsets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn limit_inner_offsets(plan: LogicalPlan) -> Result<LogicalPlan> {
+    below_result(plan).data()
+}
+
+fn below_result(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         // Nothing sorts the outermost offset. It stays as it is, since a sort below a limit cannot spill.
         LogicalPlan::Explain(_)
@@ -17,15 +22,15 @@ pub(super) fn limit_inner_offsets(plan: LogicalPlan) -> Result<Transformed<Logic
         | LogicalPlan::Projection(_)
         | LogicalPlan::SubqueryAlias(_)
         | LogicalPlan::Limit(_) => plan
-            .map_subqueries(limit_inner_offsets)?
-            .transform_data(|plan| plan.map_children(limit_inner_offsets)),
+            .map_subqueries(below_result)?
+            .transform_data(|plan| plan.map_children(below_result)),
         _ => plan.transform_down_with_subqueries(|node| Ok(with_limit(node))),
     }
 }
 
 fn with_limit(node: LogicalPlan) -> Transformed<LogicalPlan> {
     match node {
-        LogicalPlan::Limit(mut limit) if limit.fetch.is_none() => {
+        LogicalPlan::Limit(mut limit) if limit.skip.is_some() && limit.fetch.is_none() => {
             limit.fetch = Some(Box::new(lit(ALL_ROWS)));
             Transformed::yes(LogicalPlan::Limit(limit))
         }

@@ -44,6 +44,7 @@ pub(crate) use cast_names::plan_statement;
 pub(crate) use constant_groups::optimizer_rules;
 pub(crate) use grouping_sets::compute_set_keys_first;
 pub(crate) use join_keys::merge_join_keys;
+pub(crate) use lone_offset::limit_inner_offsets;
 pub(crate) use planner::{CorrectingPlanner, physical_rules};
 pub(crate) use shadowed_sort_key::rename_sort_keys;
 pub(crate) use top_groups::without_top_groups;

@@ -19,7 +19,7 @@ use super::aggregate_statistics::TrustedStatistics;
 use super::outer_constants::OuterJoinConstants;
 use super::subquery_order::OrderBelowSubqueries;
 use super::{
-    expression_order, filter_bounds, lone_offset, null_filters, one_sided_joins, physical_filters,
+    expression_order, filter_bounds, null_filters, one_sided_joins, physical_filters,
     repeated_order, unproven_order,
 };
 
@@ -67,7 +67,6 @@ fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
     if matches!(&plan, LogicalPlan::Explain(explain) if !explain.logical_optimization_succeeded) {
         return Ok(plan);
     }
-    let plan = lone_offset::limit_inner_offsets(plan).data()?;
     let corrected = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
         other => repeated_order::without_repeated_keys(other)?

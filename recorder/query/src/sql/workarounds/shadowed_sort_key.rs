@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     Distinct, ExcludeSelectItem, Expr, GroupByExpr, Ident, ObjectName, OrderByKind, PipeOperator,
     Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut, WildcardAdditionalOptions,
+    visit_expressions,
 };
 
 pub(crate) fn rename_sort_keys(statement: &mut Statement) {
@@ -53,18 +54,27 @@ fn takes_more_columns(select: &Select) -> bool {
         && !matches!(select.group_by, GroupByExpr::All(_))
 }
 
-/// Whether a key is a column that is not selected, and whose name is an alias.
+/// Whether a key is not selected, and reads a table's column whose name is an alias.
 fn is_shadowed(key: &Expr, select: &Select) -> bool {
-    let Expr::CompoundIdentifier(parts) = key else { return false };
-    let Some(name) = parts.last() else { return false };
-    let mut has_alias = false;
+    let mut aliases = Vec::new();
     for item in &select.projection {
         if let SelectItem::ExprWithAlias { expr, alias } = item {
             if expr == key {
                 return false;
             }
-            has_alias |= alias.value.eq_ignore_ascii_case(&name.value);
+            aliases.push(&alias.value);
         }
     }
-    has_alias
+    let is_alias = |name: &Ident| aliases.iter().any(|it| it.eq_ignore_ascii_case(&name.value));
+    let mut has_alias = false;
+    let search = visit_expressions(key, |part| {
+        match part {
+            // It may name a column of the result, which the select list cannot read.
+            Expr::Identifier(_) => return ControlFlow::Break(()),
+            Expr::CompoundIdentifier(parts) => has_alias |= parts.last().is_some_and(is_alias),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    });
+    has_alias && search.is_continue()
 }

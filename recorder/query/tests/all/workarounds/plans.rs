@@ -124,3 +124,9 @@ fn a_union_can_be_sorted_by_equal_columns() {
     let sql = format!("{side} UNION ALL {side} ORDER BY b, a");
     assert_corrected("unproven_order.rs", &sql, &json!([[1, 1], [1, 1], [2, 2], [2, 2]]));
 }
+
+#[test]
+fn a_computed_sort_key_can_read_a_column_that_an_alias_hides() {
+    let sql = format!("SELECT n AS x FROM {ROWS} ORDER BY t.x * 2");
+    assert_corrected("shadowed_sort_key.rs", &sql, &json!([[2], [1], [4]]));
+}
