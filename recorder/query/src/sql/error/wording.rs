@@ -24,6 +24,9 @@ const PREFIXES: [&str; 13] = [
 const TAILS: [&str; 3] =
     ["\n\nbacktrace", "\nThis issue was likely caused", ". No function matches the given name"];
 
+/// How DataFusion's own complaints about arguments begin. A function that wraps one of DataFusion's passes them on.
+const GENERIC_STARTS: [&str; 4] = ["Fail", "Function '", "The function '", "'"];
+
 /// How a message about an expression that is still in the plan when it is to be executed begins.
 const LEFT_IN_PLAN: &str = "Physical plan does not support logical expression ";
 
@@ -123,7 +126,8 @@ fn reworded(message: &str) -> String {
 /// DataFusion wraps a function's own message in one about its signature. Those of its own functions say less than the types do.
 fn own_message_of_function(message: &str) -> Option<&str> {
     let (_, own) = message.split_once("user-defined coercion failed with: ")?;
-    let is_generic = own.contains("Internal error") || without_frame(own).starts_with("Fail");
+    let starts_generic = GENERIC_STARTS.iter().any(|start| without_frame(own).starts_with(start));
+    let is_generic = starts_generic || own.contains("Internal error");
     if is_generic { None } else { Some(own) }
 }
 

@@ -4,10 +4,18 @@ use super::{Session, assert_readable};
 
 #[test]
 fn wrong_arguments_name_the_function_and_the_types() {
-    Session::new().assert_errors(&[(
-        "SELECT sum(book) FROM orders",
-        "sum does not take the arguments (Utf8)",
-    )]);
+    Session::new().assert_errors(&[
+        ("SELECT sum(book) FROM orders", "sum does not take the arguments (Utf8)"),
+        ("SELECT abs(1, 2)", "abs does not take the arguments (Int64, Int64)"),
+        ("SELECT abs()", "abs needs arguments"),
+        ("SELECT round(true)", "round does not take the arguments (Boolean)"),
+        ("SELECT date_trunc('day')", "SHOW FUNCTIONS LIKE 'date_trunc'"),
+        ("SELECT to_char(true, 'x')", "to_char does not take"),
+        ("SELECT coalesce(now(), true)", "coalesce does not take"),
+        ("SELECT array_length(1)", "array_length does not take"),
+        ("SELECT ntile(price) OVER () FROM orders", "ntile does not take"),
+        ("SELECT lag(n, lots) OVER (ORDER BY n) FROM orders", "must be constants"),
+    ]);
 }
 
 #[test]
