@@ -7,6 +7,7 @@ pub(super) const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 #[derive(Clone, Debug)]
 pub(crate) struct BlockSummary {
     pub series: u32,
+    /// No row is before `first` or after `last`.
     pub first: i64,
     pub last: i64,
     pub rows: u64,

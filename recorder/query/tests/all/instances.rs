@@ -162,6 +162,8 @@ fn results_are_those_of_ordinary_blocks() {
             "SELECT count(*), sum(x), min(side), max(side) FROM quotes",
             "SELECT time, x FROM fleet ORDER BY time DESC LIMIT 7",
             "SELECT time, x FROM fleet ORDER BY time LIMIT 7",
+            "SELECT time, x, mode FROM fleet ORDER BY x DESC, time LIMIT 7",
+            "SELECT time, id FROM fleet ORDER BY id, time LIMIT 90",
         ]
         .map(String::from),
     );

@@ -24,7 +24,7 @@ use super::instances::{by_group, groups};
 use super::schema::{Variant, Variants};
 use super::summary::Summaries;
 use crate::source::{
-    BatchScan, BatchSink, BlockSummary, Bound, Extent, Filter, Partition, Run, ScanRequest,
+    BatchScan, BatchSink, BlockSummary, Bound, Extent, Filter, Partition, Role, Run, ScanRequest,
     depends_only_on, matching_rows,
 };
 use key_filter::KeyFilter;
@@ -179,8 +179,13 @@ impl BatchScan for TopicScan {
             let header = chunk.header();
             let is_outermost = Some(header.min_time) == first || Some(header.max_time) == last;
             let slices = if is_outermost { summaries.of_slices(chunk) } else { None };
-            let wants_more = match slices {
-                Some(slices) => slices.iter().all(&mut *visit),
+            let parts = slices.or_else(|| {
+                let has_values = columns.iter().any(|at| self.topic.layout.role(*at) != Role::Time);
+                let reader = has_values.then(|| self.topic.snapshot.by_instance(chunk))??;
+                summaries.of_pages(chunk, &reader)
+            });
+            let wants_more = match parts {
+                Some(parts) => parts.iter().all(&mut *visit),
                 None => summaries.of(chunk).is_none_or(|block| visit(&block)),
             };
             if !wants_more {

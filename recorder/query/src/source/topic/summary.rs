@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::collections::HashMap;
 
 use tidewire_idl::cdr::ColumnType;
-use tidewire_store::Chunk;
+use tidewire_store::{Chunk, InstanceReader, Stats};
 
 use super::Topic;
 use super::schema::{ColumnSource, Variants};
@@ -52,16 +52,42 @@ impl<'a> Summaries<'a> {
 
     /// `None` if some of its samples are no rows of the scan.
     pub fn of(&mut self, chunk: &Chunk) -> Option<BlockSummary> {
+        self.of_rows(chunk, chunk.header().count, &|name| chunk.stat(name))
+    }
+
+    /// As [`Self::of`], for each page of a chunk by instance. Their first and last times are those of the chunk.
+    pub fn of_pages(
+        &mut self,
+        chunk: &Chunk,
+        reader: &InstanceReader<'_>,
+    ) -> Option<Vec<BlockSummary>> {
+        let mut summaries = Vec::new();
+        for (number, page) in reader.index().pages().iter().enumerate() {
+            let count = page.rows.len() as u32;
+            summaries.push(self.of_rows(chunk, count, &|name| reader.page_stat(number, name))?);
+        }
+        Some(summaries)
+    }
+
+    /// The summary of `count` rows of a chunk, which have these statistics.
+    fn of_rows(
+        &mut self,
+        chunk: &Chunk,
+        count: u32,
+        stat: &dyn Fn(&str) -> Option<Stats>,
+    ) -> Option<BlockSummary> {
         let (header, layout) = (chunk.header(), &self.topic.layout);
         if !chunk.is_whole() || header.alive != header.count || header.count == 0 {
             return None;
         }
-        let (first, last, rows) = (header.min_time, header.max_time, u64::from(header.count));
+        let (first, last, rows) = (header.min_time, header.max_time, u64::from(count));
         let has_present_type = self.variants.of(layout, chunk.topic()).is_none();
         let decodes = LazyCell::new(|| chunk.decodes());
         let without_nulls = ColumnSummary { count: rows, ..ColumnSummary::default() };
         let column = |at: &usize| match layout.source(*at) {
-            ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
+            ColumnSource::Time if count == header.count => {
+                Some(ColumnSummary::of_times(rows, first, last))
+            }
             ColumnSource::Value(value) if has_present_type => {
                 // Columns after those of the present type are NULL here, whatever their name.
                 let own = layout.own.as_ref()?.columns().get(value)?;
@@ -70,7 +96,7 @@ impl<'a> Summaries<'a> {
                 if column.ty != own.ty || column.is_decimal() || !*decodes {
                     return None;
                 }
-                let stats = chunk.stat(&own.name).filter(|stats| stats.count == header.count);
+                let stats = stat(&own.name).filter(|stats| stats.count == count);
                 match (own.ty, stats) {
                     (ColumnType::F32 | ColumnType::F64, Some(stats)) => {
                         Some(ColumnSummary::of_floats(rows, stats.min, stats.max, stats.sum))

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use datafusion::common::exec_err;
 use datafusion::error::Result;
 use tidewire_store::{Chunk, InstanceReader, Leaf, PageLeaves};
 
@@ -71,13 +72,41 @@ impl Job<'_> {
             return Ok(Some(true));
         }
         if end_rows.is_none() && !self.selector.has_filters() && !self.keys.needs_samples() {
-            return Ok(None);
+            return self.read_unsummarised_pages(chunk, names);
         }
         let Some(reader) = self.topic.snapshot.by_instance(chunk) else { return Ok(None) };
         match (end_rows.or_else(|| self.selector.filtered_rows(&reader)), names) {
             (Some(rows), _) => self.append_rows(chunk, &reader, &rows, names),
             (None, Some(names)) => self.append_runs(chunk, &reader, names),
             (None, None) => Ok(None),
+        }
+    }
+
+    /// Offers the summary of each page to the sink, and appends the other pages. `None` if it takes no summary.
+    fn read_unsummarised_pages(
+        &mut self,
+        chunk: &Chunk,
+        names: Option<&LeafNames<'_>>,
+    ) -> Result<Option<bool>> {
+        if !self.sink.takes_summaries() {
+            return Ok(None);
+        }
+        let Some(reader) = self.topic.snapshot.by_instance(chunk) else { return Ok(None) };
+        let Some(summaries) = self.summaries.of_pages(chunk, &reader) else { return Ok(None) };
+        let mut needed = Vec::new();
+        for (page, summary) in reader.index().pages().iter().zip(&summaries) {
+            if !self.sink.offer(summary)? {
+                needed.push(page.rows.start as u32..page.rows.end as u32);
+            }
+        }
+        if needed.len() == summaries.len() {
+            return Ok(None);
+        }
+        let rows: Vec<u32> = needed.into_iter().flatten().collect();
+        match self.append_rows(chunk, &reader, &rows, names)? {
+            Some(wants_more) => Ok(Some(wants_more)),
+            // IMPORTANT: the sink may have counted the other pages, so the whole block must not be read in their place.
+            None => exec_err!("a block of {} could not be read", chunk.topic().name),
         }
     }
 
