@@ -38,12 +38,10 @@ impl PlanWindows {
             LogicalPlan::Limit(_) => {
                 self.unsupported = Some("a continuous query cannot have a LIMIT".into());
             }
-            LogicalPlan::Window(window) => {
-                if !window.window_expr.iter().all(is_session) {
-                    self.unsupported = Some(
-                        "OVER needs rows of other windows, which a continuous query does not have: only session(…) OVER works".into(),
-                    );
-                }
+            LogicalPlan::Window(window) if !window.window_expr.iter().all(is_session) => {
+                self.unsupported = Some(
+                    "OVER needs rows of other windows, which a continuous query does not have: only session(…) OVER works".into(),
+                );
             }
             LogicalPlan::SubqueryAlias(own) => {
                 if let Some(table) = scanned(&own.input)? {

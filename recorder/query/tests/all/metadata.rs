@@ -21,7 +21,7 @@ fn recording(tables: &[(&str, &str)], fields: &[&str]) -> (TempDir, Engine) {
             let column = table.column(field, value.kind());
             table.set(column, value);
         }
-        let series = table.series([("site", "oslo")].into_iter());
+        let series = table.series([("site", "oslo")]);
         table.end(series, NOON);
         store.write(batch).unwrap();
     }
