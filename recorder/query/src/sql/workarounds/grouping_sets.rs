@@ -2,26 +2,39 @@
 //!
 //! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
 //! and the statement fails. No rule rewrites a plain column.
+//!
+//! The rule that merges equal calls of an aggregate also fails on grouping sets, since it loses their hidden column.
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result};
 use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
+use super::optimizer::Decision;
+
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate)
-            if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) =>
-        {
-            with_plain_keys(aggregate)
-        }
+        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) => with_plain_keys(aggregate),
         other => Ok(Transformed::no(other)),
     });
     rewritten.data()
+}
+
+/// That rule is called once, for the whole plan.
+pub(super) fn keep_equal_calls(plan: &LogicalPlan) -> Result<Decision> {
+    let search = plan.apply_with_subqueries(|node| {
+        let is_found = matches!(node, LogicalPlan::Aggregate(aggregate) if has_sets(aggregate));
+        Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(Decision::skip_if(search == TreeNodeRecursion::Stop))
+}
+
+fn has_sets(aggregate: &Aggregate) -> bool {
+    matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
 }
 
 fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {

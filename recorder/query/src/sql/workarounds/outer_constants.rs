@@ -1,6 +1,7 @@
 //! Keeps a column that is constant on one side of an outer join from counting as constant after it.
 //!
-//! The join adds rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column.
+//! The join adds rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column. Grouping sets add
+//! such rows too.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
@@ -26,6 +28,10 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let corrected = plan.transform_up(|node| {
+            if has_sets_with_constants(&node) {
+                let forgetful: Arc<dyn ExecutionPlan> = Arc::new(ForgetConstantsExec::new(node));
+                return Ok(Transformed::yes(forgetful));
+            }
             let padded_sides: &[usize] = match join_type(&node) {
                 Some(JoinType::Left) => &[1],
                 Some(JoinType::Right) => &[0],
@@ -55,6 +61,12 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+fn has_sets_with_constants(node: &Arc<dyn ExecutionPlan>) -> bool {
+    let aggregate = node.downcast_ref::<AggregateExec>();
+    aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set())
+        && !node.equivalence_properties().constants().is_empty()
 }
 
 fn join_type(node: &Arc<dyn ExecutionPlan>) -> Option<JoinType> {

@@ -1,12 +1,13 @@
 //! Sorts again where DataFusion can no longer prove an order that it has planned.
 //!
 //! It shortens a sort whose keys are known to be equal. A later rule may lose that knowledge, and its last check then rejects the plan.
+//! It does so too if it cannot compute the range of a sort key.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::{LexOrdering, OrderingRequirements};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -32,10 +33,16 @@ impl PhysicalOptimizerRule for RepairAndCheck {
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let check = SanityCheckPlan::new();
-        check
-            .optimize(plan.clone(), config)
-            .or_else(|_| check.optimize(plan.transform_up(sort_inputs).data()?, config))
+        let error = match SanityCheckPlan::new().optimize(plan.clone(), config) {
+            Ok(plan) => return Ok(plan),
+            Err(error) => error,
+        };
+        // An operator that now reads from a sort of its own needs no proof of that order.
+        let repaired = plan.transform_up(sort_inputs)?;
+        if !repaired.transformed || repaired.data.exists(|node| Ok(lacks_distribution(node)))? {
+            return Err(error);
+        }
+        Ok(repaired.data)
     }
 
     fn name(&self) -> &str {
@@ -45,6 +52,14 @@ impl PhysicalOptimizerRule for RepairAndCheck {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+fn lacks_distribution(node: &Arc<dyn ExecutionPlan>) -> bool {
+    let mut inputs = node.children().into_iter().zip(node.required_input_distribution());
+    inputs.any(|(input, required)| {
+        let properties = input.equivalence_properties();
+        !input.output_partitioning().satisfaction(&required, properties, true).is_satisfied()
+    })
 }
 
 fn sort_inputs(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {

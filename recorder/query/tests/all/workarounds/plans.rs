@@ -130,3 +130,33 @@ fn a_computed_sort_key_can_read_a_column_that_an_alias_hides() {
     let sql = format!("SELECT n AS x FROM {ROWS} ORDER BY t.x * 2");
     assert_corrected("shadowed_sort_key.rs", &sql, &json!([[2], [1], [4]]));
 }
+
+#[test]
+fn a_computed_column_before_a_key_is_not_unique() {
+    let groups = format!("SELECT n * 0 AS zero, n FROM {ROWS} GROUP BY n");
+    let sql = format!("SELECT DISTINCT zero FROM ({groups})");
+    assert_corrected("false_keys.rs", &sql, &json!([[0]]));
+    let sql = format!("{groups} ORDER BY zero, n DESC");
+    assert_corrected("false_keys.rs", &sql, &json!([[0, 4], [0, 2], [0, 1]]));
+}
+
+#[test]
+fn a_constant_key_of_a_grouping_set_can_be_null() {
+    let rows = "SELECT 7 AS k, value AS n FROM range(3)";
+    let sql = format!("SELECT k FROM ({rows}) GROUP BY CUBE (k, n) ORDER BY n, k DESC");
+    let right = json!([[null], [7], [null], [7], [null], [7], [null], [7]]);
+    assert_corrected("outer_constants.rs", &sql, &right);
+}
+
+#[test]
+fn grouping_sets_can_have_equal_calls() {
+    let sql = format!("SELECT sum(2.0 * 1), sum(2.0) FROM {ROWS} WHERE ok GROUP BY ROLLUP (n)");
+    assert_corrected("grouping_sets.rs", &sql, &json!([[2.0, 2.0], [2.0, 2.0]]));
+}
+
+#[test]
+fn a_key_and_its_cast_can_be_keys() {
+    let sql =
+        format!("SELECT x AS a, x::int AS b, count(*) FROM {ROWS} WHERE ok GROUP BY x, x::int");
+    assert_corrected("constant_groups.rs", &sql, &json!([[1.5, 1, 1]]));
+}
