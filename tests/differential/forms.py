@@ -179,6 +179,8 @@ FORMS = {
         "({time} {not} BETWEEN {moment} AND {moment})",
         "({date} {compare} {day})",
         "({zoned} {compare} {moment})",
+        "({zoned} {compare} TIMESTAMP {moment} AT TIME ZONE {zone})",
+        "({time} {compare} TIMESTAMP {moment} AT TIME ZONE {zone}) => (zoned({0}) {1} TIMESTAMP {2} AT TIME ZONE {3})",
         "({zoned} {compare} {date?})",
         "({zoned} {compare} {time?}) => ({0} {1} zoned({2}))",
         "(CAST({zoned} AS TIME) {compare} TIME '09:30:00') => (CAST(CAST({0} AS TIMESTAMP) AS TIME) {1} TIME '09:30:00')",
@@ -221,7 +223,6 @@ FORMS = {
     Type.ZONED: [
         "({time?} AT TIME ZONE {zone}) => zoned({0})",
         "({time} AT TIME ZONE {zone}) => zoned({0})",
-        "(TIMESTAMP {moment} AT TIME ZONE {zone})",
         "({zoned} {sign} {interval})",
         "date_trunc({days}, {zoned})",
         "date_trunc('hour', {zoned}) => local_hour({0})",

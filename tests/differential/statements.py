@@ -3,10 +3,10 @@
 from aggregates import aggregate
 from data import TABLES
 from dice import Dice
-from expressions import any_value, directed, fill
+from expressions import any_key, any_value, directed, fill
 from forms import COARSE_EQUALITIES, ZONES
-from model import Column, Context, Query, Statement, Type, either, select_list, types_of
-from queries import any_query
+from model import Column, Context, Query, Source, Statement, Type, either, select_list, types_of
+from queries import any_query, ordered
 from subqueries import where
 from tables import WITH_CLOCK, any_table, stored
 
@@ -137,6 +137,23 @@ def ends_of_series(context: Context) -> Query:
     return Query(dice.pick(spellings), [Type.INT, value.type])
 
 
+def over_groups(context: Context) -> Query:
+    """The key of a group is unique, but a value that is computed from it need not be, and neither is the key after a join."""
+    dice = context.dice
+    source = any_table(context, "t")
+    key = dice.pick(source.columns)
+    computed = any_key(context, Source("", [key]))
+    columns = [computed, key, Column("count(*)", Type.INT)]
+    groups = f"SELECT {select_list(columns)} FROM {source.sql} GROUP BY {key.sql}"
+    queries = [
+        Query(groups, types_of(columns)),
+        Query(f"SELECT DISTINCT c0 FROM ({groups}) g", [computed.type]),
+        Query(f"SELECT DISTINCT g.c1 AS c0 FROM ({groups}) g JOIN orders o ON g.c2 <= o.id", [key.type]),
+        Query(f"SELECT c0, count(*) AS c1 FROM ({groups}) g GROUP BY c0", [computed.type, Type.INT]),
+    ]
+    return ordered(context, dice.pick(queries))
+
+
 def general(context: Context) -> Query:
     return any_query(context, depth=2)
 
@@ -148,6 +165,7 @@ WEIGHTS_OF_SHAPES = {
     sorted_by_filtered_column: 3,
     from_rollups: 4,
     in_order_of_arrival: 2,
+    over_groups: 3,
     time_weighted: 1,
 }
 
