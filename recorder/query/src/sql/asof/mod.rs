@@ -3,6 +3,7 @@
 //! `rewrite` turns it into a LEFT JOIN whose condition calls [`ASOF`]. Here such a join becomes a table provider, so that the planner
 //! pushes columns and filters into it. `merge` reads both sides once, in order.
 
+pub(crate) mod mark;
 mod merge;
 mod rule;
 
@@ -13,60 +14,25 @@ use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, ScalarValue, internal_err, plan_err};
 use datafusion::datasource::provider_as_source;
-use datafusion::execution::registry::FunctionRegistry;
 use datafusion::execution::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::binary::comparison_coercion;
-use datafusion::logical_expr::utils::{conjunction, split_conjunction};
+use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
-    BinaryExpr, ColumnarValue, Expr, ExprSchemable, Join, JoinType, LogicalPlan,
-    LogicalPlanBuilder, Operator, ScalarFunctionArgs, ScalarUDFImpl, Signature,
-    TableProviderFilterPushDown, TableType, Volatility, binary_expr, cast, lit, when,
+    BinaryExpr, Expr, ExprSchemable, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator,
+    TableProviderFilterPushDown, TableType, binary_expr, cast, lit, when,
 };
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use futures::future::BoxFuture;
 
+use mark::has_mark;
+pub(crate) use mark::{ASOF, USAGE, register};
 pub(crate) use merge::AsOfJoinExec;
 use merge::{Condition, Side};
 use rule::MatchRule;
 
 use crate::source::{needs_outer_context, time_type};
 use crate::sql::events;
-
-/// The function that marks the condition on times.
-pub(crate) const ASOF: &str = "asof";
-
-pub(crate) const USAGE: &str = "write ASOF JOIN b MATCH_CONDITION (a.time >= b.time) ON a.pump = b.pump; rows that are too old are left out \
-                   with AND a.time - b.time <= INTERVAL '10 minutes' in MATCH_CONDITION";
-
-pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    let signature = Signature::any(1, Volatility::Immutable);
-    registry.register_udf(Arc::new(Mark { signature }.into())).map(drop)
-}
-
-/// Wraps the time condition until the join is planned.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Mark {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for Mark {
-    fn name(&self) -> &str {
-        ASOF
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        plan_err!("{ASOF} is not a callable function: {USAGE}")
-    }
-}
 
 /// DataFusion lets rows that are partitioned by some of an operator's keys pass as partitioned by all, except for its own joins. The rows
 /// of our two sides would then not meet.
@@ -89,22 +55,6 @@ fn replace_joins(plan: LogicalPlan, added_columns: &mut usize) -> Result<Logical
         other => Ok(Transformed::no(other)),
     })?;
     Ok(joined.data)
-}
-
-fn has_mark(filter: &Expr) -> bool {
-    split_conjunction(filter).into_iter().any(is_mark)
-}
-
-/// Whether a condition of a join is the time condition of an as-of join.
-pub(crate) fn is_mark(condition: &Expr) -> bool {
-    marked(condition).is_some()
-}
-
-fn marked(condition: &Expr) -> Option<&Expr> {
-    match condition {
-        Expr::ScalarFunction(call) if call.func.inner().is::<Mark>() => call.args.first(),
-        _ => None,
-    }
 }
 
 #[derive(Debug)]

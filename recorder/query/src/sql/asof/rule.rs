@@ -7,8 +7,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, Join, LogicalPlan, Operator, cast, lit,
 };
 
+use super::mark::{USAGE, marked};
 use super::merge::Condition;
-use super::{USAGE, marked};
 use crate::source::time_type;
 use crate::sql::interval;
 

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
 };
 
 use crate::source::time_type;
-use crate::sql::asof;
+use crate::sql::asof::mark::is_mark;
 use crate::sql::temporal::clock::reads_local_clock;
 
 pub(super) struct TimeRange {
@@ -94,7 +94,7 @@ impl TimeRange {
         let names: Vec<&String> = self.time.column_refs().into_iter().map(|it| &it.name).collect();
         let is_on_time = |condition: &&Expr| match condition {
             // These pair rows, and select none by a range.
-            _ if asof::is_mark(condition) => false,
+            _ if is_mark(condition) => false,
             Expr::BinaryExpr(it)
                 if it.op == Operator::Eq
                     && it.left.any_column_refs()
