@@ -12,14 +12,8 @@ use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
 
 use crate::common::{MS, NOON, sample};
 
-const ALL: [Shortcut; 6] = [
-    Shortcut::Runs,
-    Shortcut::Statistics,
-    Shortcut::Ends,
-    Shortcut::TopK,
-    Shortcut::Order,
-    Shortcut::Substring,
-];
+const ALL: [Shortcut; 5] =
+    [Shortcut::Runs, Shortcut::Statistics, Shortcut::Ends, Shortcut::TopK, Shortcut::Order];
 
 const STATEMENTS: usize = 400;
 

@@ -26,7 +26,7 @@ use datafusion_distributed::NetworkCoalesceExec;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortcut {
-    /// Groups by tags and time buckets are looked up once for each run of rows.
+    /// Groups by tags and time buckets are looked up once for each run of rows, and `LIKE` searches many rows at once.
     Runs,
     /// Aggregates of whole blocks come from their statistics.
     Statistics,
@@ -36,8 +36,6 @@ pub enum Shortcut {
     TopK,
     /// A scan in the order of series and time replaces a sort.
     Order,
-    /// `LIKE` searches all strings of a batch at once.
-    Substring,
 }
 
 /// Applies all shortcuts but these.
@@ -74,7 +72,7 @@ impl PhysicalOptimizerRule for Shortcuts {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let mut plan = plan;
         // This comes first, since the other shortcuts take over the conditions of filters.
-        if self.has(Shortcut::Substring) {
+        if self.has(Shortcut::Runs) {
             plan = replace_local(plan, TreeNodeRecursion::Continue, substring::in_filter)?;
         }
         replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))

@@ -132,9 +132,7 @@ impl Aggregation {
         let by_statistics = has_whole_runs && shortcuts.has(Shortcut::Statistics);
         let by_ends = has_whole_runs && shortcuts.has(Shortcut::Ends);
         for function in &mut functions {
-            if shortcuts.has(Shortcut::Substring) {
-                function.exprs_mut().for_each(|expr| *expr = substring::with_searches(expr));
-            }
+            function.exprs_mut().for_each(|expr| *expr = substring::with_searches(expr));
             function.bind(&schema, by_statistics, by_ends)?;
         }
         Some(Self {
