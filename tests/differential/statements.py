@@ -9,6 +9,7 @@ from model import Column, Context, Query, Source, Statement, Type, either, selec
 from queries import any_query, ordered
 from subqueries import where
 from tables import WITH_CLOCK, any_table, stored
+from windows import DISTANCES, frame
 
 # In these forms, @ is a table.
 RARE_CLAUSES = [
@@ -154,6 +155,26 @@ def over_groups(context: Context) -> Query:
     return ordered(context, dice.pick(queries))
 
 
+def rolling(context: Context) -> Query:
+    """Has frames over a range of time, which the pauses between the rows leave empty now and then."""
+    source = any_table(context, "t")
+    partition = context.dice.pick(["", "PARTITION BY t.sym"])
+    over = f"OVER ({partition} ORDER BY t.time {frame(context, 'RANGE', DISTANCES[Type.TIME])})"
+    columns = [Column("t.id", Type.INT), aggregate(context, source, over), aggregate(context, source, over)]
+    return Query(f"SELECT {select_list(columns)} FROM {source.sql}", types_of(columns))
+
+
+def pauses(context: Context) -> Query:
+    """Compares, sorts and adds the durations between rows."""
+    source = any_table(context, "t")
+    earlier = "lag(t.time) OVER (ORDER BY t.time, t.id)"
+    pause = either(f"t.time - {earlier}", f"epoch_us(t.time) - epoch_us({earlier})")
+    rows = Source(f"(SELECT t.id, {pause} AS pause FROM {source.sql}) p", [Column("p.pause", Type.SPAN)])
+    tests = [fill(context, rows, "p.pause {compare} {span?}") for _ in range(2)]
+    columns = [Column("p.id", Type.INT), any_key(context, rows), *(Column(test, Type.BOOL) for test in tests)]
+    return ordered(context, Query(f"SELECT {select_list(columns)} FROM {rows.sql}", types_of(columns), [0]))
+
+
 def general(context: Context) -> Query:
     return any_query(context, depth=2)
 
@@ -166,6 +187,8 @@ WEIGHTS_OF_SHAPES = {
     from_rollups: 4,
     in_order_of_arrival: 2,
     over_groups: 3,
+    rolling: 6,
+    pauses: 2,
     time_weighted: 1,
 }
 

@@ -2,7 +2,7 @@
 
 use tidewire_tests::{Peer, binary};
 
-const STATEMENTS: &str = "300";
+const STATEMENTS: &str = "500";
 
 fn compare(seed: &str) {
     let mut python = Peer::python("../differential/run.py");
