@@ -182,6 +182,7 @@ impl Shared {
         logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;
         logical = findings.complete(logical, &state).map_err(failed)?;
         logical = workarounds::limit_inner_offsets(logical).map_err(failed)?;
+        logical = workarounds::compute_with_signed_ranks(logical).map_err(failed)?;
         if !patterns.is_empty() {
             pattern::check_scan_count(&logical).map_err(failed)?;
         }

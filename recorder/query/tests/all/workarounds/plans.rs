@@ -160,3 +160,11 @@ fn a_key_and_its_cast_can_be_keys() {
         format!("SELECT x AS a, x::int AS b, count(*) FROM {ROWS} WHERE ok GROUP BY x, x::int");
     assert_corrected("constant_groups.rs", &sql, &json!([[1.5, 1, 1]]));
 }
+
+#[test]
+fn ranks_are_divided_as_integers() {
+    let ranks = format!("SELECT n, rank() OVER (ORDER BY n) AS k FROM {ROWS}");
+    let sql =
+        format!("SELECT (k - 1) / 2, row_number() OVER (ORDER BY n) / 2 FROM ({ranks}) ORDER BY n");
+    assert_corrected("signed_ranks.rs", &sql, &json!([[0, 0], [0, 1], [1, 1]]));
+}
