@@ -16,16 +16,15 @@ pub(crate) fn limit_inner_offsets(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 fn below_result(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
-        // Nothing sorts the outermost offset. It stays as it is, since a sort below a limit cannot spill.
-        LogicalPlan::Explain(_)
-        | LogicalPlan::Analyze(_)
-        | LogicalPlan::Projection(_)
-        | LogicalPlan::SubqueryAlias(_)
-        | LogicalPlan::Limit(_) => plan
-            .map_subqueries(below_result)?
-            .transform_data(|plan| plan.map_children(below_result)),
-        _ => plan.transform_down_with_subqueries(|node| Ok(with_limit(node))),
+        LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) => plan.map_children(below_result),
+        // Nothing follows the outermost offset. It stays as it is, since a sort below a limit cannot spill.
+        LogicalPlan::Limit(_) => plan.map_children(in_all_nodes),
+        _ => in_all_nodes(plan),
     }
+}
+
+fn in_all_nodes(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    plan.transform_down_with_subqueries(|node| Ok(with_limit(node)))
 }
 
 fn with_limit(node: LogicalPlan) -> Transformed<LogicalPlan> {
