@@ -226,6 +226,20 @@ fn what_has_no_result_is_refused() {
 }
 
 #[test]
+fn the_epoch_of_a_time_keeps_its_milliseconds() {
+    let session = Session::new();
+    session.check_values(&[
+        ("extract(epoch FROM TIMESTAMP '2026-03-08 00:00:00.25')", "1772928000.25"),
+        ("date_part('epoch', TIMESTAMPTZ '1969-12-31 23:59:58.9')", "-1.1"),
+        ("extract(epoch FROM CAST(NULL AS TIMESTAMP))", "null"),
+    ]);
+    let wrong = "SELECT count(*) FROM \
+                 (SELECT value, TIMESTAMPTZ '2026-03-08' + value * INTERVAL '1 millisecond' AS time FROM generate_series(0, 999)) \
+                 WHERE CAST(extract(epoch FROM time) * 1000 AS BIGINT) % 1000 <> value";
+    assert_eq!(session.cells(wrong), "0");
+}
+
+#[test]
 fn date_diff_counts_borders() {
     let session = Session::new();
     session.check_values(&[

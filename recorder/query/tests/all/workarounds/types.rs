@@ -51,6 +51,12 @@ fn parts_of_durations_are_totals() {
 }
 
 #[test]
+fn the_epoch_of_a_time_is_rounded_twice() {
+    let sql = "SELECT extract(epoch FROM TIMESTAMP '2026-03-08 00:00:00.25')";
+    assert_still_needed("types/epoch.rs", sql, "1772928000.25");
+}
+
+#[test]
 fn a_day_cannot_be_added_into_a_skipped_hour() {
     let sql = format!("SELECT ('2026-03-07 02:30:00' {NEW_YORK}) + INTERVAL '1 day'");
     assert!(plain(&sql).is_err(), "delete workarounds/types/calendar_addition.rs");

@@ -7,6 +7,7 @@
 mod calendar_addition;
 mod casts;
 mod decimal_rounding;
+mod epoch;
 mod instants;
 mod interval_order;
 mod interval_sums;
@@ -41,6 +42,7 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         &casts::CAST,
         &casts::TRY_CAST,
         &decimal_rounding::TRUNCATE,
+        &epoch::SECONDS,
         &interval_order::KEY,
         &interval_order::PACK,
         &interval_order::UNPACK,
@@ -119,6 +121,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?
         .transform_data(|expr| Ok(negation::correct(expr, schema)))?
         .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
+        .transform_data(|expr| Ok(epoch::correct(expr, schema)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
