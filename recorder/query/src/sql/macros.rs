@@ -17,7 +17,8 @@ use super::zone;
 const AGGREGATES: [&str; 7] = ["first", "last", "arg_min", "arg_max", "min_by", "max_by", "vwap"];
 const COUNT_IF: [&str; 2] = ["count_if", "countif"];
 const OVER_TIME: [&str; 4] = ["increase", "time_weighted_avg", "time_in_state", "last_before"];
-const BUCKETS: [&str; 4] = ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
+pub(super) const BUCKETS: [&str; 4] =
+    ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
 
 /// A call without any clause.
 pub(super) fn call(name: &str, args: impl IntoIterator<Item = Expr>) -> Function {

@@ -63,7 +63,8 @@ pub(crate) fn named(name: &str) -> Option<TimeZone> {
     }
 }
 
-fn arrow_name(name: &str) -> Option<String> {
+/// The name by which Arrow knows a zone.
+pub(super) fn arrow_name(name: &str) -> Option<String> {
     if name.parse::<Tz>().is_ok() {
         return Some(name.to_owned());
     }

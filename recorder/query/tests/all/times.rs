@@ -204,6 +204,35 @@ fn spans_are_scaled_summed_and_taken_apart() {
 }
 
 #[test]
+fn a_time_need_not_be_written_in_full() {
+    let session = Session::new();
+    session.check_values(&[
+        ("TIMESTAMP '2026-03-09 09:30'", "2026-03-09T09:30:00"),
+        ("TRY_CAST('2026/3/9 9:30:15' AS TIMESTAMP)", "2026-03-09T09:30:15"),
+        ("'2026-03-09T09:30-04'::timestamptz", "2026-03-09T13:30:00Z"),
+        ("TIMESTAMPTZ '2026-03-09 09:30:00 EDT'", "2026-03-09T13:30:00Z"),
+        ("TIMESTAMP '2026-03-09 9:30' AT TIME ZONE 'Asia/Tokyo'", "2026-03-09T09:30:00+09:00"),
+        (
+            "date_bin(INTERVAL '1 hour', TIMESTAMPTZ '2026-03-09 10:00Z', '2026-01-01 09:30')",
+            "2026-03-09T09:30:00Z",
+        ),
+        ("'2026-03-09 9:30' = '2026-03-09 09:30:00'", "false"),
+    ]);
+    session.check_counts(&[
+        ("time = '2026-03-07 07:30'", 1),
+        ("time BETWEEN '20260308' AND '2026-11-1 5:30'", 2),
+        ("local = '2026-03-07 02:30'", 1),
+        ("time - '2026-03-07 07:00' = INTERVAL '30 minutes'", 1),
+    ]);
+    for text in
+        ["03/09/26", "2026-02-30 9:30", "2026-03-09 9:30 PM", "2026-03-09 9", "2026-03-09 :30"]
+    {
+        let sql = format!("SELECT TIMESTAMP '{text}'");
+        assert!(session.engine.sql_blocking(&sql).is_err(), "{text}");
+    }
+}
+
+#[test]
 fn what_has_no_result_is_refused() {
     let session = Session::new();
     for (expression, reason) in [

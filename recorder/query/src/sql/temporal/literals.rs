@@ -11,16 +11,17 @@ use datafusion::common::{Result, plan_datafusion_err};
 use datafusion::logical_expr::Expr;
 use datafusion::sql::sqlparser::ast::{self, Statement, UnaryOperator, Value};
 
-use super::patterns;
 use super::span::{Factor, narrow};
+use super::{patterns, time_text};
 use crate::error::QueryError;
 use crate::sql::{SECOND, macros, zone};
 
-/// Brings intervals, patterns and zones into the forms that DataFusion reads right. Fails for an unknown pattern or zone.
+/// Brings times, intervals, patterns and zones into the forms that DataFusion reads right. Fails for an unknown pattern or zone.
 pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
     let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
         respell_interval(expr);
         expand_zone_argument(expr);
+        time_text::complete_in_syntax(expr);
         ControlFlow::Continue(())
     });
     patterns::translate(statement)?;

@@ -12,6 +12,7 @@ pub(super) mod literals;
 mod operators;
 mod patterns;
 pub(super) mod span;
+pub(super) mod time_text;
 
 use std::sync::Arc;
 

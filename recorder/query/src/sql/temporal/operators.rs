@@ -20,6 +20,7 @@ use datafusion::sql::sqlparser::ast::BinaryOperator;
 use super::clock::is_timestamp;
 use super::literals::{parse_interval, text_of};
 use super::span::{self, Factor, INTERVAL, in_kernel, span_type};
+use super::time_text::complete_literal;
 use crate::sql::kernel::{CallTypes, Kernel};
 
 static MULTIPLY: Kernel =
@@ -93,6 +94,7 @@ fn type_text(operand: &mut Expr, other: &Expr, schema: &DFSchema) {
     if is_interval && other.is_temporal() {
         *operand = cast(std::mem::take(operand), INTERVAL);
     } else if is_timestamp(&other) || other == DataType::Date32 {
+        complete_literal(operand);
         *operand = cast(std::mem::take(operand), other);
     }
 }

@@ -29,6 +29,7 @@ use crate::sql::temporal::clock::{
 use crate::sql::temporal::constant_interval;
 use crate::sql::temporal::literals::{is_clock_text, text_of};
 use crate::sql::temporal::span::{self, DURATION, INTERVAL, span_type};
+use crate::sql::temporal::time_text::complete_literal;
 
 struct Operand<'e> {
     expr: &'e mut Expr,
@@ -197,7 +198,11 @@ fn compare_with_rows(value: &mut Expr, rows: &mut Subquery, schema: &DFSchema) -
 /// Aligns operands of which the first is compared with the others. Returns whether any has changed.
 fn compare(mut operands: Vec<Operand<'_>>) -> bool {
     if any(&operands, is_timestamp) {
-        return compare_times(&mut operands);
+        let mut has_new_text = false;
+        for operand in &mut operands {
+            has_new_text |= complete_literal(operand.expr);
+        }
+        return compare_times(&mut operands) || has_new_text;
     }
     if any(&operands, |ty| span_type(ty).is_some()) {
         return compare_spans(&mut operands);
