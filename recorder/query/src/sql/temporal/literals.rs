@@ -19,6 +19,7 @@ use crate::sql::{SECOND, macros, zone};
 /// Brings times, intervals, patterns and zones into the forms that DataFusion reads right. Fails for an unknown pattern or zone.
 pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
     let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
+        quote_interval_count(expr);
         respell_interval(expr);
         expand_zone_argument(expr);
         time_text::complete_in_syntax(expr);
@@ -90,6 +91,17 @@ fn iso_8601(text: &str) -> Option<IntervalMonthDayNano> {
         (span.get_milliseconds() * 1000 + span.get_microseconds()) * 1000 + span.get_nanoseconds();
     let nanoseconds = i128::from(seconds) * i128::from(SECOND) + i128::from(fraction);
     Some(IntervalMonthDayNano::new(months, days, narrow(nanoseconds).ok()?))
+}
+
+/// In the frame of a window, DataFusion reads `INTERVAL '5' MINUTES`, but not `INTERVAL 5 MINUTES`.
+fn quote_interval_count(expr: &mut ast::Expr) {
+    if let ast::Expr::Interval(interval) = expr
+        && interval.leading_field.is_some()
+        && let ast::Expr::Value(count) = &mut *interval.value
+        && let Value::Number(digits, false) = &count.value
+    {
+        count.value = Value::SingleQuotedString(digits.clone());
+    }
 }
 
 fn respell_interval(expr: &mut ast::Expr) {

@@ -41,6 +41,14 @@ fn named_windows_work_in_each_clause() {
 }
 
 #[test]
+fn the_interval_of_a_frame_needs_no_quotes() {
+    let window = "(ORDER BY to_timestamp(n * 60) RANGE INTERVAL 1 MINUTE PRECEDING)";
+    let inline = format!("SELECT sum(lots) OVER {window} FROM orders ORDER BY n");
+    let named = format!("SELECT sum(lots) OVER w FROM orders WINDOW w AS {window} ORDER BY n");
+    Session::new().assert_results(&[(&inline, "10 30 50 50 30"), (&named, "10 30 50 50 30")]);
+}
+
+#[test]
 fn illegal_windows_get_the_errors_of_postgresql() {
     let session = Session::new();
     for (over, windows, error) in [
