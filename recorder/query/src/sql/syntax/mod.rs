@@ -18,6 +18,7 @@ mod operator;
 pub(super) mod precedence;
 mod query;
 mod refusal;
+mod rows;
 mod sample;
 mod select;
 mod statement;

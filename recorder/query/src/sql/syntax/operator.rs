@@ -6,6 +6,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::nodes::take;
 use super::refusal::{Checked, refuse};
+use super::rows;
 use crate::sql::macros::call;
 
 pub(super) const READ_MEMBERS: &str = "read members and elements as a.b and a[0]";
@@ -18,6 +19,9 @@ pub(super) fn translate_binary(
     right: &mut Expr,
 ) -> Checked<Option<Expr>> {
     use BinaryOperator as Op;
+    if let Some(split) = rows::split_comparison(left, op, right) {
+        return Ok(Some(split));
+    }
     let remedy = match op {
         Op::Plus
         | Op::Minus

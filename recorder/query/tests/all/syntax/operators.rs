@@ -106,3 +106,21 @@ fn what_would_be_misread_is_refused() {
         ("SELECT 'a' LIKE 'a!' ESCAPE '!'", "ends with its escape character"),
     ]);
 }
+
+#[test]
+fn rows_compare_value_by_value() {
+    assert_values(&[
+        ("(1, 2, 3) = (1, 2, 3)", "true"),
+        ("(1, 2, 3) < (1, 2, 3)", "false"),
+        ("(1, 2, 3) <= (1, 2, 3)", "true"),
+        ("(1, 3, 0, 0) > (1, 2, 9, 9)", "true"),
+        ("(1, NULL) = (1, NULL)", "-"),
+        ("(1, NULL) < (1, 2)", "-"),
+        ("(1, NULL) < (2, 2)", "true"),
+        ("(1, NULL) <> (2, 2)", "true"),
+    ]);
+    Session::new().assert_results(&[
+        ("SELECT n FROM orders WHERE (lots, price) < (20, 5) ORDER BY n", "1 2 5"),
+        ("SELECT count(*) FROM orders a JOIN orders b ON (a.n, a.price) = (b.n, b.price)", "4"),
+    ]);
+}
