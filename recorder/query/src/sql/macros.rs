@@ -57,6 +57,9 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
         let usage = || format!("{name} is written {name}(condition)");
         return count_if(call).ok_or_else(usage).map(Some);
     }
+    if let Some(end) = end_of_order(call) {
+        return Ok(Some(end));
+    }
     let Some(name) = name_among(call, &AGGREGATES) else { return Ok(None) };
     let usage = || match name {
         "vwap" => "vwap is written vwap(price, size)".to_owned(),
@@ -139,6 +142,21 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
             Expr::Function(Function { filter, ..value_by(value, Some((*key).clone())) })
         }
         _ => return Err(usage()),
+    }))
+}
+
+/// `first(value ORDER BY key)`, as DuckDB has it, is `first_value`. It skips NULL as the other forms of `first` do.
+fn end_of_order(call: &Function) -> Option<Expr> {
+    let name = name_among(call, &["first", "last"])?;
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let has_order = matches!(list.clauses[..], [FunctionArgumentClause::OrderBy(_)]);
+    if !has_order || list.args.len() != 1 || call.over.is_some() {
+        return None;
+    }
+    Some(Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new(format!("{name}_value"))]),
+        null_treatment: call.null_treatment.or(Some(NullTreatment::IgnoreNulls)),
+        ..call.clone()
     }))
 }
 

@@ -136,3 +136,11 @@ fn replace_changes_a_column() {
         "SELECT * EXCLUDE (book, side, price) REPLACE (lots + 1 AS lots) FROM orders WHERE n = 1";
     assert_eq!(Session::new().result(sql), "1,11");
 }
+
+#[test]
+fn first_and_last_take_an_order() {
+    Session::new().assert_results(&[
+        ("SELECT first(price ORDER BY n), last(price ORDER BY lots, n) FROM orders", "2.5,1.5"),
+        ("SELECT first(price ORDER BY n DESC) FROM orders GROUP BY book ORDER BY book", "8 4"),
+    ]);
+}
