@@ -65,6 +65,8 @@ pub(crate) fn lateral_unnest(query: &mut Query) {
     let mut renamed = Vec::new();
     let mut from: Vec<TableWithJoins> = Vec::new();
     for mut next in std::mem::take(&mut select.from) {
+        drop_lateral(&mut next.relation);
+        next.joins.iter_mut().for_each(|join| drop_lateral(&mut join.relation));
         // After a comma, it is the same as after CROSS JOIN.
         if let Some(last) = from.last_mut().filter(|last| last.joins.is_empty())
             && absorb(&mut last.relation, &next.relation, &mut renamed)
@@ -88,6 +90,26 @@ pub(crate) fn lateral_unnest(query: &mut Query) {
             ControlFlow::<()>::Continue(())
         });
     }
+}
+
+/// `LATERAL unnest(list)` means `unnest(list)`, but the parser takes it for the call of a table function.
+fn drop_lateral(factor: &mut TableFactor) {
+    let TableFactor::Function { name, args, with_ordinality, alias, .. } = &*factor else { return };
+    if !name.to_string().eq_ignore_ascii_case("unnest") || args.is_empty() {
+        return;
+    }
+    let lists = args.iter().map(|arg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(list)) => Some(list.clone()),
+        _ => None,
+    });
+    let Some(array_exprs) = lists.collect::<Option<Vec<Expr>>>() else { return };
+    *factor = TableFactor::UNNEST {
+        alias: alias.clone(),
+        array_exprs,
+        with_offset: false,
+        with_offset_alias: None,
+        with_ordinality: *with_ordinality,
+    };
 }
 
 /// Moves an `unnest` of a table's columns into a subquery in place of that table. `renamed` gets the alias and column of `AS u(e)`.

@@ -144,3 +144,11 @@ fn first_and_last_take_an_order() {
         ("SELECT first(price ORDER BY n DESC) FROM orders GROUP BY book ORDER BY book", "8 4"),
     ]);
 }
+
+#[test]
+fn unnest_may_be_called_lateral() {
+    Session::new().assert_results(&[
+        ("SELECT sum(x) FROM orders CROSS JOIN LATERAL unnest([n, lots]) AS u(x)", "105"),
+        ("SELECT sum(u.x) FROM orders, LATERAL unnest([n, lots]) AS u(x)", "105"),
+    ]);
+}
