@@ -37,6 +37,9 @@ const MISPLACED_SUBQUERY: &str = "IN, EXISTS, ANY or ALL with this subquery is n
 const MISPLACED_UNNEST: &str = "unnest is allowed only in SELECT and FROM\n  hint: call it in a subquery, or test an element with x = ANY(list)";
 const COMPUTED_LIMIT: &str = "LIMIT and OFFSET take a constant\n  hint: for a computed limit, write QUALIFY row_number() OVER (ORDER BY …) <= …";
 
+const SERIES_ARGUMENTS: &str = "generate_series and range in FROM take constants: integers, or two times and an interval such as INTERVAL '1 day'\n  \
+     hint: for computed ends, write SELECT unnest(generate_series(min(time), max(time), INTERVAL '1 day')) FROM …";
+
 /// By the kind of expression after [`LEFT_IN_PLAN`].
 const MISPLACED: [(&str, &str); 8] = [
     (
@@ -58,7 +61,20 @@ const MISPLACED: [(&str, &str); 8] = [
 ];
 
 /// By how DataFusion's message begins.
-const REPLACEMENTS: [(&str, &str); 8] = [
+const REPLACEMENTS: [(&str, &str); 17] = [
+    ("Argument #1 must be an INTEGER", SERIES_ARGUMENTS),
+    ("Argument #2 must be an INTEGER", SERIES_ARGUMENTS),
+    ("Argument #3 must be an INTEGER", SERIES_ARGUMENTS),
+    ("Arguments must be literals", SERIES_ARGUMENTS),
+    ("First argument must be a date or NULL", SERIES_ARGUMENTS),
+    ("Second argument must be a date or NULL", SERIES_ARGUMENTS),
+    ("Second argument must be a timestamp or NULL", SERIES_ARGUMENTS),
+    ("Third argument must be an interval or NULL", SERIES_ARGUMENTS),
+    (
+        "Too many columns! The subquery",
+        "a subquery that is used as a value, or after IN, ANY or ALL, must have one column\n  \
+         hint: for (a, b) IN (SELECT …), write EXISTS or SEMI JOIN",
+    ),
     (
         "Cannot create filter_array from non-boolean",
         "FILTER takes a condition\n  hint: compare the value, as in FILTER (WHERE x <> 0)",

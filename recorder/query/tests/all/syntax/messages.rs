@@ -59,3 +59,14 @@ fn values_are_shown_as_sql_writes_them() {
         ("SELECT a.b.c.d.e.f.g FROM orders", "so many dots"),
     ]);
 }
+
+#[test]
+fn series_and_subqueries_say_what_they_take() {
+    let days =
+        "SELECT * FROM generate_series(TIMESTAMP '2026-03-07', TIMESTAMP '2026-03-09', '1 day')";
+    Session::new().assert_errors(&[
+        (days, "take constants"),
+        ("SELECT * FROM generate_series(1, (SELECT 3))", "take constants"),
+        ("SELECT n FROM orders WHERE (book, n) IN (SELECT book, n FROM orders)", "SEMI JOIN"),
+    ]);
+}
