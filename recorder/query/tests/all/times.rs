@@ -245,6 +245,7 @@ fn what_has_no_result_is_refused() {
         ("arg_max(price, wait) OVER ()", "does not take intervals"),
         ("date_diff('fortnight', time, time)", "no unit 'fortnight'"),
         ("to_char(time, 'YYYY Q')", "pattern at 'Q'"),
+        ("to_char(pause, 'HH24:MI')", "no pattern for a duration"),
     ] {
         let error = session
             .engine

@@ -87,6 +87,14 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(checked()).map(drop)
 }
 
+/// DataFusion's own function, if a bounded version has taken its place.
+pub(crate) fn unbounded(function: &ScalarUDF) -> &ScalarUDF {
+    match function.inner().downcast_ref::<Bounded>() {
+        Some(bounded) => bounded.inner.as_ref(),
+        None => function,
+    }
+}
+
 fn check(name: &str, bytes: f64) -> Result<()> {
     if Cancellation::is_requested() {
         return exec_err!("the query was cancelled");

@@ -12,7 +12,7 @@ mod statement;
 
 pub(crate) use cancel::{CancellableJoins, Cancellation};
 pub(crate) use fanout::BoundedFanOut;
-pub(crate) use functions::{LargeValues, register};
+pub(crate) use functions::{LargeValues, register, unbounded};
 pub(crate) use restart::{Restart, execute};
 pub(crate) use statement::{MAX_RELATIONS, parse};
 

@@ -57,6 +57,12 @@ fn the_epoch_of_a_time_is_rounded_twice() {
 }
 
 #[test]
+fn the_pattern_of_a_duration_is_ignored() {
+    let sql = "SELECT to_char(TIMESTAMP '2026-03-08 01:30:00' - TIMESTAMP '2026-03-08', '%H:%M')";
+    assert_still_needed("types/duration_patterns.rs", sql, "01:30");
+}
+
+#[test]
 fn a_day_cannot_be_added_into_a_skipped_hour() {
     let sql = format!("SELECT ('2026-03-07 02:30:00' {NEW_YORK}) + INTERVAL '1 day'");
     assert!(plain(&sql).is_err(), "delete workarounds/types/calendar_addition.rs");

@@ -7,6 +7,7 @@
 mod calendar_addition;
 mod casts;
 mod decimal_rounding;
+mod duration_patterns;
 mod epoch;
 mod instants;
 mod interval_order;
@@ -116,6 +117,7 @@ impl AnalyzerRule for BeforeCoercion {
 
 /// An expression that has no type is left for DataFusion to report.
 fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    duration_patterns::check(&expr, schema)?;
     operands::align(expr, schema)?
         .transform_data(|expr| Ok(casts::correct(expr, schema)))?
         .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?

@@ -1,0 +1,25 @@
+//! `to_char` of a duration with a pattern is refused. DataFusion ignores the pattern, and returns `0 days 1 hours 30 mins …`.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::{DFSchema, Result, plan_err};
+use datafusion::functions::datetime::to_char::ToCharFunc;
+use datafusion::logical_expr::{Expr, ExprSchemable};
+
+use crate::sql::limits::unbounded;
+use crate::sql::temporal::literals::text_of;
+
+/// PostgreSQL's patterns have become those of `strftime` by now.
+pub(super) fn check(expr: &Expr, schema: &DFSchema) -> Result<()> {
+    if let Expr::ScalarFunction(call) = expr
+        && unbounded(&call.func).inner().is::<ToCharFunc>()
+        && let [value, pattern] = &call.args[..]
+        && text_of(pattern).is_some_and(|text| text.contains('%'))
+        && matches!(value.get_type(schema), Ok(DataType::Duration(_)))
+    {
+        return plan_err!(
+            "to_char takes no pattern for a duration\n  \
+             hint: below 24 hours, write to_char(to_timestamp(0) + duration, 'HH24:MI:SS')"
+        );
+    }
+    Ok(())
+}
