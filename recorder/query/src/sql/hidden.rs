@@ -56,6 +56,13 @@ impl<'a> HiddenColumns<'a> {
         }
     }
 
+    /// Whether an expression is a column with a companion, and not computed from one. The input stays as it is.
+    pub fn is_stored(&self, expr: &Expr) -> Result<bool> {
+        let mut added = *self.names.1;
+        let mut trial = HiddenColumns::new(&self.input, self.companion, (self.names.0, &mut added));
+        Ok(trial.of_expression(expr)?.is_some())
+    }
+
     /// The column whose companion an expression has: its only one, or the first time that a time is computed from.
     fn source(&self, expr: &Expr, schema: &DFSchema) -> Result<Option<Column>> {
         match expr {

@@ -67,6 +67,20 @@ fn events_keep_their_order_through_expressions() {
 }
 
 #[test]
+fn the_finest_key_gives_the_direction_of_arrival() {
+    let (_dir, engine) = market();
+    for close in [
+        "SELECT DISTINCT ON (time::date) v FROM quotes ORDER BY time::date, time DESC",
+        "SELECT v FROM (SELECT date_trunc('day', time) AS day, * FROM quotes) ORDER BY day, time DESC LIMIT 1",
+        "SELECT v FROM (SELECT time AT TIME ZONE 'Asia/Tokyo' AS tokyo, v FROM quotes) ORDER BY tokyo::date, tokyo DESC LIMIT 1",
+        "SELECT v FROM quotes ORDER BY time DESC, time::date LIMIT 1",
+        "SELECT first_value(v ORDER BY time::date, time DESC) FROM quotes",
+    ] {
+        assert_eq!(rows(&engine, close), json!([[12]]), "{close}");
+    }
+}
+
+#[test]
 fn peers_of_a_frame_are_in_order_of_arrival() {
     let (_dir, engine) = market();
     let windows = "SELECT v, sum(v) OVER w AS total, lag(v) OVER w AS before, last(v) OVER w AS newest, rank() OVER w AS place \

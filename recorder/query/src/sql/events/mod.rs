@@ -94,8 +94,18 @@ fn order_aggregate(call: &mut AggregateFunction, arrivals: &mut HiddenColumns<'_
 
 /// The keys that must follow these: one for each that is computed from the time of an event table.
 fn arrival_keys(keys: &[SortExpr], arrivals: &mut HiddenColumns<'_>) -> Result<Vec<SortExpr>> {
-    let mut more: Vec<SortExpr> = Vec::new();
+    // The finest key gives the direction, as in `ORDER BY time::date, time DESC`. That is the time itself, or else the last key.
+    let mut stored = Vec::new();
+    let mut computed = Vec::new();
     for key in keys {
+        if arrivals.is_stored(&key.expr)? {
+            stored.push(key);
+        } else {
+            computed.push(key);
+        }
+    }
+    let mut more: Vec<SortExpr> = Vec::new();
+    for key in stored.into_iter().chain(computed.into_iter().rev()) {
         let Some(arrival) = arrivals.of_expression(&key.expr)?.map(Expr::from) else { continue };
         if keys.iter().chain(&more).all(|other| other.expr != arrival) {
             more.push(key.with_expr(arrival));
