@@ -150,3 +150,12 @@ fn a_tolerance_bounds_the_difference_that_it_names() {
         engine.sql_blocking(&reversed).unwrap_err().to_string().contains("swap f.time and q.time")
     );
 }
+
+#[test]
+fn a_key_of_distinct_on_may_count_from_a_clock_time() {
+    let (_dir, engine) = market();
+    for key in ["time - TIMESTAMP '2026-01-31'", "extract(epoch FROM time - DATE '2026-01-31')"] {
+        let sql = format!("SELECT DISTINCT ON ({key}) v FROM quotes ORDER BY {key}, v");
+        assert_eq!(rows(&engine, &sql), json!([[1], [7]]), "{key}");
+    }
+}

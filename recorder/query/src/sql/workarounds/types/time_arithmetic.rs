@@ -13,6 +13,7 @@ use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExp
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
+use crate::source::time_type;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{CLOCK_TIME, is_date, is_timestamp, timestamp_type, zone_name};
 use crate::sql::temporal::span::{self, DAY, DURATION, INTERVAL, span_type};
@@ -64,6 +65,11 @@ impl ExprPlanner for TimeArithmetic {
 
 /// The type in which an operand meets the other one.
 fn operand_type(own: &DataType, other: &Expr, other_type: &DataType) -> DataType {
+    // In UTC, DataFusion's own choice is right. It plans `DISTINCT ON` without the types of the columns that are not selected, so with
+    // a cast the same key in `ORDER BY` would no longer match.
+    if *other_type == time_type() && (*own == CLOCK_TIME || *own == DataType::Date32) {
+        return own.clone();
+    }
     if is_timestamp(own) || (is_date(own) && is_timestamp(other_type)) {
         return timestamp_type(zone_name(own).or(zone_name(other_type)));
     }
