@@ -159,3 +159,14 @@ fn a_key_of_distinct_on_may_count_from_a_clock_time() {
         assert_eq!(rows(&engine, &sql), json!([[1], [7]]), "{key}");
     }
 }
+
+#[test]
+fn a_negated_expression_is_a_sort_key() {
+    let (_dir, engine) = market();
+    for key in ["-abs(v - 5)", "-sqrt(v)", "-(v * v)", "-coalesce(nullif(v, 1), 0)"] {
+        let sql = format!("SELECT v FROM quotes ORDER BY {key} LIMIT 1");
+        assert_eq!(rows(&engine, &sql), json!([[12]]), "{key}");
+    }
+    let nan = "SELECT -x > 0 FROM (VALUES (CAST('NaN' AS DOUBLE))) AS v(x)";
+    assert_eq!(rows(&engine, nan), json!([[true]]));
+}

@@ -79,3 +79,8 @@ fn decimals_are_rounded_wrongly() {
     let sql = format!("SELECT min(trunc(price, 2)) FROM {PRICES}");
     assert_still_needed("types/decimal_rounding.rs", &sql, "0.29");
 }
+
+#[test]
+fn a_negated_nan_is_the_least_number() {
+    assert_still_needed("types/negation.rs", "SELECT -CAST('NaN' AS DOUBLE) > 0", "true");
+}

@@ -1,7 +1,10 @@
-//! Negates decimals and unsigned integers.
+//! Negates numbers.
 //!
 //! DataFusion cannot negate a decimal that is NULL, which also stands for an unknown bound. So it fails to plan a window in order of
 //! `-price`. It refuses to negate an unsigned integer, such as a rank.
+//!
+//! Nor can it negate the unknown bounds of a computed value, so it rejects its own plan for `ORDER BY -abs(x)`. And it flips the sign of
+//! NaN, which is then less than any number.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
@@ -18,6 +21,20 @@ pub(super) fn correct(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         Ok(own_type) if own_type.is_unsigned_integer() => {
             Transformed::yes(Expr::Negative(Box::new(cast((**value).clone(), DataType::Int64))))
         }
+        Ok(own_type) if needs_product(value, &own_type) => {
+            match ScalarValue::new_negative_one(&own_type) {
+                Ok(minus_one) => Transformed::yes((**value).clone() * lit(minus_one)),
+                Err(_) => Transformed::no(expr),
+            }
+        }
         _ => Transformed::no(expr),
+    }
+}
+
+fn needs_product(value: &Expr, ty: &DataType) -> bool {
+    match value {
+        Expr::Literal(..) => false,
+        Expr::Column(_) => ty.is_floating(),
+        _ => ty.is_floating() || ty.is_signed_integer(),
     }
 }
