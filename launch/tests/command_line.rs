@@ -395,5 +395,5 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let figures = String::from_utf8(output.stdout).unwrap();
     // Load, size, the statements and their mean.
-    assert_eq!(figures.lines().count(), 2 + 16 + 1, "{figures}");
+    assert_eq!(figures.lines().count(), 2 + 31 + 1, "{figures}");
 }
