@@ -221,6 +221,38 @@ fn a_recording_of_format_6_has_its_timestamps_and_lists() {
     same_rows(&dir, sql, &json(of("answers").join("books.json")), &[]);
 }
 
+/// Query and result file for the recording of format 6 that has a block by instance.
+const FORMAT_6_INSTANCES: [(&str, &str); 2] = [
+    ("SELECT * FROM carts WHERE hall = 'south' AND id = 13 ORDER BY time", "cart.json"),
+    (
+        "SELECT hall, id, count(*) AS n, max(time) AS latest, last(trip) AS trip FROM carts GROUP BY hall, id ORDER BY hall, id",
+        "latest.json",
+    ),
+];
+
+#[test]
+fn a_block_by_instance_of_format_6_is_read_by_key_and_in_order() {
+    let scratch = tempfile::tempdir().unwrap();
+    unpack("6/instances.tar.zst", scratch.path());
+    let dir = scratch.path().join("format-6/instances");
+    let results = scratch.path().join("format-6/answers");
+    cli(&["verify", text(&dir)]).succeeds();
+    for (sql, expected) in FORMAT_6_INSTANCES {
+        same_rows(&dir, sql, &json(results.join(expected)), &[]);
+    }
+
+    let reader = StoreReader::open(&dir).unwrap();
+    let mut trips = Vec::new();
+    for item in reader.merged(&["carts"], None, None).unwrap() {
+        let (_, sample) = item.unwrap();
+        let payload = sample.payload.to_vec();
+        // A payload ends with `trip`, four bytes of padding and a double.
+        let trip = &payload[payload.len() - 16..][..4];
+        trips.push(i32::from_le_bytes(trip.try_into().unwrap()));
+    }
+    assert!(trips.into_iter().eq(0..8000), "all samples, in the order of the imported file");
+}
+
 #[test]
 fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay() {
     let scratch = tempfile::tempdir().unwrap();
