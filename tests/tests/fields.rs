@@ -154,6 +154,20 @@ fn clients_write_and_influxql_reads_such_fields_as_strings() {
 }
 
 #[test]
+fn an_element_of_another_type_is_null_with_a_warning() {
+    let folder = Folder(scratch());
+    let dir = folder.dir();
+    let sql = "SELECT sum(bids[1].size) FROM t";
+    let sum_sizes = ["query", "-d", text(&dir), "--format", "csv", sql];
+    import(&folder.book(), &dir, &[]);
+    assert_eq!(cli(&sum_sizes).succeeds().err, "");
+
+    let fraction = r#"{"time": "2026-01-01T09:00:02Z", "bids": [{"price": 2, "size": 0.5}]}"#;
+    folder.import_text(fraction, &[]);
+    cli(&sum_sizes).succeeds().stderr_contains(&["written with another type"]);
+}
+
+#[test]
 fn every_recorder_of_a_sharded_cluster_has_the_types() {
     let folder = Folder(scratch());
     let mut groups = Groups::start(&[("a", 2)], &[]);

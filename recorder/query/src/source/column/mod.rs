@@ -26,6 +26,8 @@ pub(crate) use json::lists_from_json;
 pub(crate) struct ColumnBuffer {
     data: Data,
     valid: NullBufferBuilder,
+    /// Whether [`Self::value`] has appended NULL for a value of another type.
+    has_misfits: bool,
 }
 
 enum Data {
@@ -81,11 +83,15 @@ impl ColumnBuffer {
             }
             _ => Data::Text(Bytes::default()),
         };
-        Self { data, valid: NullBufferBuilder::new(0) }
+        Self { data, valid: NullBufferBuilder::new(0), has_misfits: false }
     }
 
     pub(crate) fn of_points() -> Self {
-        Self { data: Data::Point(StringBuilder::new()), valid: NullBufferBuilder::new(0) }
+        Self {
+            data: Data::Point(StringBuilder::new()),
+            valid: NullBufferBuilder::new(0),
+            has_misfits: false,
+        }
     }
 
     fn len(&self) -> usize {

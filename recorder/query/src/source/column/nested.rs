@@ -57,7 +57,20 @@ impl ColumnBuffer {
             },
             _ => {}
         }
+        if self.len() < rows && !matches!(value, Value::Null) {
+            self.has_misfits = true;
+        }
         self.pad(rows);
+    }
+
+    /// Whether a value of another type has become NULL, here or in an element or member.
+    pub(crate) fn has_nested_misfits(&self) -> bool {
+        let has_inner_misfits = match &self.data {
+            Data::List { items, .. } => items.has_nested_misfits(),
+            Data::Struct(_, members) => members.iter().any(Self::has_nested_misfits),
+            _ => false,
+        };
+        self.has_misfits || has_inner_misfits
     }
 }
 

@@ -195,6 +195,9 @@ impl RowBatchBuilder {
                 Column::List(it) if it.has_misfits => {
                     "a list column, and some of its values were written as strings that are no JSON array: as lists they are NULL"
                 }
+                Column::List(it) if it.has_misfit_elements() => {
+                    "a list column, and some of its elements were written with another type, such as a fraction among integers: they are NULL here, and the column's text shows them"
+                }
                 _ => return None,
             };
             Some(format!("\"{}\" is {what}", field.name().trim_end_matches("[]")))

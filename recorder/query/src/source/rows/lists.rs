@@ -38,6 +38,11 @@ impl ListBuilder {
         }
     }
 
+    /// Whether an element is NULL because it does not have the type of the field's elements.
+    pub fn has_misfit_elements(&self) -> bool {
+        self.lists.has_nested_misfits()
+    }
+
     pub fn finish(&mut self) -> Result<ArrayRef> {
         Ok(self.lists.finish()?)
     }
