@@ -144,6 +144,8 @@ fn clients_write_and_influxql_reads_such_fields_as_strings() {
     });
     let totals = "SELECT CAST(max(sent) AS BIGINT), (first(bids))[1].price FROM t";
     assert_eq!(server.sql(totals), "1767257999000000000,2");
+    let counts = "SELECT count(sent) FROM t GROUP BY date_bin(INTERVAL '1 hour', time)";
+    assert_eq!(server.sql(counts), "1", "the rollup has also counted the string that is no time");
     server.stop();
     for (field, warning) in [("sent", "that are no time"), ("bids[1]", "no JSON array")] {
         let sql = format!("SELECT {field} FROM t");

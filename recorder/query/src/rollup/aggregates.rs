@@ -2,7 +2,7 @@
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, Result, ScalarValue};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::functions::expr_fn::{coalesce, greatest, isnan};
 use datafusion::functions_aggregate::expr_fn::sum;
 use datafusion::logical_expr::expr::AggregateFunction;
@@ -48,6 +48,8 @@ pub(super) struct RollupAggregate {
     field: Column,
     kind: DataType,
     call: AggregateFunction,
+    /// A rollup also counts the strings in a timestamp field that are no time, which are NULL in SQL.
+    counts_timestamps: bool,
 }
 
 fn orders_by_arrival(call: &AggregateFunction) -> bool {
@@ -55,7 +57,7 @@ fn orders_by_arrival(call: &AggregateFunction) -> bool {
 }
 
 impl RollupAggregate {
-    pub(super) fn of(expr: &Expr, kind: DataType) -> Option<Self> {
+    pub(super) fn of(expr: &Expr, kind: DataType, input: &DFSchema) -> Option<Self> {
         let call = match expr {
             Expr::AggregateFunction(call) => call,
             // It has kept its name when the arrival numbers were added to its order.
@@ -119,7 +121,11 @@ impl RollupAggregate {
             (function, Expr::Column(field)) => (function, field.clone()),
             _ => return None,
         };
-        let aggregate = Self { function, field, kind, call: call.clone() };
+        let is_timestamp = input
+            .qualified_field_from_column(&field)
+            .is_ok_and(|(_, it)| *it.data_type() == time_type());
+        let counts_timestamps = function == Function::Count && is_timestamp;
+        let aggregate = Self { function, field, kind, call: call.clone(), counts_timestamps };
         // Tags have no aggregates, and strings have only the first and last value.
         (aggregate.kind.is_numeric() || aggregate.prefers_raw_rows()).then_some(aggregate)
     }
@@ -145,7 +151,11 @@ impl RollupAggregate {
     pub(super) fn prefers_raw_rows(&self) -> bool {
         let is_end = matches!(self.function, Function::First | Function::Last);
         // Rollups have decimals as floats.
-        is_end || self.kind.is_decimal() || self.is_in_statistics() || self.is_exact()
+        is_end
+            || self.kind.is_decimal()
+            || self.is_in_statistics()
+            || self.is_exact()
+            || self.counts_timestamps
     }
 
     /// Whether it reads all rows that are there.

@@ -80,8 +80,9 @@ impl UseRollups {
             .aggr_expr
             .iter()
             .zip(groups.schema.fields().iter().skip(groups.group_expr.len()));
-        let functions =
-            functions.map(|(expr, field)| RollupAggregate::of(expr, field.data_type().clone()));
+        let input = groups.input.schema();
+        let functions = functions
+            .map(|(expr, field)| RollupAggregate::of(expr, field.data_type().clone(), input));
         let Some(functions) = functions.collect::<Option<Vec<_>>>() else { return Ok(None) };
         // The statistics have the row count and the time range.
         let in_statistics = functions.iter().all(RollupAggregate::is_in_statistics);
