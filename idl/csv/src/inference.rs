@@ -220,7 +220,7 @@ impl<'a> Inference<'a> {
             let is_unique = columns::column(&self.layout.names, &other.name) == Some(other.at);
             let option = if is_unique { other.name.clone() } else { (other.at + 1).to_string() };
             guesses.push(format!(
-                "column `{}` holds times, too, and is taken as text; `--time '{option}'` takes the rows' times from it",
+                "column `{}` holds times, too; `--time '{option}'` takes the rows' times from it",
                 other.name
             ));
         }

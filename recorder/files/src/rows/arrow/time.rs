@@ -98,7 +98,7 @@ impl Times {
                 .filter(|(at, _)| *at != column)
                 .map(|(_, (name, _))| format!("`{name}`"));
             notes.push(format!(
-                "{} hold times, too: `--time` takes the rows' times from another column",
+                "there are times in {}, too: `--time` takes the rows' times from another column",
                 others.collect::<Vec<_>>().join(", ")
             ));
         }
