@@ -153,6 +153,10 @@ fn clients_write_and_influxql_reads_such_fields_as_strings() {
             .succeeds()
             .stderr_contains(&[warning]);
     }
+    let file = folder.path("t.csv");
+    cli(&["export", "-d", text(&folder.dir()), "--table", "t", "-o", text(&file)])
+        .succeeds()
+        .stderr_contains(&["is a timestamp column"]);
 }
 
 #[test]

@@ -125,6 +125,7 @@ fn write(
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let mut answer = runtime.block_on(engine.start(&sql, &ReadScope::all()))?;
     answer.notes().iter().for_each(|note| output::note(note));
+    let early_notes = answer.notes().len();
     let schema = marked(answer.schema(), &tags);
     let measurement = source.map_or_else(|| "answer".to_owned(), TableHandle::measurement);
     let mut writer =
@@ -135,7 +136,9 @@ fn write(
         left_out += writer.put(&batch.with_schema(schema.clone())?).with_context(what)?;
         progress.show(|| format!("{}: {} rows", file.display(), count(rows)));
     }
-    let notes = writer.notes();
+    let mut notes = writer.notes();
+    // Which values could not be read as their type is known only after the last row.
+    notes.extend_from_slice(&answer.notes()[early_notes..]);
     writer.end().with_context(what)?;
     draft.finish().with_context(what)?;
     progress.clear();
