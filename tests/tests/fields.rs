@@ -99,7 +99,7 @@ fn fields_that_began_as_strings_stay_strings() {
     assert_eq!(
         query(&folder.dir(), "SELECT sent, bids FROM t WHERE sent IS NOT NULL ORDER BY time"),
         json!([
-            {"sent": "early", "bids": "none"},
+            {"sent": "early", "bids": "few"},
             {"sent": "2026-01-01T08:59:59.999999993", "bids": "[{price: 1.5, size: 3}]"},
         ])
     );

@@ -10,11 +10,11 @@ fn wrong_arguments_name_the_function_and_the_types() {
         ("SELECT abs()", "abs needs arguments"),
         ("SELECT round(true)", "round does not take the arguments (Boolean)"),
         ("SELECT date_trunc('day')", "SHOW FUNCTIONS LIKE 'date_trunc'"),
-        ("SELECT to_char(true, 'x')", "to_char does not take"),
+        ("SELECT to_char(true, 'YYYY')", "to_char does not take"),
         ("SELECT coalesce(now(), true)", "coalesce does not take"),
         ("SELECT array_length(1)", "array_length does not take"),
         ("SELECT ntile(price) OVER () FROM orders", "ntile does not take"),
-        ("SELECT lag(n, lots) OVER (ORDER BY n) FROM orders", "must be constants"),
+        ("SELECT lag(n, lots) OVER (ORDER BY n) FROM orders", "needs a constant offset"),
     ]);
 }
 

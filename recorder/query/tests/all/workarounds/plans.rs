@@ -48,12 +48,16 @@ fn a_random_condition_chooses_whole_groups() {
 }
 
 #[test]
-fn keys_of_grouping_sets_can_be_computed() {
+fn grouping_sets_can_have_computed_keys_and_equal_calls() {
     let key = "n % (1 + 1)";
     let sql = format!(
-        "SELECT {key} AS k, grouping({key}), count(*) FROM {ROWS} GROUP BY ROLLUP ({key}) ORDER BY k"
+        "SELECT {key} AS k, grouping({key}), sum(n), sum(n * 1) FROM {ROWS} GROUP BY ROLLUP ({key}) ORDER BY k"
     );
-    assert_corrected("grouping_sets.rs", &sql, &json!([[0, 0, 2], [1, 0, 1], [null, 1, 3]]));
+    assert_corrected(
+        "grouping_sets.rs",
+        &sql,
+        &json!([[0, 0, 6, 6], [1, 0, 1, 1], [null, 1, 7, 7]]),
+    );
 }
 
 #[test]
