@@ -120,7 +120,10 @@ fn name_side_keys(items: &mut [SelectItem], columns: &[OutputColumn]) {
         let merged = select_item(key);
         let Some(first) = items.iter().position(|item| *item == merged) else { continue };
         let is_computed = key.sources.len() > 1;
-        if !is_computed && !items[first + 1..].contains(&merged) {
+        let is_side_key = |item: &&SelectItem| {
+            matches!(item, SelectItem::UnnamedExpr(_)) && has_name(item, &key.name)
+        };
+        if !is_computed && items.iter().filter(is_side_key).count() < 2 {
             continue;
         }
         // The planner drops an alias that repeats the name of a plain column.
