@@ -92,6 +92,8 @@ fn peers_of_a_frame_are_in_order_of_arrival() {
     assert_eq!(rows(&engine, resorted)[0], json!([6]));
     let collected = "SELECT DISTINCT string_agg(v::text, '') OVER (ORDER BY time RANGE CURRENT ROW) AS s FROM quotes ORDER BY s";
     assert_eq!(rows(&engine, collected), json!([["123456"], ["789101112"]]));
+    let two_strings = "SELECT min(venue) OVER w, max(venue) OVER w FROM quotes WINDOW w AS (ORDER BY time RANGE CURRENT ROW)";
+    assert_eq!(rows(&engine, two_strings)[0], json!(["x", "z"]));
 }
 
 #[test]

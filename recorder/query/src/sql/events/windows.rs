@@ -57,8 +57,10 @@ pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transforme
             number.params.partition_by = call.params.partition_by.clone();
             number.params.order_by = [call.params.order_by.clone(), more_keys].concat();
             numbering = Some(Expr::from(number).alias(&position.name));
-            // The optimiser would remove a window whose result nothing reads.
-            let is_numbered = Expr::from(position.clone()).gt(lit(0_u64));
+            // The optimiser would remove a window whose result nothing reads. Each call gets a condition of its own, since a
+            // shared one would be computed below that window.
+            let beyond_all_rows = u64::MAX - 1 - others.len() as u64;
+            let is_numbered = Expr::from(position.clone()).lt(lit(beyond_all_rows));
             call.params.args[0] = when(is_numbered, call.params.args[0].clone()).end()?;
             others.push(name.restore(Expr::WindowFunction(call)));
         }
