@@ -77,7 +77,7 @@ pub(crate) fn check_digits(stream: SendableRecordBatchStream) -> SendableRecordB
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum DecimalOrigin {
     Columns,
-    /// Only from casts. Their quotients and statistics stay decimals, as whoever casts to a decimal asks for.
+    /// Decimals come only from casts. Their quotients and statistics stay decimals, since the statement asks for that type.
     Casts,
 }
 

@@ -24,7 +24,7 @@ impl Moments {
         Self { count: 1.0, mean: value, squares }
     }
 
-    /// Two passes over many values need no division for each, and the processor can vectorise them. There is at least one value.
+    /// Two passes over many values need no division for each, and can be vectorised. There is at least one value.
     pub fn of_all(values: &[f64]) -> Self {
         let first = values[0];
         if values.len() == 1 {

@@ -20,7 +20,7 @@ pub(super) fn zone_of(ty: &DataType) -> Result<TimeZone> {
 
 /// What a bound adds to the value of the current row.
 pub(super) enum Offset {
-    /// In the unit of [`RangeKey::integers`].
+    /// This offset has the unit of [`RangeKey::integers`].
     Integer(i128),
     Float(f64),
     Calendar {

@@ -21,7 +21,7 @@ use super::changes::{Changes, evaluate};
 use super::functions::{Call, Evaluator};
 use crate::sql::batch_bytes;
 
-/// Longer batches are split, so that the positions and states of one stay in the processor's cache.
+/// Longer batches are split, so that the positions and states of one stay in the CPU cache.
 const MAX_BATCH_ROWS: usize = 8192;
 
 /// A few batches and short frames need no reservation, as in other operators that stream.
@@ -34,7 +34,7 @@ pub(super) struct FramedColumn {
     call: FrameCall,
     is_distinct: bool,
     ignores_nulls: bool,
-    /// Its place among the output's columns.
+    /// The results are inserted at this index among the output's columns.
     index: usize,
 }
 

@@ -54,7 +54,7 @@ pub(super) fn translate_binary(
         | Op::PGBitwiseXor
         | Op::PGBitwiseShiftLeft
         | Op::PGBitwiseShiftRight => {
-            // PostgreSQL reads `a | b << 8` from left to right, and C shifts first. Either would surprise somebody.
+            // PostgreSQL reads `a | b << 8` from left to right, and C shifts first. So neither reading is safe.
             if matches!(left, Expr::BinaryOp { left: _, op: Op::BitwiseOr, right: _ }) {
                 let remedy = format!("write a | (b {op} c) or (a | b) {op} c");
                 return refuse(format_args!("a | b {op} c without brackets"), &remedy);

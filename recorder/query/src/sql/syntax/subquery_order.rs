@@ -23,7 +23,7 @@ pub(super) fn drop_unseen(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     if reorders { node.map_children(without_sort) } else { Ok(Transformed::no(node)) }
 }
 
-/// As `row_number() OVER ()` does.
+/// `row_number() OVER ()` is an example of such a call.
 fn takes_rows_as_they_come(call: &Expr) -> bool {
     match call {
         Expr::Alias(alias) => takes_rows_as_they_come(&alias.expr),

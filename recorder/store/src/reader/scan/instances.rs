@@ -124,7 +124,7 @@ impl<'c> InstanceReader<'c> {
         &self.index
     }
 
-    /// As [`Chunk::stat`], of one page.
+    /// Returns the statistics of a column in one page, as [`Chunk::stat`] does for the whole block.
     pub fn page_stat(&self, page: usize, name: &str) -> Option<Stats> {
         self.plan.stat(&self.index.pages()[page].part.header, name)
     }

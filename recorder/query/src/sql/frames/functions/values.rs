@@ -42,7 +42,7 @@ impl ChunkKeys {
 /// The values of the rows that may yet be a result.
 #[derive(Default)]
 pub(super) struct KeptValues {
-    /// In the order of the rows.
+    /// The chunks follow the order of the rows.
     chunks: Vec<KeptChunk>,
 }
 

@@ -73,7 +73,7 @@ fn key_columns(plan: &Plan) -> Vec<u32> {
 #[derive(Clone, Debug)]
 pub struct Part {
     pub header: BlockHeader,
-    /// Its place in the data of the block.
+    /// The part occupies this range of the block's data.
     pub bytes: Range<usize>,
 }
 

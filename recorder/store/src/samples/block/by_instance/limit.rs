@@ -8,7 +8,7 @@ use crate::samples::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
 /// With fewer instances, reading all of them costs too little to pay for the order.
 const MIN_INSTANCES: usize = 8;
 
-/// Grown blocks do not fit into the processor's cache, so ordering them costs throughput from this rate on.
+/// Grown blocks do not fit into the CPU cache, so ordering them costs throughput from this rate on.
 const FAST_BYTES_PER_SECOND: u128 = 8_000_000;
 const NS_PER_SECOND: u128 = 1_000_000_000;
 
