@@ -284,7 +284,10 @@ impl BatchScan for RowScan {
 fn few_named_series(all: &Series, layout: &RowSchema, condition: &Expr) -> Option<Vec<u32>> {
     let (column, values) = named_values(condition)?;
     let ColumnSource::Tag(name) = layout.source(column)? else { return None };
-    let tag = all.tag(name).filter(|_| values.len() <= MAX_NAMED_SERIES)?;
+    if values.len() > MAX_NAMED_SERIES {
+        return None;
+    }
+    let tag = all.tag(name)?;
     let mut series: Vec<u32> = values.iter().flat_map(|value| all.with(tag, value)).collect();
     series.sort_unstable();
     series.dedup();

@@ -80,7 +80,9 @@ impl<'a> Summaries<'a> {
         if !chunk.is_whole() || header.alive != header.count || header.count == 0 {
             return None;
         }
-        let (first, last, rows) = (header.min_time, header.max_time, u64::from(count));
+        let first = header.min_time;
+        let last = header.max_time;
+        let rows = u64::from(count);
         let has_present_type = self.variants.of(layout, chunk.topic()).is_none();
         let decodes = LazyCell::new(|| chunk.decodes());
         let without_nulls = ColumnSummary { count: rows, ..ColumnSummary::default() };

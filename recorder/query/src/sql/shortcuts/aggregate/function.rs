@@ -125,11 +125,12 @@ impl Function {
         self.statistic = (is_plain && by_statistics).then(|| self.as_statistic(schema)).flatten();
         let value = self.args.first().filter(|value| is_null_only_by_columns(value));
         let columns = value.map(|it| collect_columns(it).iter().map(Column::index).collect());
-        self.end = self
-            .end
-            .take()
-            .filter(|_| by_ends && !self.call.is_distinct())
-            .map(|end| End { columns, ..end });
+        if !by_ends || self.call.is_distinct() {
+            self.end = None;
+        }
+        if let Some(end) = &mut self.end {
+            end.columns = columns;
+        }
         Some(())
     }
 
