@@ -4,11 +4,14 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use datafusion::arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::{Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::empty::EmptyExec;
 use futures::future::{BoxFuture, ready};
 
 use super::scan::ScanExec;
@@ -37,6 +40,18 @@ impl Provider {
         let mut wider = Self::new(self.table.clone(), &self.hidden);
         wider.hidden.insert(hidden.to_owned());
         wider
+    }
+
+    fn plan_scan(
+        &self,
+        session: &dyn Session,
+        request: ScanRequest,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if rejects_all_rows(session, &request.filters)? {
+            let schema = self.table.scan_schema().project(&request.projection)?;
+            return Ok(Arc::new(EmptyExec::new(Arc::new(schema))));
+        }
+        Ok(Arc::new(ScanExec::new(self.table.clone(), session, request)?))
     }
 
     fn columns(&self) -> &(Vec<usize>, SchemaRef) {
@@ -97,7 +112,20 @@ impl TableProvider for Provider {
             limit,
             max_partitions: session.config().target_partitions(),
         };
-        let scan = ScanExec::new(self.table.clone(), session, request);
-        Box::pin(ready(scan.map(|scan| Arc::new(scan) as _)))
+        Box::pin(ready(self.plan_scan(session, request)))
     }
+}
+
+/// Whether a filter that names no column is false or NULL. The optimiser can reduce a filter to that after the table has accepted it.
+fn rejects_all_rows(session: &dyn Session, filters: &[Expr]) -> Result<bool> {
+    let one_row = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;
+    for filter in filters.iter().filter(|filter| !filter.any_column_refs()) {
+        let condition = session.create_physical_expr(filter.clone(), &DFSchema::empty())?;
+        let result = condition.evaluate(&row)?.into_array(1)?;
+        if result.as_boolean_opt().is_none_or(|result| result.true_count() == 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
