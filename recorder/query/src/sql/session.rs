@@ -47,7 +47,8 @@ impl Sessions {
             .with_physical_optimizer_rule(Arc::new(Shortcuts { disabled: disabled.to_vec() }))
             .with_physical_optimizer_rule(Arc::new(CancellableJoins))
             .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
-            .with_physical_optimizer_rule(Arc::new(EvaluateFrames));
+            .with_physical_optimizer_rule(Arc::new(EvaluateFrames))
+            .with_physical_optimizer_rule(Arc::new(workarounds::SortedPartitions));
         builder.expr_planners().get_or_insert_default().insert(0, Arc::new(ListAccess));
         types::configure(&mut builder);
         let mut state = builder.build();

@@ -3,20 +3,17 @@
 //! The join adds rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column. Grouping sets add
 //! such rows too.
 
-use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{JoinType, Result, Statistics};
+use datafusion::common::{JoinType, Result};
 use datafusion::config::ConfigOptions;
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
-};
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
+
+use super::declared::forget_facts;
 
 #[derive(Debug)]
 pub(super) struct OuterJoinConstants;
@@ -29,8 +26,7 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let corrected = plan.transform_up(|node| {
             if has_sets_with_constants(&node) {
-                let forgetful: Arc<dyn ExecutionPlan> = Arc::new(ForgetConstantsExec::new(node));
-                return Ok(Transformed::yes(forgetful));
+                return Ok(Transformed::yes(forget_facts(node)));
             }
             let padded_sides: &[usize] = match join_type(&node) {
                 Some(JoinType::Left) => &[1],
@@ -42,7 +38,7 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
             let mut is_changed = false;
             for &side in padded_sides {
                 if !sides[side].equivalence_properties().constants().is_empty() {
-                    sides[side] = Arc::new(ForgetConstantsExec::new(Arc::clone(&sides[side])));
+                    sides[side] = forget_facts(Arc::clone(&sides[side]));
                     is_changed = true;
                 }
             }
@@ -76,63 +72,5 @@ fn join_type(node: &Arc<dyn ExecutionPlan>) -> Option<JoinType> {
         Some(*join.join_type())
     } else {
         node.downcast_ref::<SortMergeJoinExec>().map(SortMergeJoinExec::join_type)
-    }
-}
-
-/// Passes its input on, and declares nothing about its values.
-#[derive(Debug)]
-struct ForgetConstantsExec {
-    input: Arc<dyn ExecutionPlan>,
-    properties: Arc<PlanProperties>,
-}
-
-impl ForgetConstantsExec {
-    fn new(input: Arc<dyn ExecutionPlan>) -> Self {
-        let unknown = EquivalenceProperties::new(input.schema());
-        let properties = PlanProperties::clone(input.properties()).with_eq_properties(unknown);
-        Self { input, properties: Arc::new(properties) }
-    }
-}
-
-impl DisplayAs for ForgetConstantsExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl ExecutionPlan for ForgetConstantsExec {
-    fn name(&self) -> &str {
-        "ForgetConstants"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
-    }
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
-    }
-
-    fn with_new_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(Arc::new(Self::new(children.swap_remove(0))))
-    }
-
-    fn execute(
-        &self,
-        partition: usize,
-        context: Arc<TaskContext>,
-    ) -> Result<SendableRecordBatchStream> {
-        self.input.execute(partition, context)
-    }
-
-    fn partition_statistics(&self, partition: Option<usize>) -> Result<Arc<Statistics>> {
-        self.input.partition_statistics(partition)
     }
 }

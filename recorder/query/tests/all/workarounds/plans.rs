@@ -172,3 +172,12 @@ fn ranks_are_divided_as_integers() {
         format!("SELECT (k - 1) / 2, row_number() OVER (ORDER BY n) / 2 FROM ({ranks}) ORDER BY n");
     assert_corrected("signed_ranks.rs", &sql, &json!([[0, 0], [0, 1], [1, 1]]));
 }
+
+#[test]
+fn a_window_can_have_a_key_that_equals_another_column() {
+    let number = "row_number() OVER (PARTITION BY x + y, n ORDER BY n)";
+    let rows = format!("SELECT x AS copy, x, n * x AS y, n FROM (SELECT * FROM {ROWS} LIMIT 9)");
+    let sql = format!("SELECT copy, {number}, count(*) OVER () FROM ({rows}) ORDER BY 1");
+    let right = json!([[1.25, 1, 3], [1.5, 1, 3], [2.5, 1, 3]]);
+    assert_corrected("window_partitions.rs", &sql, &right);
+}
