@@ -3,8 +3,6 @@
 //! An aggregate without keys has a row even then, and one with keys has none. DataFusion removes constant keys, also the last one. It
 //! also moves a condition that names no column below the aggregate, where it removes the input and not the result.
 
-use std::collections::HashSet;
-
 use datafusion::common::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
@@ -13,10 +11,7 @@ use super::optimizer::Decision;
 
 pub(super) fn keep_keys(plan: &LogicalPlan) -> Result<Decision> {
     let LogicalPlan::Aggregate(aggregate) = plan else { return Ok(Decision::Apply) };
-    let keys = &aggregate.group_expr;
-    // The rule would select `time` and `time::date` under one name, as `cast_names` explains.
-    let names: HashSet<String> = keys.iter().map(|key| key.schema_name().to_string()).collect();
-    Ok(Decision::skip_if(names.len() < keys.len() || !keys.iter().any(Expr::any_column_refs)))
+    Ok(Decision::skip_if(!aggregate.group_expr.iter().any(Expr::any_column_refs)))
 }
 
 pub(super) fn keep_filter_above(plan: &LogicalPlan) -> Result<Decision> {

@@ -1,14 +1,96 @@
-//! Keeps `ORDER BY` and `DISTINCT` from relying on which columns DataFusion takes to be unique.
+//! Keeps the planner and the optimiser from relying on which columns DataFusion takes to be unique.
 //!
 //! It knows that the keys of an aggregate are. But it moves that knowledge to the wrong column if a computed one is selected before
-//! them, and for `DISTINCT` it keeps it through a join. Then it drops further sort keys, or the `DISTINCT`.
+//! them, and it keeps it through joins. Then it drops further sort keys or a `DISTINCT`, and adds or removes keys of `GROUP BY`.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{DFSchema, DFSchemaRef, FunctionalDependencies, Result};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::planner::{
+    PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
+};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, LogicalPlan};
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast::{self, GroupByExpr, TableFactor, Visit, Visitor};
 
-use super::optimizer::Decision;
+use super::cast_names;
+use super::optimizer::{Decision, has_node};
+use super::subqueries::outer_row_keys;
+use crate::sql::names;
+
+/// Plans a statement whose subqueries have no unique columns.
+pub(crate) async fn plan_statement(
+    state: &mut SessionState,
+    mut statement: Statement,
+) -> Result<LogicalPlan> {
+    if !names::inner(&mut statement).is_some_and(|sql| has_grouped_subquery(sql)) {
+        return cast_names::plan_statement(state, statement).await;
+    }
+    let mut keyless = Box::new(state.clone());
+    keyless.register_relation_planner(Arc::new(KeylessRelations::default()))?;
+    match cast_names::plan_statement(&mut keyless, statement.clone()).await {
+        Ok(plan) => Ok(plan),
+        // A statement may select a column that it does not group by, if it groups by the key of the subquery.
+        Err(error) => cast_names::plan_statement(state, statement).await.map_err(|_| error),
+    }
+}
+
+fn has_grouped_subquery(statement: &ast::Statement) -> bool {
+    statement.visit(&mut GroupedSubquerySearch { open_queries: 0 }).is_break()
+}
+
+struct GroupedSubquerySearch {
+    open_queries: usize,
+}
+
+impl Visitor for GroupedSubquerySearch {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
+        self.open_queries += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
+        self.open_queries -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &ast::Select) -> ControlFlow<()> {
+        let is_ungrouped =
+            matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
+        if is_ungrouped || self.open_queries == 1 {
+            return ControlFlow::Continue(());
+        }
+        ControlFlow::Break(())
+    }
+}
+
+/// Plans what follows `FROM` as usual, and then forgets its keys. It serves one statement, and is asked before all other planners.
+#[derive(Debug, Default)]
+struct KeylessRelations {
+    /// The usual planning begins by asking this planner again.
+    is_delegating: AtomicBool,
+}
+
+impl RelationPlanner for KeylessRelations {
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if self.is_delegating.swap(false, Ordering::Relaxed) {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        self.is_delegating.store(true, Ordering::Relaxed);
+        let plan = with_keys(context.plan(relation)?, &FunctionalDependencies::empty())?;
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+    }
+}
 
 pub(super) fn keep_sort_keys(plan: &LogicalPlan) -> Result<Decision> {
     Ok(Decision::skip_if(matches!(plan, LogicalPlan::Sort(sort) if has_keys(&sort.input))))
@@ -24,6 +106,59 @@ pub(super) fn keep_distinct(plan: &LogicalPlan) -> Result<Decision> {
     Ok(Decision::Replace(Box::new(LogicalPlan::Aggregate(groups))))
 }
 
+/// The rule that this guards gets the whole plan at once.
+pub(super) fn keep_group_keys(plan: &LogicalPlan) -> Result<Decision> {
+    if !has_node(plan, groups_unique_rows)? {
+        return Ok(Decision::Apply);
+    }
+    let corrected = plan.clone().transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Aggregate(aggregate) => with_certain_keys(aggregate).map(Transformed::yes),
+        other => Ok(Transformed::no(other)),
+    });
+    Ok(Decision::ApplyTo(Box::new(corrected.data()?)))
+}
+
+fn groups_unique_rows(node: &LogicalPlan) -> bool {
+    let LogicalPlan::Aggregate(aggregate) = node else { return false };
+    has_keys(&aggregate.input) || !outer_row_keys(aggregate).is_empty()
+}
+
+fn with_certain_keys(mut aggregate: Aggregate) -> Result<LogicalPlan> {
+    let keys = outer_row_keys(&aggregate);
+    aggregate.input = Arc::new(with_keys(Arc::unwrap_or_clone(aggregate.input), &keys)?);
+    Ok(LogicalPlan::Aggregate(aggregate))
+}
+
 fn has_keys(plan: &LogicalPlan) -> bool {
     !plan.schema().functional_dependencies().is_empty()
+}
+
+/// Replaces what is known about the unique columns of a plan. That lasts until a rule builds its top node anew.
+fn with_keys(mut plan: LogicalPlan, keys: &FunctionalDependencies) -> Result<LogicalPlan> {
+    if plan.schema().functional_dependencies() == keys {
+        return Ok(plan);
+    }
+    let Some(schema) = own_schema(&mut plan) else {
+        return plan.map_children(|input| with_keys(input, keys).map(Transformed::yes)).data();
+    };
+    *schema = Arc::new(DFSchema::clone(schema).with_functional_dependencies(keys.clone())?);
+    Ok(plan)
+}
+
+/// `None` for a node that has the schema of its input.
+fn own_schema(plan: &mut LogicalPlan) -> Option<&mut DFSchemaRef> {
+    Some(match plan {
+        LogicalPlan::Aggregate(node) => &mut node.schema,
+        LogicalPlan::Distinct(Distinct::On(node)) => &mut node.schema,
+        LogicalPlan::EmptyRelation(node) => &mut node.schema,
+        LogicalPlan::Join(node) => &mut node.schema,
+        LogicalPlan::Projection(node) => &mut node.schema,
+        LogicalPlan::SubqueryAlias(node) => &mut node.schema,
+        LogicalPlan::TableScan(node) => &mut node.projected_schema,
+        LogicalPlan::Union(node) => &mut node.schema,
+        LogicalPlan::Unnest(node) => &mut node.schema,
+        LogicalPlan::Values(node) => &mut node.schema,
+        LogicalPlan::Window(node) => &mut node.schema,
+        _ => return None,
+    })
 }

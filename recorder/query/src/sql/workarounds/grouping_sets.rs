@@ -3,22 +3,27 @@
 //! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
 //! and the statement fails. No rule rewrites a plain column.
 //!
+//! The same is done for keys of one name, such as `time` and `time::date`, which some rules take for each other.
+//!
 //! The rule that merges equal calls of an aggregate also fails on grouping sets, since it loses their hidden column.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, Result};
 use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
-use super::optimizer::Decision;
+use super::optimizer::{Decision, has_node};
 
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) => with_plain_keys(aggregate),
+        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) || has_namesakes(&aggregate) => {
+            with_plain_keys(aggregate)
+        }
         other => Ok(Transformed::no(other)),
     });
     rewritten.data()
@@ -26,15 +31,18 @@ pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 /// That rule is called once, for the whole plan.
 pub(super) fn keep_equal_calls(plan: &LogicalPlan) -> Result<Decision> {
-    let search = plan.apply_with_subqueries(|node| {
-        let is_found = matches!(node, LogicalPlan::Aggregate(aggregate) if has_sets(aggregate));
-        Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    })?;
-    Ok(Decision::skip_if(search == TreeNodeRecursion::Stop))
+    let groups_by_sets =
+        |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(it) if has_sets(it));
+    Ok(Decision::skip_if(has_node(plan, groups_by_sets)?))
 }
 
 fn has_sets(aggregate: &Aggregate) -> bool {
     matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
+}
+
+fn has_namesakes(aggregate: &Aggregate) -> bool {
+    let mut names = HashSet::new();
+    !aggregate.group_expr.iter().all(|key| names.insert(key.schema_name().to_string()))
 }
 
 fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
@@ -49,7 +57,10 @@ fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     inputs.extend(computed.iter().enumerate().map(|(at, key)| key.clone().alias(key_name(at))));
     let input = LogicalPlan::Projection(Projection::try_new(inputs, aggregate.input)?);
 
-    let sets = aggregate.group_expr.into_iter().map(|set| with_columns(set, &computed));
+    let sets = aggregate.group_expr.into_iter().map(|key| match key {
+        Expr::GroupingSet(_) => with_columns(key, &computed),
+        single => Ok(as_column(single, &computed).data),
+    });
     let calls = aggregate.aggr_expr.into_iter().map(|call| {
         // `grouping` finds its arguments among the keys.
         if is_grouping(&call) { with_columns(call, &computed) } else { Ok(call) }
@@ -84,11 +95,12 @@ fn is_grouping(call: &Expr) -> bool {
 
 /// Replaces the computed keys among the direct operands of an expression.
 fn with_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
-    let replaced = expr.map_children(|operand| {
-        Ok(match computed.iter().position(|key| *key == operand) {
-            Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
-            None => Transformed::no(operand),
-        })
-    });
-    replaced.data()
+    expr.map_children(|operand| Ok(as_column(operand, computed))).data()
+}
+
+fn as_column(key: Expr, computed: &[Expr]) -> Transformed<Expr> {
+    match computed.iter().position(|other| *other == key) {
+        Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
+        None => Transformed::no(key),
+    }
 }

@@ -23,6 +23,7 @@ mod lone_offset;
 mod moments;
 mod narrowing_casts;
 mod null_filters;
+mod null_safe_joins;
 pub(super) mod nullability;
 mod one_sided_joins;
 mod optimizer;
@@ -45,7 +46,7 @@ mod unproven_order;
 mod window_partitions;
 
 pub(crate) use analyzer::analyzer_rules;
-pub(crate) use cast_names::plan_statement;
+pub(crate) use false_keys::plan_statement;
 pub(crate) use grouping_sets::compute_set_keys_first;
 pub(crate) use join_keys::merge_join_keys;
 pub(crate) use lone_offset::limit_inner_offsets;

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
+use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
 use datafusion::optimizer::eliminate_group_by_constant::EliminateGroupByConstant;
+use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
+use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
-use super::{constant_groups, false_keys, grouping_sets};
+use super::{constant_groups, false_keys, grouping_sets, null_safe_joins};
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
 
@@ -20,6 +23,8 @@ type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(super) enum Decision {
     Apply,
     Skip,
+    /// The rule rewrites this plan in place of the given one.
+    ApplyTo(Box<LogicalPlan>),
     Replace(Box<LogicalPlan>),
 }
 
@@ -38,6 +43,9 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         guard(PushDownFilter::new(), constant_groups::keep_filter_above),
         guard(EliminateDuplicatedExpr::new(), false_keys::keep_sort_keys),
         guard(ReplaceDistinctWithAggregate::new(), false_keys::keep_distinct),
+        guard(OptimizeProjections::new(), false_keys::keep_group_keys),
+        guard(EliminateCrossJoin::new(), null_safe_joins::keep_join_order),
+        guard(ExtractEquijoinPredicate::new(), null_safe_joins::keep_equalities),
         guard(CommonSubexprEliminate::new(), grouping_sets::keep_equal_calls),
     ];
     let mut rules = Optimizer::new().rules;
@@ -48,6 +56,14 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         }
     }
     rules
+}
+
+/// Whether any node of a plan or of its subqueries passes a test.
+pub(super) fn has_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> Result<bool> {
+    let search = plan.apply_with_subqueries(|node| {
+        Ok(if test(node) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(search == TreeNodeRecursion::Stop)
 }
 
 fn guard(rule: impl OptimizerRule + Send + Sync + 'static, guard: Guard) -> SharedRule {
@@ -76,6 +92,7 @@ impl OptimizerRule for GuardedRule {
     ) -> Result<Transformed<LogicalPlan>> {
         match (self.guard)(&plan)? {
             Decision::Apply => self.rule.rewrite(plan, config),
+            Decision::ApplyTo(other) => self.rule.rewrite(*other, config),
             Decision::Skip => Ok(Transformed::no(plan)),
             Decision::Replace(other) => Ok(Transformed::yes(*other)),
         }

@@ -152,3 +152,10 @@ fn unnest_may_be_called_lateral() {
         ("SELECT sum(u.x) FROM orders, LATERAL unnest([n, lots]) AS u(x)", "105"),
     ]);
 }
+
+#[test]
+fn the_key_of_a_subquery_determines_its_other_columns() {
+    let totals = "SELECT book, sum(lots) AS lots FROM orders GROUP BY book";
+    let sql = format!("SELECT book, lots FROM ({totals}) GROUP BY book ORDER BY book");
+    assert_eq!(Session::new().result(&sql), "x,50 y,40");
+}

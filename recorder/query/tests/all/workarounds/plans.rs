@@ -162,7 +162,7 @@ fn grouping_sets_can_have_equal_calls() {
 fn a_key_and_its_cast_can_be_keys() {
     let sql =
         format!("SELECT x AS a, x::int AS b, count(*) FROM {ROWS} WHERE ok GROUP BY x, x::int");
-    assert_corrected("constant_groups.rs", &sql, &json!([[1.5, 1, 1]]));
+    assert_corrected("grouping_sets.rs", &sql, &json!([[1.5, 1, 1]]));
 }
 
 #[test]
@@ -171,6 +171,23 @@ fn ranks_are_divided_as_integers() {
     let sql =
         format!("SELECT (k - 1) / 2, row_number() OVER (ORDER BY n) / 2 FROM ({ranks}) ORDER BY n");
     assert_corrected("signed_ranks.rs", &sql, &json!([[0, 0], [0, 1], [1, 1]]));
+}
+
+#[test]
+fn a_key_that_is_not_selected_still_splits_groups() {
+    let groups = format!("SELECT n * 0 AS zero, n FROM {ROWS} GROUP BY n");
+    let sql = format!("SELECT count(*) FROM ({groups}) g GROUP BY zero, n");
+    assert_corrected("false_keys.rs", &sql, &json!([[1], [1], [1]]));
+}
+
+#[test]
+fn null_equals_null_only_in_the_join_that_says_so() {
+    let rows = format!("(SELECT * FROM {ROWS})");
+    let joins = format!(
+        "{rows} a JOIN {rows} b ON a.ok = b.ok JOIN {rows} c ON a.n IS NOT DISTINCT FROM c.n"
+    );
+    let sql = format!("SELECT a.n FROM {joins} ORDER BY 1");
+    assert_corrected("null_safe_joins.rs", &sql, &json!([[1], [2]]));
 }
 
 #[test]

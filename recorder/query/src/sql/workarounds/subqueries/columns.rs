@@ -18,6 +18,12 @@ impl Names {
         format!("{purpose} #{}", self.used)
     }
 
+    /// Whether [`Self::next`] gives such a name for a purpose.
+    pub fn is_for(purpose: &str, name: &str) -> bool {
+        let number = name.strip_prefix(purpose).and_then(|rest| rest.strip_prefix(" #"));
+        number.is_some_and(|number| number.parse::<usize>().is_ok())
+    }
+
     /// Adds an expression to the outputs of an operator, and returns the column that will have its value.
     pub fn add(&mut self, outputs: &mut Vec<Expr>, purpose: &str, expr: Expr) -> Expr {
         let name = self.next(purpose);

@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Column, DFSchemaRef, NullEquality, Result, plan_err};
+use datafusion::common::{
+    Column, DFSchemaRef, FunctionalDependence, FunctionalDependencies, NullEquality, Result,
+    plan_err,
+};
 use datafusion::functions_aggregate::first_last::first_value_udaf;
 use datafusion::functions_window::row_number::row_number_udwf;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
@@ -21,6 +24,8 @@ use super::columns::{
 use super::grouped::GroupedAggregate;
 use super::membership::has_rows;
 use super::selection::Selection;
+
+const OUTER_NUMBER: &str = "number of the outer row";
 
 /// The rows of a subquery, each beside its outer row.
 ///
@@ -44,14 +49,13 @@ pub(super) struct Dependent {
 
 impl Dependent {
     pub fn of(outer: &LogicalPlan, subquery: &LogicalPlan, names: &mut Names) -> Result<Self> {
-        // Without an alias, DataFusion knows that the number determines the row, and groups only by the columns that are used later.
         let number = Expr::from(WindowFunction::new(row_number_udwf(), Vec::new()));
         let renamed = names.rename(outer)?;
         let outer_columns = columns_of(&renamed);
         let numbered = LogicalPlanBuilder::from(renamed).window([number])?.build()?;
         let number_column = Column::from(numbered.schema().qualified_field(outer_columns.len()));
         let mut outputs = outer_columns.clone();
-        let outer_number = names.add(&mut outputs, "row", number_column.into());
+        let outer_number = names.add(&mut outputs, OUTER_NUMBER, number_column.into());
         let mut rows = Self {
             plan: project(numbered, outputs)?,
             outer_schema: Arc::clone(outer.schema()),
@@ -356,6 +360,23 @@ impl Dependent {
     pub fn builder(&self) -> LogicalPlanBuilder {
         LogicalPlanBuilder::from(self.plan.clone())
     }
+}
+
+/// If [`Dependent::aggregate`] has made an aggregate, the number of the outer row determines the keys before it. The optimiser then
+/// groups only by those of them that are used later.
+pub fn outer_row_keys(aggregate: &Aggregate) -> FunctionalDependencies {
+    let schema = aggregate.input.schema();
+    let mut outer_columns = Vec::new();
+    for key in &aggregate.group_expr {
+        let Some(column) = key.try_as_col() else { break };
+        let Some(index) = schema.maybe_index_of_column(column) else { break };
+        outer_columns.push(index);
+        if Names::is_for(OUTER_NUMBER, &column.name) {
+            let by_number = FunctionalDependence::new(vec![index], outer_columns, false);
+            return FunctionalDependencies::new(vec![by_number]);
+        }
+    }
+    FunctionalDependencies::empty()
 }
 
 /// All conditions of a join as one.

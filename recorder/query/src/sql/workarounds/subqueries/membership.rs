@@ -22,19 +22,19 @@ use super::selection::Selection;
 const MAX_COPIED_OPERATORS: usize = 5_000;
 
 /// Whether a subquery has a row, or one for which a comparison is true.
-pub(super) struct Question {
+pub(super) struct MembershipTest {
     subquery: Arc<LogicalPlan>,
     /// The left operand, and the operator that compares it with the subquery's column.
     comparison: Option<(Expr, Operator)>,
     is_negated: bool,
 }
 
-impl Question {
+impl MembershipTest {
     pub fn of(expr: &Expr) -> Result<Option<Self>> {
         let (subquery, comparison, is_negated) = match expr {
             Expr::Not(inner) => {
-                let question = Self::of(inner)?;
-                return Ok(question.map(|it| Self { is_negated: !it.is_negated, ..it }));
+                let test = Self::of(inner)?;
+                return Ok(test.map(|it| Self { is_negated: !it.is_negated, ..it }));
             }
             Expr::Exists(test) => (&test.subquery, None, test.negated),
             Expr::InSubquery(test) => {

@@ -25,7 +25,8 @@ use datafusion::logical_expr::{
 
 use columns::{Names, is_correlated, project};
 use dependent::Dependent;
-use membership::Question;
+pub(super) use dependent::outer_row_keys;
+use membership::MembershipTest;
 
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 
@@ -85,10 +86,10 @@ impl SubqueryJoins {
         }
         let mut input = filtered(Arc::unwrap_or_clone(filter.input), early)?;
         for condition in with_subquery {
-            if let Some(question) = Question::of(&condition)?
-                && !question.has_subquery_in_operand()?
+            if let Some(test) = MembershipTest::of(&condition)?
+                && !test.has_subquery_in_operand()?
             {
-                late.extend(question.keep_rows(&mut input, &mut self.names)?);
+                late.extend(test.keep_rows(&mut input, &mut self.names)?);
             } else {
                 late.push(condition.transform_up(|expr| self.replace(expr, &mut input))?.data);
             }
@@ -143,8 +144,8 @@ impl SubqueryJoins {
             let rows = Dependent::of(input, &query.subquery, &mut self.names)?;
             return answers::scalar(rows, input, &mut self.names).map(Transformed::yes);
         }
-        match Question::of(&expr)? {
-            Some(question) => question.answer(input, &mut self.names).map(Transformed::yes),
+        match MembershipTest::of(&expr)? {
+            Some(test) => test.answer(input, &mut self.names).map(Transformed::yes),
             None => Ok(Transformed::no(expr)),
         }
     }
