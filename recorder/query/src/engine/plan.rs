@@ -176,9 +176,13 @@ impl Shared {
         if let Some(sql) = names::inner(&mut statement) {
             workarounds::merge_join_keys(sql, &state, &hidden).map_err(failed)?;
             workarounds::rename_sort_keys(sql);
+            workarounds::mark_result_columns(sql);
+            workarounds::mark_distinct_keys(sql);
         }
         let mut logical =
             workarounds::plan_statement(&mut state, statement).await.map_err(failed)?;
+        logical = workarounds::resolve_result_columns(logical).map_err(failed)?;
+        logical = workarounds::resolve_distinct_keys(logical).map_err(failed)?;
         logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;
         logical = findings.complete(logical, &state).map_err(failed)?;
         logical = workarounds::limit_inner_offsets(logical).map_err(failed)?;

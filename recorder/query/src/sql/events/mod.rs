@@ -95,10 +95,12 @@ fn order_aggregate(call: &mut AggregateFunction, arrivals: &mut HiddenColumns<'_
 /// The keys that must follow these: one for each that is computed from the time of an event table.
 fn arrival_keys(keys: &[SortExpr], arrivals: &mut HiddenColumns<'_>) -> Result<Vec<SortExpr>> {
     // The finest key gives the direction, as in `ORDER BY time::date, time DESC`. That is the time itself, or else the last key.
-    let mut stored = Vec::new();
+    let mut stored: Vec<&SortExpr> = Vec::new();
     let mut computed = Vec::new();
     for key in keys {
         if arrivals.is_stored(&key.expr)? {
+            // `DISTINCT ON (time) … ORDER BY time, time DESC` asks for the last event of each time.
+            stored.retain(|earlier| earlier.expr != key.expr);
             stored.push(key);
         } else {
             computed.push(key);

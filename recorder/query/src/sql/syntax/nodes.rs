@@ -3,20 +3,20 @@
 use datafusion::sql::planner::IdentNormalizer;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, Value};
 
-pub(super) fn literal(expr: &Expr) -> Option<&Value> {
+pub fn literal(expr: &Expr) -> Option<&Value> {
     if let Expr::Value(literal) = expr { Some(&literal.value) } else { None }
 }
 
-pub(super) fn number(value: u64) -> Expr {
+pub fn number(value: u64) -> Expr {
     Expr::value(Value::Number(value.to_string(), false))
 }
 
 /// Moves an expression out of a node that is about to be replaced.
-pub(super) fn take(expr: &mut Expr) -> Expr {
+pub fn take(expr: &mut Expr) -> Expr {
     std::mem::replace(expr, Expr::value(Value::Null))
 }
 
 /// A name as the planner compares it: in lower case, unless it is quoted.
-pub(super) fn folded(name: &Ident) -> String {
+pub fn folded(name: &Ident) -> String {
     IdentNormalizer::new(true).normalize(name.clone())
 }

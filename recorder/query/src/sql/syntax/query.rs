@@ -9,6 +9,7 @@ use datafusion::sql::sqlparser::ast::{
 use super::findings::Findings;
 use super::nodes::{literal, number, take};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
+use super::select_list::SelectList;
 use super::{marks, select, table};
 use crate::error::QueryError;
 
@@ -137,15 +138,22 @@ const FILL_GAPS: &str =
 fn check_order_by(order_by: &mut OrderBy, body: &SetExpr) -> Checked {
     let OrderBy { kind, interpolate } = order_by;
     refuse_if(interpolate.is_some(), "INTERPOLATE after ORDER BY", FILL_GAPS)?;
+    let distinct_on = match body {
+        SetExpr::Select(select) if matches!(select.distinct, Some(Distinct::On(_))) => Some(select),
+        _ => None,
+    };
     match kind {
-        OrderByKind::Expressions(keys) => check_sort_keys(keys),
+        OrderByKind::Expressions(keys) => {
+            if let Some(select) = distinct_on {
+                let mut columns = SelectList::new(&select.projection);
+                keys.iter_mut()
+                    .try_for_each(|key| columns.replace_alias_or_position(&mut key.expr))?;
+            }
+            check_sort_keys(keys)
+        }
         // The planner would drop it after a set operation, and refuses computed columns.
         OrderByKind::All(options) => {
-            let has_distinct_on = matches!(
-                body,
-                SetExpr::Select(select) if matches!(select.distinct, Some(Distinct::On(_)))
-            );
-            refuse_if(has_distinct_on, "ORDER BY ALL with DISTINCT ON", "name the columns")?;
+            refuse_if(distinct_on.is_some(), "ORDER BY ALL with DISTINCT ON", "name the columns")?;
             let key =
                 OrderByExpr { expr: marks::all_columns(), options: *options, with_fill: None };
             *kind = OrderByKind::Expressions(vec![key]);

@@ -20,6 +20,6 @@ pub(super) fn refuse_if(is_present: bool, construct: &str, remedy: &str) -> Chec
 pub(super) const LEAVE_OUT: &str = "leave it out";
 
 /// Carries a refusal through the planner.
-pub(super) fn external(error: QueryError) -> DataFusionError {
+pub fn external(error: QueryError) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }

@@ -2,18 +2,16 @@
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Distinct, Expr, GroupByExpr, GroupByWithModifier, ReplaceSelectElement, Select,
-    SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind, Value, WildcardAdditionalOptions,
+    SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
 
 use super::findings::Findings;
-use super::nodes::{literal, take};
+use super::nodes::take;
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
+use super::select_list::SelectList;
 use super::{table, types};
 use crate::error::QueryError;
 use crate::sql::macros::binary;
-
-/// Each position is replaced by a copy of its column's expression.
-const MAX_POSITIONS: usize = 64;
 
 pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
     let Select {
@@ -66,12 +64,14 @@ pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
             None => first,
         });
     }
-    let mut positions = Positions { projection, replaced: 0 };
+    let mut columns = SelectList::new(projection);
     match distinct {
         None | Some(Distinct::All | Distinct::Distinct) => {}
-        Some(Distinct::On(keys)) => keys.iter_mut().try_for_each(|key| positions.replace(key))?,
+        Some(Distinct::On(keys)) => {
+            keys.iter_mut().try_for_each(|key| columns.replace_alias_or_position(key))?;
+        }
     }
-    check_group_by(group_by, &mut positions)
+    check_group_by(group_by, &mut columns)
 }
 
 pub(super) fn check_item(item: &mut SelectItem, findings: &mut Findings) -> Checked {
@@ -116,7 +116,7 @@ fn check_wildcard(options: &WildcardAdditionalOptions, findings: &mut Findings) 
     Ok(())
 }
 
-fn check_group_by(group_by: &mut GroupByExpr, positions: &mut Positions<'_>) -> Checked {
+fn check_group_by(group_by: &mut GroupByExpr, columns: &mut SelectList<'_>) -> Checked {
     let (keys, modifiers) = match group_by {
         GroupByExpr::Expressions(keys, modifiers) => (keys, modifiers),
         GroupByExpr::All(modifiers) => {
@@ -147,7 +147,7 @@ fn check_group_by(group_by: &mut GroupByExpr, positions: &mut Positions<'_>) -> 
         *keys = vec![grouping(keys.drain(..).map(|key| vec![key]).collect())];
     }
     let mut in_sets = keys.iter_mut().filter_map(grouping_sets).flatten().flatten();
-    in_sets.try_for_each(|key| positions.replace(key))
+    in_sets.try_for_each(|key| columns.replace_position(key))
 }
 
 fn grouping_sets(key: &mut Expr) -> Option<&mut Vec<Vec<Expr>>> {
@@ -155,38 +155,4 @@ fn grouping_sets(key: &mut Expr) -> Option<&mut Vec<Vec<Expr>>> {
         return None;
     };
     Some(sets)
-}
-
-/// Resolves the positions of columns in `DISTINCT ON (1)` and `ROLLUP (1)`, which the planner would take for constants.
-struct Positions<'a> {
-    projection: &'a [SelectItem],
-    replaced: usize,
-}
-
-impl Positions<'_> {
-    fn replace(&mut self, key: &mut Expr) -> Checked {
-        let Some(Value::Number(digits, _)) = literal(key) else { return Ok(()) };
-        self.replaced += 1;
-        if self.replaced > MAX_POSITIONS {
-            let construct = format!("naming more than {MAX_POSITIONS} columns by position");
-            return refuse(construct, "write their names");
-        }
-        let index = digits.parse::<usize>().ok().and_then(|position| position.checked_sub(1));
-        let mut before_wildcards = self.projection.iter().map_while(expression);
-        let Some(column) = index.and_then(|index| before_wildcards.nth(index)) else {
-            return Err(QueryError::Plan(format!(
-                "position {digits} is not a column that SELECT lists before any *\n  hint: write the column's name"
-            )));
-        };
-        *key = column.clone();
-        Ok(())
-    }
-}
-
-fn expression(item: &SelectItem) -> Option<&Expr> {
-    let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, alias: _ }) = item
-    else {
-        return None;
-    };
-    Some(expr)
 }

@@ -3,6 +3,7 @@
 //! DataFusion identifies the columns of a plan by names that leave casts out, and refuses two of one name. Such a statement is planned
 //! again with each cast in a function that adds it to the name. Other statements keep the names of their columns.
 
+use std::collections::HashSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -16,29 +17,86 @@ use datafusion::logical_expr::{
     ScalarUDFImpl, Signature, Volatility,
 };
 use datafusion::sql::parser::Statement;
-use datafusion::sql::sqlparser::ast::{self, visit_expressions, visit_expressions_mut};
+use datafusion::sql::sqlparser::ast::{
+    self, GroupByExpr, Ident, Query, SelectItem, SetExpr, Visit, Visitor, visit_expressions,
+    visit_expressions_mut,
+};
 
+use crate::sql::syntax::nodes::folded;
 use crate::sql::{macros, names, statement_to_plan};
 
 const NAME: &str = "named_cast";
 
 /// Plans a statement as [`statement_to_plan`] does.
-pub(crate) async fn plan_statement(
+pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
 ) -> Result<LogicalPlan> {
-    let has_casts = names::inner(&mut statement).is_some_and(|sql| has_casts(sql));
-    let spare = has_casts.then(|| statement.clone());
-    let error = match statement_to_plan(state, statement).await {
-        Ok(plan) => return Ok(plan),
-        Err(error) => error,
+    let Some(sql) = names::inner(&mut statement).filter(|sql| has_casts(sql)) else {
+        return statement_to_plan(state, statement).await;
     };
-    let Some(mut statement) = spare else { return Err(error) };
+    let is_misread = Visit::visit(&*sql, &mut CastAliasSearch).is_break();
+    let usual = statement_to_plan(state, statement.clone()).await;
+    if usual.is_ok() && !is_misread {
+        return usual;
+    }
     names::inner(&mut statement).into_iter().for_each(name_casts);
     let signature = Signature::any(2, Volatility::Immutable);
     state.register_udf(Arc::new(ScalarUDF::from(NamedCast { signature })))?;
+    let named = statement_to_plan(state, statement).await;
     // If the names were not the cause, the first error is the one in the user's terms.
-    statement_to_plan(state, statement).await.map_err(|_| error)
+    named.map_err(|error| usual.err().unwrap_or(error))
+}
+
+/// Finds a sort key that computes with an alias, if a cast of a column with that name is selected too. The planner takes one for the other.
+struct CastAliasSearch;
+
+impl Visitor for CastAliasSearch {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        let SetExpr::Select(select) = &*query.body else { return ControlFlow::Continue(()) };
+        if matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) {
+            return ControlFlow::Continue(());
+        }
+        let mut aliases = HashSet::new();
+        let mut cast_columns = HashSet::new();
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { alias, .. } = item {
+                aliases.insert(folded(alias));
+            }
+            if let SelectItem::ExprWithAlias { expr, .. } | SelectItem::UnnamedExpr(expr) = item {
+                cast_columns.extend(cast_column(expr).map(folded));
+            }
+        }
+        visit_expressions(&query.order_by, |part| match part {
+            ast::Expr::Identifier(name)
+                if aliases.contains(&folded(name)) && cast_columns.contains(&folded(name)) =>
+            {
+                ControlFlow::Break(())
+            }
+            _ => ControlFlow::Continue(()),
+        })
+    }
+}
+
+/// The name of the column that an expression converts, and does nothing else with.
+fn cast_column(expr: &ast::Expr) -> Option<&Ident> {
+    let mut operand = expr;
+    let mut is_cast = false;
+    loop {
+        match operand {
+            ast::Expr::Nested(inner) => operand = inner,
+            ast::Expr::Cast { expr: inner, .. }
+            | ast::Expr::AtTimeZone { timestamp: inner, .. } => {
+                operand = inner;
+                is_cast = true;
+            }
+            ast::Expr::Identifier(name) if is_cast => return Some(name),
+            ast::Expr::CompoundIdentifier(parts) if is_cast => return parts.last(),
+            _ => return None,
+        }
+    }
 }
 
 /// The type or zone to which an expression converts its operand.

@@ -154,6 +154,17 @@ fn unnest_may_be_called_lateral() {
 }
 
 #[test]
+fn distinct_on_and_its_order_name_columns_of_the_result() {
+    Session::new().assert_results(&[
+        ("SELECT DISTINCT ON (b) upper(book) AS b, n FROM orders ORDER BY b, n DESC", "X,5 Y,4"),
+        ("SELECT DISTINCT ON (book) -n AS n FROM orders ORDER BY book, n", "-5 -4"),
+        ("SELECT DISTINCT ON (1) lots::text, n FROM orders ORDER BY 1, 2", "10,1 20,2 30,3"),
+        ("SELECT DISTINCT ON (lots * INTERVAL '1 second') n FROM orders ORDER BY lots * INTERVAL '1 second', n", "1 2 3"),
+        ("SELECT DISTINCT lots / 20 FROM orders ORDER BY lots / 20 DESC", "1 0"),
+    ]);
+}
+
+#[test]
 fn the_key_of_a_subquery_determines_its_other_columns() {
     let totals = "SELECT book, sum(lots) AS lots FROM orders GROUP BY book";
     let sql = format!("SELECT book, lots FROM ({totals}) GROUP BY book ORDER BY book");

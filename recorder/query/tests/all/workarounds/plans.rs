@@ -181,6 +181,16 @@ fn a_key_that_is_not_selected_still_splits_groups() {
 }
 
 #[test]
+fn a_sort_key_is_the_column_of_the_result() {
+    let sql = format!(
+        "SELECT n::text AS name, max(-n) AS n FROM {ROWS} GROUP BY CAST(n AS TEXT) ORDER BY n"
+    );
+    assert_corrected("result_columns.rs", &sql, &json!([["4", -4], ["2", -2], ["1", -1]]));
+    let sql = format!("{sql} + 1");
+    assert_corrected("cast_names.rs", &sql, &json!([["4", -4], ["2", -2], ["1", -1]]));
+}
+
+#[test]
 fn null_equals_null_only_in_the_join_that_says_so() {
     let rows = format!("(SELECT * FROM {ROWS})");
     let joins = format!(
@@ -197,4 +207,10 @@ fn a_window_can_have_a_key_that_equals_another_column() {
     let sql = format!("SELECT copy, {number}, count(*) OVER () FROM ({rows}) ORDER BY 1");
     let right = json!([[1.25, 1, 3], [1.5, 1, 3], [2.5, 1, 3]]);
     assert_corrected("window_partitions.rs", &sql, &right);
+}
+
+#[test]
+fn the_keys_of_distinct_on_can_be_sorted_in_any_sequence() {
+    let sql = format!("SELECT DISTINCT ON (n % 2, x > 2) n FROM {ROWS} ORDER BY x > 2, n % 2, x");
+    assert_corrected("distinct_keys.rs", &sql, &json!([[2], [1], [4]]));
 }

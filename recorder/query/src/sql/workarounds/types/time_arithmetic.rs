@@ -65,8 +65,7 @@ impl ExprPlanner for TimeArithmetic {
 
 /// The type in which an operand meets the other one.
 fn operand_type(own: &DataType, other: &Expr, other_type: &DataType) -> DataType {
-    // In UTC, DataFusion's own choice is right. It plans `DISTINCT ON` without the types of the columns that are not selected, so with
-    // a cast the same key in `ORDER BY` would no longer match.
+    // In UTC, DataFusion's own choice is right.
     if *other_type == time_type() && (*own == CLOCK_TIME || *own == DataType::Date32) {
         return own.clone();
     }

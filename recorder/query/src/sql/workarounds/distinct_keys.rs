@@ -1,0 +1,69 @@
+//! Takes the keys of `DISTINCT ON` from `ORDER BY`.
+//!
+//! DataFusion plans the former without the types of the columns that are not selected, so they may differ from the same keys in
+//! `ORDER BY`. It also demands one order of the keys in both. So both get one parameter as their first key, which tells their number.
+
+use std::ops::ControlFlow;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan};
+use datafusion::sql::sqlparser::ast::{
+    self, OrderByExpr, OrderByKind, Query, SetExpr, Statement, Value, VisitMut, VisitorMut,
+};
+
+/// The number of keys follows. No statement can contain this, since the name of a parameter has no space.
+const MARK: &str = "$distinct keys ";
+
+pub(crate) fn mark_distinct_keys(statement: &mut Statement) {
+    let _ = statement.visit(&mut DistinctKeyMarker);
+}
+
+pub(crate) fn resolve_distinct_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let resolved = plan.transform_up_with_subqueries(|mut node| {
+        let is_changed = match &mut node {
+            LogicalPlan::Distinct(Distinct::On(distinct)) => resolve(distinct).is_some(),
+            _ => false,
+        };
+        Ok(Transformed::new_transformed(node, is_changed))
+    });
+    resolved.data()
+}
+
+/// `None` if the node has no mark.
+fn resolve(distinct: &mut DistinctOn) -> Option<()> {
+    let [Expr::Placeholder(parameter)] = &distinct.on_expr[..] else { return None };
+    let count: usize = parameter.id.strip_prefix(MARK)?.parse().ok()?;
+    let order = distinct.sort_expr.as_mut()?;
+    order.remove(0);
+    distinct.on_expr = order[..count].iter().map(|key| key.expr.clone()).collect();
+    Some(())
+}
+
+struct DistinctKeyMarker;
+
+impl VisitorMut for DistinctKeyMarker {
+    type Break = ();
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        if let SetExpr::Select(select) = &mut *query.body
+            && let Some(ast::Distinct::On(keys)) = &mut select.distinct
+            && let Some(order) = &mut query.order_by
+            && let OrderByKind::Expressions(order) = &mut order.kind
+            && begins_with(order, keys)
+        {
+            let mark = ast::Expr::value(Value::Placeholder(format!("{MARK}{}", keys.len())));
+            order.insert(0, OrderByExpr { expr: mark.clone(), ..order[0].clone() });
+            *keys = vec![mark];
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Whether the first keys of an order are these, in any sequence.
+fn begins_with(order: &[OrderByExpr], keys: &[ast::Expr]) -> bool {
+    let Some(first) = order.get(..keys.len()) else { return false };
+    !keys.is_empty()
+        && first.iter().all(|sort_key| keys.contains(&sort_key.expr))
+        && keys.iter().all(|key| first.iter().any(|sort_key| sort_key.expr == *key))
+}
