@@ -16,11 +16,16 @@ use datafusion::logical_expr::{
 
 /// Each method returns `None` where DataFusion's accumulator serves.
 pub(super) trait Correction: Debug + Eq + Hash + Send + Sync + 'static {
+    /// Whether the accumulator is given the rows in any order, whatever the call's `ORDER BY`.
+    const SORTS_ITS_VALUES: bool = false;
+
     fn accumulator(&self, _: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
         Ok(None)
     }
 
-    fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>>;
+    fn groups_accumulator(&self, _: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
+        None
+    }
 }
 
 pub(super) fn corrected(
@@ -88,10 +93,27 @@ impl<C: Correction> AggregateUDFImpl for Corrected<C> {
     }
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
+        if C::SORTS_ITS_VALUES {
+            return AggregateOrderSensitivity::Beneficial;
+        }
         self.builtin.order_sensitivity()
     }
 
+    fn with_beneficial_ordering(
+        self: Arc<Self>,
+        _: bool,
+    ) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
+        Ok(Some(self))
+    }
+
+    fn supports_null_handling_clause(&self) -> bool {
+        self.builtin.supports_null_handling_clause()
+    }
+
     fn reverse_expr(&self) -> ReversedUDAF {
+        if C::SORTS_ITS_VALUES {
+            return ReversedUDAF::NotSupported;
+        }
         self.builtin.reverse_udf()
     }
 

@@ -1,11 +1,18 @@
-//! Registers the corrections of aggregates and window functions.
+//! Registers the corrections of functions.
+
+use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::execution::registry::FunctionRegistry;
 
-use super::{correlation, decimal_sum, extremes, moments, percentile_cont, range_keys, shift};
+use super::{
+    collected_order, computed_lists, correlation, decimal_sum, extremes, moments, percentile_cont,
+    range_keys, shift,
+};
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    collected_order::register(registry)?;
+    registry.register_udf(Arc::new(computed_lists::IS_AMONG.function()))?;
     decimal_sum::register(registry)?;
     extremes::register(registry)?;
     moments::register(registry)?;

@@ -6,6 +6,8 @@
 mod aggregate_statistics;
 mod analyzer;
 mod cast_names;
+mod collected_order;
+mod computed_lists;
 mod constant_groups;
 mod corrected;
 mod correlation;

@@ -19,8 +19,8 @@ use super::aggregate_statistics::TrustedStatistics;
 use super::outer_constants::OuterJoinConstants;
 use super::subquery_order::OrderBelowSubqueries;
 use super::{
-    expression_order, filter_bounds, null_filters, one_sided_joins, physical_filters,
-    repeated_order, unproven_order,
+    computed_lists, expression_order, filter_bounds, null_filters, one_sided_joins,
+    physical_filters, repeated_order, unproven_order,
 };
 
 /// DataFusion's physical rules, and ours that must come before or in place of them.
@@ -67,11 +67,13 @@ fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
     if matches!(&plan, LogicalPlan::Explain(explain) if !explain.logical_optimization_succeeded) {
         return Ok(plan);
     }
-    let corrected = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
-        other => repeated_order::without_repeated_keys(other)?
-            .transform_data(null_filters::reject_null)?
-            .transform_data(expression_order::hide_false_orders),
+    let corrected = plan.transform_up_with_subqueries(|node| {
+        computed_lists::compare_each_row(node)?.transform_data(|node| match node {
+            LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
+            other => repeated_order::without_repeated_keys(other)?
+                .transform_data(null_filters::reject_null)?
+                .transform_data(expression_order::hide_false_orders),
+        })
     });
     corrected.data()
 }

@@ -201,12 +201,27 @@ fn null_equals_null_only_in_the_join_that_says_so() {
 }
 
 #[test]
+fn values_can_be_collected_in_both_orders() {
+    let calls = "string_agg(value::text, '' ORDER BY value), string_agg(value::text, '' ORDER BY value DESC)";
+    let sql = format!("SELECT {calls} FROM range(6) GROUP BY value % 2 ORDER BY 1");
+    assert_corrected("collected_order.rs", &sql, &json!([["024", "420"], ["135", "531"]]));
+}
+
+#[test]
 fn a_window_can_have_a_key_that_equals_another_column() {
     let number = "row_number() OVER (PARTITION BY x + y, n ORDER BY n)";
     let rows = format!("SELECT x AS copy, x, n * x AS y, n FROM (SELECT * FROM {ROWS} LIMIT 9)");
     let sql = format!("SELECT copy, {number}, count(*) OVER () FROM ({rows}) ORDER BY 1");
     let right = json!([[1.25, 1, 3], [1.5, 1, 3], [2.5, 1, 3]]);
     assert_corrected("window_partitions.rs", &sql, &right);
+}
+
+#[test]
+fn a_list_after_in_can_be_computed() {
+    let list = "(CASE WHEN ok THEN 1 END, 7, 8, 9)";
+    let sql = format!("SELECT n IN {list}, 4 NOT IN (7, 8, 9, n) FROM {ROWS} ORDER BY n");
+    let right = json!([[true, true], [null, true], [null, false]]);
+    assert_corrected("computed_lists.rs", &sql, &right);
 }
 
 #[test]
