@@ -1,15 +1,17 @@
 //! DataFusion refuses a window that is ordered by a duration or a time of day, since its default frame is a `RANGE`. And it reads the
-//! number in `ORDER BY time RANGE 300 PRECEDING` as months, and accepts an offset for text.
+//! number in `ORDER BY time RANGE 300 PRECEDING` as months, accepts an offset for text, and rounds one to the decimal places
+//! of the key.
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::common::tree_node::Transformed;
-use datafusion::common::{DFSchema, Result, ScalarValue, plan_err};
+use datafusion::common::{DFSchema, Result, plan_err};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
-use datafusion::logical_expr::{Expr, ExprSchemable, WindowFrameBound, WindowFrameUnits};
+use datafusion::logical_expr::{Expr, ExprSchemable, WindowFrameBound, WindowFrameUnits, cast};
+use tidewire_table::Decimal;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_function_rewrite(Arc::new(RangeKeys))
@@ -44,6 +46,16 @@ impl FunctionRewrite for RangeKeys {
             }
             return Ok(Transformed::no(expr));
         }
+        if let DataType::Decimal128(_, scale) = ty {
+            let places = decimal_places(&frame.start_bound).max(decimal_places(&frame.end_bound));
+            if places <= scale {
+                return Ok(Transformed::no(expr));
+            }
+            let key = &mut call.params.order_by[0].expr;
+            *key =
+                cast(std::mem::take(key), DataType::Decimal128(DECIMAL128_MAX_PRECISION, places));
+            return Ok(Transformed::yes(expr));
+        }
         if ty.is_numeric() || matches!(ty, DataType::Dictionary(..)) {
             return Ok(Transformed::no(expr));
         }
@@ -59,12 +71,19 @@ impl FunctionRewrite for RangeKeys {
 }
 
 /// Offsets are text until their type is known.
-fn is_number(bound: &WindowFrameBound) -> bool {
-    use WindowFrameBound::{Following, Preceding};
-    let (Preceding(ScalarValue::Utf8(Some(offset))) | Following(ScalarValue::Utf8(Some(offset)))) =
-        bound
-    else {
-        return false;
+fn offset_of(bound: &WindowFrameBound) -> Option<&str> {
+    let (WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset)) = bound else {
+        return None;
     };
-    offset.trim().parse::<f64>().is_ok_and(|number| number != 0.0)
+    offset.try_as_str().flatten().map(str::trim)
+}
+
+fn is_number(bound: &WindowFrameBound) -> bool {
+    let number = offset_of(bound).and_then(|offset| offset.parse::<f64>().ok());
+    number.is_some_and(|number| number != 0.0)
+}
+
+fn decimal_places(bound: &WindowFrameBound) -> i8 {
+    let offset = offset_of(bound).and_then(Decimal::parse);
+    offset.map_or(0, |offset| offset.scale.cast_signed())
 }

@@ -217,6 +217,13 @@ fn a_window_can_have_a_key_that_equals_another_column() {
 }
 
 #[test]
+fn an_offset_may_have_more_places_than_its_key() {
+    let frame = "ORDER BY n::decimal(3, 0) RANGE BETWEEN 5 PRECEDING AND 0.25 PRECEDING";
+    let sql = format!("SELECT count(*) OVER ({frame}) FROM {ROWS} ORDER BY n");
+    assert_corrected("range_keys.rs", &sql, &json!([[0], [1], [2]]));
+}
+
+#[test]
 fn a_list_after_in_can_be_computed() {
     let list = "(CASE WHEN ok THEN 1 END, 7, 8, 9)";
     let sql = format!("SELECT n IN {list}, 4 NOT IN (7, 8, 9, n) FROM {ROWS} ORDER BY n");
