@@ -227,8 +227,14 @@ impl ColumnBuffer {
             ),
             Data::I64(values) => Arc::new(Int64Array::new(renew(values).into(), nulls)),
             Data::U64(values) => Arc::new(UInt64Array::new(renew(values).into(), nulls)),
-            Data::F32(values) => Arc::new(Float32Array::new(renew(values).into(), nulls)),
-            Data::F64(values) => Arc::new(Float64Array::new(renew(values).into(), nulls)),
+            Data::F32(values) => {
+                clear_sign_of_nan(values, f32::NAN);
+                Arc::new(Float32Array::new(renew(values).into(), nulls))
+            }
+            Data::F64(values) => {
+                clear_sign_of_nan(values, f64::NAN);
+                Arc::new(Float64Array::new(renew(values).into(), nulls))
+            }
             Data::Decimal(values, digits) => Arc::new(
                 Decimal128Array::new(renew(values).into(), nulls)
                     .with_data_type(digits.data_type()),
@@ -248,6 +254,13 @@ impl ColumnBuffer {
                 Arc::new(StructArray::try_new_with_length(fields.clone(), members, nulls, rows)?)
             }
         })
+    }
+}
+
+/// A publisher on x86 computes a NaN with its sign bit set, which would compare as less than any number.
+fn clear_sign_of_nan<T: Copy + Into<f64>>(values: &mut [T], nan: T) {
+    for value in values {
+        *value = if (*value).into().is_nan() { nan } else { *value };
     }
 }
 

@@ -224,6 +224,23 @@ fn an_offset_may_have_more_places_than_its_key() {
 }
 
 #[test]
+fn floats_have_one_zero_and_one_nan() {
+    let cases = [
+        ("SELECT count(*) FROM @ WHERE round(-x / 10) = 0", json!([[3]])),
+        ("SELECT count(DISTINCT (x - 2) * 0) FROM @", json!([[1]])),
+        ("SELECT n FROM @ ORDER BY (x - 1.5) / (n - 1), n", json!([[2], [4], [1]])),
+        ("SELECT sum((x - 2) / 0.0) > 1e300 FROM @", json!([[true]])),
+        (
+            "SELECT v = 0, v < 0, v IN (0, 1, 2, 3) FROM (VALUES (-0.0)) t (v)",
+            json!([[true, false, true]]),
+        ),
+    ];
+    for (sql, right) in cases {
+        assert_corrected("types/float_order.rs", &sql.replace('@', ROWS), &right);
+    }
+}
+
+#[test]
 fn a_list_after_in_can_be_computed() {
     let list = "(CASE WHEN ok THEN 1 END, 7, 8, 9)";
     let sql = format!("SELECT n IN {list}, 4 NOT IN (7, 8, 9, n) FROM {ROWS} ORDER BY n");

@@ -9,6 +9,7 @@ mod casts;
 mod decimal_rounding;
 mod duration_patterns;
 mod epoch;
+mod float_order;
 mod instants;
 mod interval_order;
 mod interval_sums;
@@ -21,7 +22,7 @@ mod time_arithmetic;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult};
-use datafusion::common::{DFSchema, Result};
+use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::execution::{SessionState, SessionStateBuilder};
@@ -44,6 +45,7 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         &casts::TRY_CAST,
         &decimal_rounding::TRUNCATE,
         &epoch::SECONDS,
+        &float_order::CANONICAL,
         &interval_order::KEY,
         &interval_order::PACK,
         &interval_order::UNPACK,
@@ -90,6 +92,14 @@ fn rewrite_nodes(
     rewritten.data()
 }
 
+/// The columns that the expressions of a node can read.
+fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
+    match node.inputs()[..] {
+        [input] => input.schema().clone(),
+        ref inputs => Arc::new(merge_schema(inputs)),
+    }
+}
+
 /// The sides of an as-of join are analysed twice, so this rule and the next must be right on their own results.
 #[derive(Debug)]
 struct BeforeCoercion;
@@ -105,10 +115,7 @@ impl AnalyzerRule for BeforeCoercion {
             if matches!(node, LogicalPlan::TableScan(_)) {
                 return Ok(Transformed::no(node));
             }
-            let schema = match node.inputs()[..] {
-                [input] => input.schema().clone(),
-                ref inputs => Arc::new(merge_schema(inputs)),
-            };
+            let schema = input_schema(&node);
             rewrite_expressions(node, |expr| correct(expr, &schema))?
                 .transform_data(operands::align_inputs)
         })
@@ -143,7 +150,9 @@ impl AnalyzerRule for AfterCoercion {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         rewrite_nodes(plan, |node| {
-            interval_order::order_by_length(node)?.transform_data(|node| self.0.correct(node))
+            interval_order::order_by_length(node)?
+                .transform_data(|node| self.0.correct(node))?
+                .transform_data(float_order::correct)
         })
     }
 }

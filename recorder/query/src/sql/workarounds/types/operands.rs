@@ -167,12 +167,12 @@ pub(super) fn project_as(
     Projection::try_new(named.collect(), input).map(LogicalPlan::Projection)
 }
 
-fn is_comparison(operator: Operator) -> bool {
+pub(super) fn is_comparison(operator: Operator) -> bool {
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
     matches!(operator, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
 }
 
-fn is_choice(call: &ScalarFunction) -> bool {
+pub(super) fn is_choice(call: &ScalarFunction) -> bool {
     calls::<CoalesceFunc>(call)
         || calls::<NVLFunc>(call)
         || calls::<NullIfFunc>(call)

@@ -1,0 +1,230 @@
+//! Lets -0.0 equal 0, and makes every NaN the greatest number.
+//!
+//! DataFusion compares, sorts and groups floats by their bits. So `round(-0.2) = 0` is false, and the NaN that x86 computes for
+//! `0.0 / 0.0`, which has its sign bit set, is less than any number. Computed floats are therefore brought into one form. A stored float
+//! keeps its bits, unless it is compared with a value that may be zero.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, AsArray};
+use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
+use datafusion::functions::core::nullif::NullIfFunc;
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, lit};
+
+use super::operands::{is_choice, is_comparison};
+use super::{calls, input_schema};
+use crate::sql::hidden::rewrite_expressions;
+use crate::sql::kernel::{CallTypes, Kernel};
+
+pub(super) static CANONICAL: Kernel = Kernel::new("canonical_float", "a float", types, compute);
+
+/// It runs after coercion, so the operands of an operator have one type.
+pub(super) fn correct(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    // The filters of a scan have been corrected before they were pushed there.
+    if matches!(node, LogicalPlan::TableScan(_)) {
+        return Ok(Transformed::no(node));
+    }
+    let schema = input_schema(&node);
+    let mut aggregated = HashSet::new();
+    if let [input] = node.inputs()[..] {
+        add_aggregated_floats(input, &mut aggregated);
+    }
+    let corrected = rewrite_expressions(node, |expr| {
+        if matches!(&expr, Expr::Column(column) if aggregated.contains(column)) {
+            return Ok(Transformed::yes(CANONICAL.call([expr])));
+        }
+        if computes_float(&expr, &schema) {
+            return canonical_result(expr).map(Transformed::yes);
+        }
+        Ok(correct_comparison(expr, &schema))
+    })?;
+    corrected.transform_data(|node| Ok(correct_join_keys(node)))
+}
+
+/// Collects the results of the aggregates and window functions that no projection has passed on yet.
+fn add_aggregated_floats(plan: &LogicalPlan, columns: &mut HashSet<Column>) {
+    let result_count = match plan {
+        LogicalPlan::Filter(filter) => return add_aggregated_floats(&filter.input, columns),
+        LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.len(),
+        LogicalPlan::Window(window) => {
+            add_aggregated_floats(&window.input, columns);
+            window.window_expr.len()
+        }
+        _ => return,
+    };
+    let schema = plan.schema();
+    let results = schema.iter().skip(schema.fields().len() - result_count);
+    columns.extend(results.filter(|(_, field)| is_float(field.data_type())).map(Column::from));
+}
+
+fn is_float(ty: &DataType) -> bool {
+    matches!(ty, DataType::Float32 | DataType::Float64)
+}
+
+fn has_float_type(expr: &Expr, schema: &DFSchema) -> bool {
+    is_canonical(expr) || expr.get_type(schema).is_ok_and(|ty| is_float(&ty))
+}
+
+fn is_canonical(expr: &Expr) -> bool {
+    CANONICAL.arguments_of(expr).is_some()
+}
+
+fn computes_float(expr: &Expr, schema: &DFSchema) -> bool {
+    match expr {
+        // In a long sum the left operand is deep, so its type is not asked for.
+        Expr::BinaryExpr(binary) => {
+            binary.op.is_numerical_operators() && has_float_type(&binary.right, schema)
+        }
+        Expr::ScalarFunction(call) => !is_choice(call) && has_float_type(expr, schema),
+        Expr::Negative(value) => has_float_type(value, schema),
+        // A tiny negative number becomes -0.0.
+        Expr::Cast(cast) => {
+            *cast.field.data_type() == DataType::Float32 && has_float_type(&cast.expr, schema)
+        }
+        _ => false,
+    }
+}
+
+/// The operands keep their signs, which `atan2` and a division can tell apart.
+fn canonical_result(computed: Expr) -> Result<Expr> {
+    let computed = computed.map_children(|operand| Ok(without_canonical(operand)))?.data;
+    Ok(canonical(computed))
+}
+
+fn canonical(value: Expr) -> Expr {
+    if is_canonical(&value) { value } else { CANONICAL.call([value]) }
+}
+
+fn without_canonical(value: Expr) -> Transformed<Expr> {
+    if !is_canonical(&value) {
+        return Transformed::no(value);
+    }
+    match value {
+        Expr::ScalarFunction(mut call) => Transformed::yes(call.args.swap_remove(0)),
+        other => Transformed::no(other),
+    }
+}
+
+fn correct_comparison(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let has_changed = match &mut expr {
+        Expr::BinaryExpr(it) if is_comparison(it.op) && has_float_type(&it.right, schema) => {
+            compare(&mut it.left, it.op, &mut it.right)
+        }
+        Expr::Between(it) if has_float_type(&it.expr, schema) => {
+            let has_new_low = compare(&mut it.expr, Operator::GtEq, &mut it.low);
+            compare(&mut it.expr, Operator::LtEq, &mut it.high) || has_new_low
+        }
+        Expr::InList(it) if has_float_type(&it.expr, schema) => {
+            compare_with_each(&mut it.expr, &mut it.list)
+        }
+        Expr::Case(it) => match it.expr.as_deref_mut() {
+            Some(subject) if has_float_type(subject, schema) => {
+                let cases = it.when_then_expr.iter_mut().map(|(case, _)| &mut **case);
+                compare_with_each(subject, cases)
+            }
+            _ => false,
+        },
+        // `x / nullif(y, 0)` must not divide by -0.0.
+        Expr::ScalarFunction(call) if calls::<NullIfFunc>(call) => match &mut call.args[..] {
+            [value, other] if has_float_type(value, schema) => compare(value, Operator::Eq, other),
+            _ => false,
+        },
+        _ => false,
+    };
+    Transformed::new_transformed(expr, has_changed)
+}
+
+fn compare_with_each<'e>(value: &mut Expr, others: impl IntoIterator<Item = &'e mut Expr>) -> bool {
+    let mut has_changed = false;
+    for other in others {
+        has_changed |= compare(value, Operator::Eq, other);
+    }
+    has_changed
+}
+
+/// Returns whether an operand has changed. Where it can, it leaves a column as it is, so that a scan can still skip blocks.
+fn compare(left: &mut Expr, operator: Operator, right: &mut Expr) -> bool {
+    let Some(constant) = constant_of(right) else {
+        if constant_of(left).is_some() {
+            return compare(right, operator.swap().unwrap_or(operator), left);
+        }
+        make_canonical(left);
+        make_canonical(right);
+        return true;
+    };
+    let Some(zero) = Zeros::of(&constant) else { return false };
+    match operator {
+        Operator::Lt | Operator::GtEq => *right = lit(zero.negative),
+        Operator::Gt | Operator::LtEq => *right = lit(zero.positive),
+        _ => {
+            make_canonical(left);
+            *right = lit(zero.positive);
+        }
+    }
+    true
+}
+
+fn make_canonical(operand: &mut Expr) {
+    *operand = canonical(std::mem::take(operand));
+}
+
+/// The value of a literal, which coercion may have cast.
+fn constant_of(expr: &Expr) -> Option<ScalarValue> {
+    match expr {
+        Expr::Literal(value, _) => Some(value.clone()),
+        Expr::Cast(cast) => constant_of(&cast.expr)?.cast_to(cast.field.data_type()).ok(),
+        _ => None,
+    }
+}
+
+/// Both zeros of one type.
+struct Zeros {
+    negative: ScalarValue,
+    positive: ScalarValue,
+}
+
+impl Zeros {
+    /// `None` if the value is neither of them.
+    fn of(value: &ScalarValue) -> Option<Self> {
+        match value {
+            ScalarValue::Float32(Some(0.0)) => {
+                Some(Self { negative: (-0.0_f32).into(), positive: 0.0_f32.into() })
+            }
+            ScalarValue::Float64(Some(0.0)) => {
+                Some(Self { negative: (-0.0_f64).into(), positive: 0.0_f64.into() })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The keys of `USING` are no comparisons yet.
+fn correct_join_keys(mut node: LogicalPlan) -> Transformed<LogicalPlan> {
+    let mut has_changed = false;
+    if let LogicalPlan::Join(join) = &mut node {
+        for (left, right) in &mut join.on {
+            if has_float_type(left, join.left.schema()) {
+                has_changed |= compare(left, Operator::Eq, right);
+            }
+        }
+    }
+    Transformed::new_transformed(node, has_changed)
+}
+
+fn types(types: &[DataType]) -> Option<CallTypes> {
+    let [ty] = types else { return None };
+    is_float(ty).then(|| CallTypes::new(types, ty.clone()))
+}
+
+/// Adding 0 changes only -0.0.
+fn compute(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+    if let Some(values) = arrays[0].as_primitive_opt::<Float32Type>() {
+        let canonical = |value: f32| if value.is_nan() { f32::NAN } else { value + 0.0 };
+        return Ok(Arc::new(values.unary::<_, Float32Type>(canonical)));
+    }
+    let canonical = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 };
+    Ok(Arc::new(arrays[0].as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical)))
+}
