@@ -1,4 +1,4 @@
-//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, `count_if`, buckets with a time
+//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, `count_if`, `mod`, `date`, buckets with a time
 //! zone, and aggregates without their time.
 //!
 //! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what they know.
@@ -16,6 +16,7 @@ use super::zone;
 
 const AGGREGATES: [&str; 7] = ["first", "last", "arg_min", "arg_max", "min_by", "max_by", "vwap"];
 const COUNT_IF: [&str; 2] = ["count_if", "countif"];
+const OPERATORS: [&str; 2] = ["mod", "date"];
 const OVER_TIME: [&str; 4] = ["increase", "time_weighted_avg", "time_in_state", "last_before"];
 pub(super) const BUCKETS: [&str; 4] =
     ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
@@ -41,6 +42,10 @@ pub(super) fn name_among(call: &Function, names: &[&'static str]) -> Option<&'st
     names.iter().copied().find(|name| own.eq_ignore_ascii_case(name))
 }
 
+pub(super) fn is_operator(call: &Function) -> bool {
+    name_among(call, &OPERATORS).is_some()
+}
+
 pub(super) fn is_aggregate(call: &Function) -> bool {
     name_among(call, &AGGREGATES).or(name_among(call, &COUNT_IF)).is_some()
 }
@@ -56,6 +61,9 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
     if let Some(name) = name_among(call, &COUNT_IF) {
         let usage = || format!("{name} is written {name}(condition)");
         return count_if(call).ok_or_else(usage).map(Some);
+    }
+    if let Some(operator) = as_operator(call) {
+        return Ok(Some(operator));
     }
     if let Some(end) = end_of_order(call) {
         return Ok(Some(end));
@@ -145,6 +153,26 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
     }))
 }
 
+/// `mod(a, b)` is `a % b`, and `date(time)` is a cast.
+fn as_operator(call: &Function) -> Option<Expr> {
+    let name = name_among(call, &OPERATORS)?;
+    let has_clause = call.filter.is_some()
+        || call.over.is_some()
+        || call.null_treatment.is_some()
+        || !call.within_group.is_empty()
+        || call.parameters != FunctionArguments::None;
+    if has_clause {
+        return None;
+    }
+    match (name, &plain_arguments(call)?[..]) {
+        ("mod", [dividend, divisor]) => {
+            Some(binary((*dividend).clone(), BinaryOperator::Modulo, (*divisor).clone()))
+        }
+        ("date", [time]) => Some(cast(time, DataType::Date)),
+        _ => None,
+    }
+}
+
 /// `first(value ORDER BY key)`, as DuckDB has it, is `first_value`. It skips NULL as the other forms of `first` do.
 fn end_of_order(call: &Function) -> Option<Expr> {
     let name = name_among(call, &["first", "last"])?;
@@ -230,7 +258,10 @@ fn only_if(condition: &Expr, value: &Expr) -> Expr {
 }
 
 fn double(expr: &Expr) -> Expr {
-    let data_type = DataType::Double(ExactNumberInfo::None);
+    cast(expr, DataType::Double(ExactNumberInfo::None))
+}
+
+fn cast(expr: &Expr, data_type: DataType) -> Expr {
     Expr::Cast {
         kind: CastKind::Cast,
         expr: expr.clone().into(),

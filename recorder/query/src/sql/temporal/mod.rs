@@ -10,7 +10,7 @@ pub(super) mod clock;
 mod date_diff;
 pub(super) mod literals;
 mod operators;
-mod patterns;
+pub(super) mod patterns;
 pub(super) mod span;
 pub(super) mod time_text;
 
@@ -24,5 +24,6 @@ pub(super) use operators::{constant_interval, negated};
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(Arc::new(date_diff::DATE_DIFF.function().with_aliases(["datediff"])))?;
+    registry.register_udf(Arc::new(patterns::STRFTIME_FORMAT.function()))?;
     operators::register(registry)
 }

@@ -1,14 +1,26 @@
 //! PostgreSQL's patterns for `to_char`, such as `YYYY-MM-DD HH24:MI`. DataFusion knows only those of `strftime`.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
+use datafusion::arrow::array::{ArrayRef, AsArray, StringBuilder};
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::Transformed;
+use datafusion::functions::datetime::to_char::ToCharFunc;
+use datafusion::logical_expr;
 use datafusion::sql::sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement, visit_expressions_mut,
 };
 
 use super::literals::quoted;
 use crate::error::QueryError;
+use crate::sql::kernel::{CallTypes, Kernel};
+use crate::sql::limits::unbounded;
 use crate::sql::macros;
+use crate::sql::syntax::external;
+
+pub(super) static STRFTIME_FORMAT: Kernel =
+    Kernel::new("strftime_format", "a pattern for to_char", types, translate_all);
 
 /// The formats of durations, which have no `%` either.
 const OF_DURATIONS: [&str; 2] = ["pretty", "ISO8601"];
@@ -65,7 +77,44 @@ fn pattern_of(expr: &mut Expr) -> Option<&mut String> {
     let [_, FunctionArg::Unnamed(FunctionArgExpr::Expr(format))] = &mut list.args[..] else {
         return None;
     };
-    quoted(format).filter(|text| !text.contains('%') && !OF_DURATIONS.contains(&text.as_str()))
+    quoted(format).filter(|text| is_postgres_pattern(text))
+}
+
+fn is_postgres_pattern(text: &str) -> bool {
+    !text.contains('%') && !OF_DURATIONS.contains(&text)
+}
+
+/// Has a pattern that is no literal translated when its value is known.
+pub fn translate_computed(mut expr: logical_expr::Expr) -> Transformed<logical_expr::Expr> {
+    if let logical_expr::Expr::ScalarFunction(call) = &mut expr
+        && unbounded(&call.func).inner().is::<ToCharFunc>()
+        && let [_, pattern] = &mut call.args[..]
+        && pattern.as_literal().is_none()
+        && STRFTIME_FORMAT.arguments_of(pattern).is_none()
+    {
+        *pattern = STRFTIME_FORMAT.call([std::mem::take(pattern)]);
+        return Transformed::yes(expr);
+    }
+    Transformed::no(expr)
+}
+
+fn types(types: &[DataType]) -> Option<CallTypes> {
+    let [pattern] = types else { return None };
+    let is_text = pattern.is_string() || pattern.is_null();
+    is_text.then(|| CallTypes::new([DataType::Utf8], DataType::Utf8))
+}
+
+fn translate_all(arrays: &[ArrayRef], _: &DataType) -> datafusion::common::Result<ArrayRef> {
+    let mut formats = StringBuilder::new();
+    for pattern in arrays[0].as_string::<i32>() {
+        match pattern {
+            Some(pattern) if is_postgres_pattern(pattern) => {
+                formats.append_value(strftime_format(pattern).map_err(external)?);
+            }
+            other => formats.append_option(other),
+        }
+    }
+    Ok(Arc::new(formats.finish()))
 }
 
 fn strftime_format(pattern: &str) -> Result<String, QueryError> {

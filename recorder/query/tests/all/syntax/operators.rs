@@ -124,3 +124,12 @@ fn rows_compare_value_by_value() {
         ("SELECT count(*) FROM orders a JOIN orders b ON (a.n, a.price) = (b.n, b.price)", "4"),
     ]);
 }
+
+#[test]
+fn functions_that_stand_for_operators_and_computed_patterns() {
+    Session::new().assert_results(&[
+        ("SELECT mod(n, 3) FROM orders ORDER BY n", "1 2 0 1 2"),
+        ("SELECT date(to_timestamp(90000))::text", "1970-01-02"),
+        ("SELECT to_char(to_timestamp(0), 'YYYY' || '-MM'), to_char(to_timestamp(0), '%d'::text)", "1970-01,01"),
+    ]);
+}

@@ -241,6 +241,14 @@ fn floats_have_one_zero_and_one_nan() {
 }
 
 #[test]
+fn coalesce_reads_text_as_the_time_beside_it() {
+    let time = "CASE WHEN ok THEN to_timestamp(n) END";
+    let sql =
+        format!("SELECT extract(year FROM coalesce({time}, '2026-01-01')) FROM {ROWS} ORDER BY n");
+    assert_corrected("types/coalesced_text.rs", &sql, &json!([[1970], [2026], [2026]]));
+}
+
+#[test]
 fn a_list_after_in_can_be_computed() {
     let list = "(CASE WHEN ok THEN 1 END, 7, 8, 9)";
     let sql = format!("SELECT n IN {list}, 4 NOT IN (7, 8, 9, n) FROM {ROWS} ORDER BY n");

@@ -17,6 +17,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::sql::parser::Statement;
 
+use super::coalesced_text;
 use super::interval_order::is_interval;
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::temporal::span::INTERVAL;
@@ -33,10 +34,13 @@ pub(crate) async fn statement_to_plan(
     for name in ["sum", "avg"] {
         lenient.register_udaf(StandIn::wrap(state.udaf(name)?))?;
     }
+    lenient.register_udf(Arc::new(coalesced_text::STAND_IN.function()))?;
     let plan = lenient.statement_to_plan(statement).await?;
     let restored = plan.transform_up_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
-        rewrite_expressions(node, |expr| Ok(restore(expr, &schema)))
+        rewrite_expressions(node, |expr| {
+            restore(expr, &schema).transform_data(|expr| coalesced_text::restore(expr, &schema))
+        })
     });
     restored.data()
 }

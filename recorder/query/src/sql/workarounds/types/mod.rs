@@ -6,6 +6,7 @@
 
 mod calendar_addition;
 mod casts;
+mod coalesced_text;
 mod decimal_rounding;
 mod duration_patterns;
 mod epoch;
@@ -36,6 +37,7 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 pub(crate) use self::interval_sums::statement_to_plan;
 use self::span_aggregates::SpanAggregates;
 use crate::sql::hidden::rewrite_expressions;
+use crate::sql::temporal::patterns;
 
 /// Registers what the corrected plans call. Other recorders need these, too.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -130,6 +132,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?
         .transform_data(|expr| Ok(negation::correct(expr, schema)))?
         .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
+        .transform_data(|expr| Ok(patterns::translate_computed(expr)))?
         .transform_data(|expr| Ok(epoch::correct(expr, schema)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
