@@ -160,6 +160,11 @@ impl Modifiers {
         if aggregate.is_none() && self.has_filter {
             return refuse_filter(name);
         }
+        // The planner would take the key of the order for the value.
+        if self.has_order && aggregate.is_some_and(|it| it.supports_within_group_clause()) {
+            let remedy = format!("write {name}(0.5) WITHIN GROUP (ORDER BY x)");
+            return refuse(format_args!("ORDER BY in {name}(…)"), &remedy);
+        }
         if self.is_distinct && !TAKE_DISTINCT.split(' ').any(|known| known == name) {
             let remedy = "remove repeated rows in a subquery with SELECT DISTINCT";
             return refuse(format_args!("DISTINCT in {name}(…)"), remedy);

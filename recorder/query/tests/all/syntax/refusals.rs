@@ -21,6 +21,7 @@ fn clauses_of_queries() {
         ("SELECT book FROM orders GROUP BY ALL WITH ROLLUP", "GROUP BY ALL with ROLLUP"),
         ("SELECT book FROM orders GROUP BY book GROUPING SETS ((book), ())", "GROUPING SETS"),
         ("SELECT 1 FROM orders GROUP BY n, n, n, n, n, n, n, n, n, n, n WITH CUBE", "grouping sets"),
+        ("SELECT percentile_cont(price, 0.5 ORDER BY n) FROM orders", "ORDER BY in percentile_cont"),
         ("SELECT DISTINCT ON (2) * FROM orders", "position 2"),
         ("SELECT * ILIKE 'b%' FROM orders", "* ILIKE"),
         ("SELECT * RENAME (n AS m) FROM orders", "* RENAME"),
