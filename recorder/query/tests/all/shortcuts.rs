@@ -433,6 +433,33 @@ fn a_search_through_all_strings_finds_the_rows_that_like_finds() {
 }
 
 #[test]
+fn strings_of_all_lengths_form_the_groups_that_they_form_without_shortcuts() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let mut random = Random::new();
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("log"));
+    let series = ["a", "b"].map(|host| rows.series([("host", host)]));
+    let text = rows.column("text", Kind::Text);
+    let number = rows.column("n", Kind::Integer);
+    for row in 0..9000 {
+        // They differ only in their length and their end. A zero byte must not be taken for padding.
+        let word = "x".repeat(random.below(40) as usize) + random.of(&["", "\0", "y", "ß", "yy"]);
+        if random.below(10) > 0 {
+            rows.set(text, Value::Text(&word));
+        }
+        rows.set(number, Value::Integer(row));
+        rows.end(random.of(&series), NOON + row);
+    }
+    store.write(batch).unwrap();
+    store.close().unwrap();
+    for keys in ["text", "host, text", "host", "upper(text)"] {
+        let sql = format!("SELECT {keys}, sum(n) FROM log GROUP BY {keys} ORDER BY ALL");
+        assert_same_with_shortcut(dir.path(), &sql, "RunAggregate");
+    }
+}
+
+#[test]
 fn aggregates_of_unnested_lists_do_not_depend_on_shortcuts() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();

@@ -68,7 +68,10 @@ impl<'p> Pipeline<'p> {
             };
             return scan.is_plain().then_some(pipeline);
         }
-        let input = || Self::with_unnest(plan.children().pop().filter(|_| plan.fetch().is_none())?);
+        if plan.fetch().is_some() {
+            return None;
+        }
+        let input = || Self::with_unnest(plan.children().pop()?);
         if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
             let mut own = input()?;
             let columns = projection.expr().iter();

@@ -6,20 +6,66 @@ use std::iter::repeat_n;
 use std::ops::Range;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, UInt32Array};
+use datafusion::arrow::array::{ArrayRef, AsArray, UInt32Array};
 use datafusion::arrow::compute::take_arrays;
-use datafusion::arrow::datatypes::Schema;
+use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::common::{HashMap, Result};
 use datafusion::logical_expr::EmitTo;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
+use super::texts::TextNumbers;
 use crate::source::Run;
 
 /// Keys of one kind, with their places among all keys.
 struct KeyValues {
     places: Vec<usize>,
-    values: Box<dyn GroupValues>,
+    values: Interner,
+}
+
+/// Numbers the distinct values of some keys.
+enum Interner {
+    /// There is one key, and it is a string.
+    Text(Box<TextNumbers>),
+    Any(Box<dyn GroupValues>),
+}
+
+impl Interner {
+    fn new(keys: Schema) -> Result<Self> {
+        Ok(match &keys.fields()[..] {
+            [key] if *key.data_type() == DataType::Utf8 => Self::Text(Box::default()),
+            _ => Self::Any(new_group_values(Arc::new(keys), &GroupOrdering::None)?),
+        })
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            Self::Text(texts) => texts.len(),
+            Self::Any(values) => values.len(),
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Text(texts) => texts.bytes(),
+            Self::Any(values) => values.size(),
+        }
+    }
+
+    fn intern(&mut self, keys: &[ArrayRef], numbers: &mut Vec<usize>) -> Result<()> {
+        match self {
+            Self::Text(texts) => texts.number_rows(keys[0].as_string(), numbers),
+            Self::Any(values) => values.intern(keys, numbers)?,
+        }
+        Ok(())
+    }
+
+    fn into_columns(self) -> Result<Vec<ArrayRef>> {
+        match self {
+            Self::Text(texts) => Ok(vec![texts.into_column()?]),
+            Self::Any(mut values) => values.emit(EmitTo::All),
+        }
+    }
 }
 
 impl KeyValues {
@@ -27,7 +73,7 @@ impl KeyValues {
         if places.is_empty() {
             return Ok(None);
         }
-        let values = new_group_values(Arc::new(schema.project(&places)?), &GroupOrdering::None)?;
+        let values = Interner::new(schema.project(&places)?)?;
         Ok(Some(Self { places, values }))
     }
 }
@@ -62,7 +108,7 @@ impl Groups {
     }
 
     pub fn bytes(&self) -> usize {
-        let values: usize = self.key_values().map(|keys| keys.values.size()).sum();
+        let values: usize = self.key_values().map(|keys| keys.values.bytes()).sum();
         values + self.pairs.as_ref().map_or(0, Pairs::bytes)
     }
 
@@ -102,8 +148,8 @@ impl Groups {
             self.pairs.map(|pairs| (pairs.run_numbers, pairs.row_numbers)).unzip();
         let mut columns = Vec::new();
         for (keys, numbers) in [(self.of_runs, run_numbers), (self.of_rows, row_numbers)] {
-            let Some(mut keys) = keys else { continue };
-            let mut values = keys.values.emit(EmitTo::All)?;
+            let Some(keys) = keys else { continue };
+            let mut values = keys.values.into_columns()?;
             if let Some(numbers) = numbers {
                 values = take_arrays(&values, &UInt32Array::from(numbers), None)?;
             }

@@ -9,6 +9,7 @@ mod function;
 mod groups;
 mod plan;
 mod sink;
+mod texts;
 mod unnest;
 
 use std::fmt;
