@@ -1,6 +1,7 @@
 """Writes calls of aggregate functions, for groups and for frames.
 
 The forms are those of `forms.py`. `@` marks the place of FILTER and OVER. DuckDB computes statistics afresh from a list of the values.
+Its sum of decimals is cast, since a `UNION` with a type of 38 digits loses decimal places there.
 """
 
 from expressions import any_type, expression, fill, with_type
@@ -15,7 +16,7 @@ AGGREGATES: list[tuple[Type | None, str]] = [
     (Type.INT, "sum({int}) @"),
     (Type.INT, "sum(DISTINCT {int}) @"),
     (Type.FLOAT, "sum({float}) @"),
-    (Type.DECIMAL, "sum({decimal}) @"),
+    (Type.DECIMAL, "sum({decimal}) @ => CAST(sum({0}) @ AS DECIMAL(24, 4))"),
     (Type.SPAN, "sum({span}) @ => CAST(sum({0}) @ AS BIGINT)"),
     (None, "min({T}) @"),
     (None, "max({T}) @"),

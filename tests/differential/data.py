@@ -61,7 +61,7 @@ SYMBOLS = ["AA", "BB", "CC"]
 NOTES = ["buy", "sell", "Buy", "b_y", "50%", "über", "a b"]
 PRICES = ["10.10", "10.14", "10.15", "10.00", "9.99", "0.30", "20.06", "-10.14", "0.00", "1234567.89"]
 # The huge values are positive, so that they cannot cancel each other in a sum.
-WILD = [1.0, 2.0, 3.0, 0.1, 100.02, 100.02, -7.5, 999_999_999.0, 1e18, 1e100, math.nan, math.nan, math.inf, -math.inf]
+WILD = [1.0, 2.0, 3.0, 0.1, 100.02, 100.02, -7.5, 999_999_999.0, 1e18, 1e100, math.nan, -math.nan, math.inf, -math.inf]
 # Floats cannot tell some of these apart.
 BIG = [0, -1, 2**31, 2**53, 2**53 + 1, 2**63 - 1, 2**63 - 2, -(2**63) + 1]
 

@@ -26,7 +26,7 @@ class Type(Enum):
     INT = "int"
     """Too small to overflow."""
     FLOAT = "float"
-    """Exact in any order of computation, and never -0.0, which only Tidewire tells from 0."""
+    """Exact in any order of computation."""
     TEXT = "text"
     BOOL = "bool"
     TIME = "time"

@@ -8,6 +8,9 @@ CREATE MACRO zoned(time) AS timezone('UTC', CAST(time AS TIMESTAMP));
 CREATE MACRO utc(time) AS timezone('UTC', time);
 CREATE MACRO bucket(length, time) AS time_bucket(length, time, TIMESTAMP '1970-01-01');
 CREATE MACRO local_bucket(length, time, origin) AS CAST(time_bucket(length, CAST(time AS TIMESTAMP), origin) AS TIMESTAMPTZ);
+-- Months come first, then days, then the time. DuckDB's own sum takes the opposite order if they are negative.
+CREATE MACRO shift(time, span) AS
+    time + date_trunc('month', span) + (date_trunc('day', span) - date_trunc('month', span)) + (span - date_trunc('day', span));
 -- This keeps apart the two hours that have one name when the clocks go back.
 CREATE MACRO local_hour(time) AS time - (CAST(time AS TIMESTAMP) - date_trunc('hour', CAST(time AS TIMESTAMP)));
 
