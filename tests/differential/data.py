@@ -60,6 +60,7 @@ SECONDS_IN_BURST = [0, 0.25, 1, 2, 4, 30, 59.5, 60, 61, 90, 600, 3600]
 SYMBOLS = ["AA", "BB", "CC"]
 NOTES = ["buy", "sell", "Buy", "b_y", "50%", "über", "a b"]
 PRICES = ["10.10", "10.14", "10.15", "10.00", "9.99", "0.30", "20.06", "-10.14", "0.00", "1234567.89"]
+QUARTERS = [-0.0, -0.0, *(count / 4 for count in range(-6, 15))]
 # The huge values are positive, so that they cannot cancel each other in a sum.
 WILD = [1.0, 2.0, 3.0, 0.1, 100.02, 100.02, -7.5, 999_999_999.0, 1e18, 1e100, math.nan, -math.nan, math.inf, -math.inf]
 # Floats cannot tell some of these apart.
@@ -115,7 +116,7 @@ def make_row(rng: random.Random, table: Table, number: int) -> Row:
         id=number,
         n=rng.randint(-3, 6),
         big=rng.choice(BIG),
-        x=rng.randint(-6, 14) / 4,
+        x=rng.choice(QUARTERS),
         wild=rng.choice(WILD),
         level=1_000_000 + rng.randint(0, 12) / 64,
         price=Decimal(rng.choice(PRICES)),

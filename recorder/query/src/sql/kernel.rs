@@ -1,6 +1,7 @@
 //! Scalar functions that consist of a rule for their types and a computation on arrays.
 
 use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
@@ -11,6 +12,7 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 /// The types to which the arguments of a call are cast, and that of its result.
 pub(super) struct CallTypes {
@@ -77,6 +79,15 @@ impl Kernel {
         let Expr::ScalarFunction(call) = expr else { return None };
         let function = call.func.inner().downcast_ref::<KernelFunction>()?;
         std::ptr::eq(function.kernel, self).then_some(&call.args)
+    }
+
+    /// As [`Self::arguments_of`], in a physical plan.
+    pub fn physical_arguments_of<'e>(
+        &'static self,
+        expr: &'e Arc<dyn PhysicalExpr>,
+    ) -> Option<&'e [Arc<dyn PhysicalExpr>]> {
+        let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
+        (*call.fun() == self.function()).then(|| call.args())
     }
 
     pub fn accepts(&self, types: &[DataType]) -> bool {

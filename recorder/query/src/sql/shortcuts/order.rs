@@ -16,13 +16,19 @@ use super::pipeline::{Expr, Pipeline};
 use crate::source::{Partition, Role};
 use crate::sql::ScanExec;
 use crate::sql::top_k::TopK;
+use crate::sql::workarounds::types::CANONICAL_FLOAT;
 
 /// Tells the scan below a sort with a limit which rows can matter.
 pub(super) fn top_k(sort: &SortExec) -> Option<Arc<dyn ExecutionPlan>> {
     // The statistics do not say how many rows pass a filter, or how many each hash partition gets.
     let input = Pipeline::of(sort.input()).filter(|it| it.filter.is_none() && it.hash.is_none())?;
     let first = sort.expr().first();
-    let column = input.resolve(&first.expr)?.downcast_ref::<Column>()?.index();
+    let mut key = input.resolve(&first.expr)?;
+    // The statistics are compared as numbers, for which -0.0 is 0 anyway.
+    while let Some([stored]) = CANONICAL_FLOAT.physical_arguments_of(&key) {
+        key = Arc::clone(stored);
+    }
+    let column = key.downcast_ref::<Column>()?.index();
     let ty = input.scan.schema().field(column).data_type().clone();
     if !(ty.is_numeric() || ty.is_temporal()) {
         return None;

@@ -261,3 +261,19 @@ fn the_keys_of_distinct_on_can_be_sorted_in_any_sequence() {
     let sql = format!("SELECT DISTINCT ON (n % 2, x > 2) n FROM {ROWS} ORDER BY x > 2, n % 2, x");
     assert_corrected("distinct_keys.rs", &sql, &json!([[2], [1], [4]]));
 }
+
+#[test]
+fn a_stored_negative_zero_is_a_peer_of_zero() {
+    let zeros = "(VALUES (1, 0.0), (2, -0.0), (3, 0.0)) t (n, x)";
+    let cases = [
+        ("SELECT count(*) FROM @ GROUP BY x", json!([[3]])),
+        ("SELECT count(*) FROM (SELECT DISTINCT x FROM @)", json!([[1]])),
+        ("SELECT count(DISTINCT x), count(*) FROM @", json!([[1, 3]])),
+        ("SELECT n FROM @ ORDER BY x, n", json!([[1], [2], [3]])),
+        ("SELECT rank() OVER (ORDER BY x) FROM @", json!([[1], [1], [1]])),
+        ("SELECT count(*) FROM @ JOIN (SELECT x FROM @) u USING (x)", json!([[9]])),
+    ];
+    for (sql, right) in cases {
+        assert_corrected("types/float_keys.rs", &sql.replace('@', zeros), &right);
+    }
+}

@@ -2,7 +2,7 @@
 //!
 //! DataFusion compares, sorts and groups floats by their bits. So `round(-0.2) = 0` is false, and the NaN that x86 computes for
 //! `0.0 / 0.0`, which has its sign bit set, is less than any number. Computed floats are therefore brought into one form. A stored float
-//! keeps its bits, unless it is compared with a value that may be zero.
+//! keeps its bits, unless it is compared with a value that may be zero, or `float_keys` finds it in a key.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -12,14 +12,16 @@ use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::functions::core::nullif::NullIfFunc;
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, lit};
+use datafusion::functions_nested::array_has::ArrayHas;
+use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, TryCast, lit};
 
 use super::operands::{is_choice, is_comparison};
-use super::{calls, input_schema};
+use super::{calls, float_keys, input_schema};
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::kernel::{CallTypes, Kernel};
 
-pub(super) static CANONICAL: Kernel = Kernel::new("canonical_float", "a float", types, compute);
+pub(in crate::sql) static CANONICAL: Kernel =
+    Kernel::new("canonical_float", "a float", types, compute);
 
 /// It runs after coercion, so the operands of an operator have one type.
 pub(super) fn correct(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -39,9 +41,10 @@ pub(super) fn correct(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         if computes_float(&expr, &schema) {
             return canonical_result(expr).map(Transformed::yes);
         }
-        Ok(correct_comparison(expr, &schema))
+        correct_comparison(expr, &schema)
+            .transform_data(|expr| Ok(float_keys::correct_call(expr, &schema)))
     })?;
-    corrected.transform_data(|node| Ok(correct_join_keys(node)))
+    corrected.transform_data(|node| float_keys::correct_node(node, &schema))
 }
 
 /// Collects the results of the aggregates and window functions that no projection has passed on yet.
@@ -64,11 +67,11 @@ fn is_float(ty: &DataType) -> bool {
     matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
-fn has_float_type(expr: &Expr, schema: &DFSchema) -> bool {
+pub(super) fn has_float_type(expr: &Expr, schema: &DFSchema) -> bool {
     is_canonical(expr) || expr.get_type(schema).is_ok_and(|ty| is_float(&ty))
 }
 
-fn is_canonical(expr: &Expr) -> bool {
+pub(super) fn is_canonical(expr: &Expr) -> bool {
     CANONICAL.arguments_of(expr).is_some()
 }
 
@@ -80,9 +83,12 @@ fn computes_float(expr: &Expr, schema: &DFSchema) -> bool {
         }
         Expr::ScalarFunction(call) => !is_choice(call) && has_float_type(expr, schema),
         Expr::Negative(value) => has_float_type(value, schema),
-        // A tiny negative number becomes -0.0.
-        Expr::Cast(cast) => {
-            *cast.field.data_type() == DataType::Float32 && has_float_type(&cast.expr, schema)
+        // A tiny negative number becomes -0.0, and a text may spell either value.
+        Expr::Cast(Cast { expr: value, field }) | Expr::TryCast(TryCast { expr: value, field }) => {
+            let is_inexact = |from: DataType| {
+                from.is_string() || (from == DataType::Float64 && *field.data_type() != from)
+            };
+            is_float(field.data_type()) && value.get_type(schema).is_ok_and(is_inexact)
         }
         _ => false,
     }
@@ -130,6 +136,13 @@ fn correct_comparison(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         // `x / nullif(y, 0)` must not divide by -0.0.
         Expr::ScalarFunction(call) if calls::<NullIfFunc>(call) => match &mut call.args[..] {
             [value, other] if has_float_type(value, schema) => compare(value, Operator::Eq, other),
+            _ => false,
+        },
+        Expr::ScalarFunction(call) if calls::<ArrayHas>(call) => match &mut call.args[..] {
+            [_, value] if has_float_type(value, schema) => {
+                make_canonical(value);
+                true
+            }
             _ => false,
         },
         _ => false,
@@ -199,19 +212,6 @@ impl Zeros {
             _ => None,
         }
     }
-}
-
-/// The keys of `USING` are no comparisons yet.
-fn correct_join_keys(mut node: LogicalPlan) -> Transformed<LogicalPlan> {
-    let mut has_changed = false;
-    if let LogicalPlan::Join(join) = &mut node {
-        for (left, right) in &mut join.on {
-            if has_float_type(left, join.left.schema()) {
-                has_changed |= compare(left, Operator::Eq, right);
-            }
-        }
-    }
-    Transformed::new_transformed(node, has_changed)
 }
 
 fn types(types: &[DataType]) -> Option<CallTypes> {

@@ -10,6 +10,7 @@ mod coalesced_text;
 mod decimal_rounding;
 mod duration_patterns;
 mod epoch;
+mod float_keys;
 mod float_order;
 mod instants;
 mod interval_order;
@@ -34,7 +35,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDFImpl};
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 
+pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
 pub(crate) use self::interval_sums::statement_to_plan;
+pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::temporal::patterns;
@@ -152,10 +155,12 @@ impl AnalyzerRule for AfterCoercion {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        rewrite_nodes(plan, |node| {
-            interval_order::order_by_length(node)?
-                .transform_data(|node| self.0.correct(node))?
-                .transform_data(float_order::correct)
-        })
+        let plan = rewrite_nodes(plan, |node| {
+            complete_coerced_times(node)?
+                .transform_data(interval_order::order_by_length)?
+                .transform_data(|node| self.0.correct(node))
+        })?;
+        // The steps above may put a projection on top of the node that they correct.
+        rewrite_nodes(plan, float_order::correct)
     }
 }

@@ -155,7 +155,7 @@ fn align_union(union: &mut Union) -> Result<bool> {
 }
 
 /// A projection whose columns have the names of a schema.
-pub(super) fn project_as(
+pub fn project_as(
     columns: Vec<Expr>,
     names: &DFSchema,
     input: Arc<LogicalPlan>,

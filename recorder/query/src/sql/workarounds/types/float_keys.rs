@@ -1,0 +1,110 @@
+//! Brings the floats that rows are grouped or sorted by into the one form of `float_order`, so that a stored -0.0 is a peer of 0.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, DFSchema, Result};
+use datafusion::logical_expr::utils::grouping_set_to_exprlist;
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, SortExpr};
+
+use super::float_order::{CANONICAL, has_float_type, is_canonical};
+use super::operands::project_as;
+
+/// Corrects the keys of a call of an aggregate or a window function.
+pub(super) fn correct_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let mut keys: Vec<&mut Expr> = Vec::new();
+    match &mut expr {
+        Expr::AggregateFunction(call) => {
+            let params = &mut call.params;
+            if params.distinct {
+                keys.extend(&mut params.args);
+                keys.extend(params.order_by.iter_mut().map(|key| &mut key.expr));
+            } else {
+                keys.extend(keys_with_ties(&mut params.order_by));
+            }
+        }
+        Expr::WindowFunction(call) => {
+            keys.extend(&mut call.params.partition_by);
+            keys.extend(call.params.order_by.iter_mut().map(|key| &mut key.expr));
+            if call.params.distinct {
+                keys.extend(&mut call.params.args);
+            }
+        }
+        _ => {}
+    }
+    let has_changed = correct_keys(keys, schema);
+    Transformed::new_transformed(expr, has_changed)
+}
+
+/// Corrects the keys of an operator. `schema` has the columns of its inputs.
+pub(super) fn correct_node(
+    mut node: LogicalPlan,
+    schema: &DFSchema,
+) -> Result<Transformed<LogicalPlan>> {
+    let mut keys: Vec<&mut Expr> = Vec::new();
+    match &mut node {
+        LogicalPlan::Sort(sort) => keys.extend(keys_with_ties(&mut sort.expr)),
+        // The keys of `USING` are no comparisons yet.
+        LogicalPlan::Join(join) => {
+            keys.extend(join.on.iter_mut().flat_map(|(left, right)| [left, right]))
+        }
+        LogicalPlan::Distinct(Distinct::On(distinct)) => {
+            keys.extend(&mut distinct.on_expr);
+            keys.extend(distinct.sort_expr.iter_mut().flatten().map(|key| &mut key.expr));
+        }
+        LogicalPlan::Distinct(Distinct::All(_)) => {
+            let columns = schema.columns().into_iter().collect();
+            return with_canonical_input(node, &columns, schema);
+        }
+        LogicalPlan::Aggregate(aggregate) => {
+            let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
+            let raw_keys = keys.into_iter().filter(|key| is_raw_float(key, schema));
+            let columns = raw_keys.flat_map(Expr::column_refs).cloned().collect();
+            return with_canonical_input(node, &columns, schema);
+        }
+        _ => {}
+    }
+    let has_changed = correct_keys(keys, schema);
+    Ok(Transformed::new_transformed(node, has_changed))
+}
+
+/// It does not matter which zero comes first in the last key.
+fn keys_with_ties(order: &mut [SortExpr]) -> impl Iterator<Item = &mut Expr> {
+    order.iter_mut().rev().skip(1).map(|key| &mut key.expr)
+}
+
+fn correct_keys(keys: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+    let mut has_changed = false;
+    for key in keys.into_iter().filter(|key| is_raw_float(key, schema)) {
+        *key = CANONICAL.call([std::mem::take(key)]);
+        has_changed = true;
+    }
+    has_changed
+}
+
+fn is_raw_float(key: &Expr, schema: &DFSchema) -> bool {
+    match key {
+        Expr::Alias(alias) => is_raw_float(&alias.expr, schema),
+        _ => !is_canonical(key) && has_float_type(key, schema),
+    }
+}
+
+/// The keys of groups stay plain columns, which other rules rely on.
+fn with_canonical_input(
+    node: LogicalPlan,
+    keys: &HashSet<Column>,
+    schema: &DFSchema,
+) -> Result<Transformed<LogicalPlan>> {
+    if keys.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let mut columns: Vec<Expr> = schema.iter().map(Expr::from).collect();
+    let is_key = |column: &&mut Expr| column.try_as_col().is_some_and(|it| keys.contains(it));
+    if !correct_keys(columns.iter_mut().filter(is_key).collect(), schema) {
+        return Ok(Transformed::no(node));
+    }
+    node.map_children(|input| {
+        project_as(columns.clone(), schema, Arc::new(input)).map(Transformed::yes)
+    })
+}
