@@ -62,8 +62,10 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
         let usage = || format!("{name} is written {name}(condition)");
         return count_if(call).ok_or_else(usage).map(Some);
     }
-    if let Some(operator) = as_operator(call) {
-        return Ok(Some(operator));
+    if let Some(name) = name_among(call, &OPERATORS) {
+        let arguments = if name == "mod" { "dividend, divisor" } else { "time" };
+        let usage = || format!("{name} is written {name}({arguments})");
+        return as_operator(name, call).ok_or_else(usage).map(Some);
     }
     if let Some(end) = end_of_order(call) {
         return Ok(Some(end));
@@ -154,8 +156,7 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
 }
 
 /// `mod(a, b)` is `a % b`, and `date(time)` is a cast.
-fn as_operator(call: &Function) -> Option<Expr> {
-    let name = name_among(call, &OPERATORS)?;
+fn as_operator(name: &str, call: &Function) -> Option<Expr> {
     let has_clause = call.filter.is_some()
         || call.over.is_some()
         || call.null_treatment.is_some()

@@ -12,11 +12,11 @@ use datafusion::logical_expr::Expr;
 use datafusion::sql::sqlparser::ast::{self, Statement, UnaryOperator, Value};
 
 use super::span::{Factor, narrow};
-use super::{patterns, time_text};
+use super::time_text;
 use crate::error::QueryError;
 use crate::sql::{SECOND, macros, zone};
 
-/// Brings times, intervals, patterns and zones into the forms that DataFusion reads right. Fails for an unknown pattern or zone.
+/// Brings times, intervals and zones into the forms that DataFusion reads right. Fails for an unknown zone.
 pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
     let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
         quote_interval_count(expr);
@@ -25,7 +25,6 @@ pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
         time_text::complete_in_syntax(expr);
         ControlFlow::Continue(())
     });
-    patterns::translate(statement)?;
     zone::resolve(statement)
 }
 

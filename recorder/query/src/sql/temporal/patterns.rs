@@ -1,29 +1,23 @@
 //! PostgreSQL's patterns for `to_char`, such as `YYYY-MM-DD HH24:MI`. DataFusion knows only those of `strftime`.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, StringBuilder};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::functions::datetime::to_char::ToCharFunc;
-use datafusion::logical_expr;
-use datafusion::sql::sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement, visit_expressions_mut,
-};
+use datafusion::logical_expr::Expr;
 
-use super::literals::quoted;
 use crate::error::QueryError;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::limits::unbounded;
-use crate::sql::macros;
 use crate::sql::syntax::external;
 
 pub(super) static STRFTIME_FORMAT: Kernel =
     Kernel::new("strftime_format", "a pattern for to_char", types, translate_all);
 
 /// The formats of durations, which have no `%` either.
-const OF_DURATIONS: [&str; 2] = ["pretty", "ISO8601"];
+pub const OF_DURATIONS: [&str; 2] = ["pretty", "ISO8601"];
 
 /// These may be in any case. One that begins another comes after it.
 const NUMBERS: [(&str, &str); 15] = [
@@ -56,40 +50,15 @@ const NAMES: [(&str, &str); 8] = [
     ("pm", "%P"),
 ];
 
-/// Replaces the patterns of a statement, which DataFusion would return as they are.
-pub(super) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
-    let failure = visit_expressions_mut(statement, |expr| {
-        if let Some(pattern) = pattern_of(expr) {
-            match strftime_format(pattern) {
-                Ok(format) => *pattern = format,
-                Err(error) => return ControlFlow::Break(error),
-            }
-        }
-        ControlFlow::Continue(())
-    });
-    failure.break_value().map_or(Ok(()), Err)
-}
-
-fn pattern_of(expr: &mut Expr) -> Option<&mut String> {
-    let Expr::Function(call) = expr else { return None };
-    macros::name_among(call, &["to_char"])?;
-    let FunctionArguments::List(list) = &mut call.args else { return None };
-    let [_, FunctionArg::Unnamed(FunctionArgExpr::Expr(format))] = &mut list.args[..] else {
-        return None;
-    };
-    quoted(format).filter(|text| is_postgres_pattern(text))
-}
-
 fn is_postgres_pattern(text: &str) -> bool {
     !text.contains('%') && !OF_DURATIONS.contains(&text)
 }
 
-/// Has a pattern that is no literal translated when its value is known.
-pub fn translate_computed(mut expr: logical_expr::Expr) -> Transformed<logical_expr::Expr> {
-    if let logical_expr::Expr::ScalarFunction(call) = &mut expr
+/// Has the pattern of a call translated, which DataFusion would return as it is. The optimiser does that once for a constant.
+pub fn translate(mut expr: Expr) -> Transformed<Expr> {
+    if let Expr::ScalarFunction(call) = &mut expr
         && unbounded(&call.func).inner().is::<ToCharFunc>()
         && let [_, pattern] = &mut call.args[..]
-        && pattern.as_literal().is_none()
         && STRFTIME_FORMAT.arguments_of(pattern).is_none()
     {
         *pattern = STRFTIME_FORMAT.call([std::mem::take(pattern)]);

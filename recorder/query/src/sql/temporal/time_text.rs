@@ -4,12 +4,14 @@
 
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::compute::kernels::cast_utils::string_to_datetime;
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, lit};
 use datafusion::sql::sqlparser::ast::{
     self, DataType, FunctionArg, FunctionArgExpr, FunctionArguments, TypedString, Value,
     ValueWithSpan,
 };
 
+use super::clock::is_timestamp;
 use super::literals::{quoted, text_of};
 use crate::sql::{macros, zone};
 
@@ -18,6 +20,21 @@ pub fn complete_literal(expr: &mut Expr) -> bool {
     let Some(complete) = text_of(expr).and_then(completed) else { return false };
     *expr = lit(complete);
     true
+}
+
+/// Whether an expression casts a string literal to a timestamp.
+pub fn is_cast_of_text(expr: &Expr) -> bool {
+    matches!(expr, Expr::Cast(cast) if is_timestamp(cast.field.data_type()) && text_of(&cast.expr).is_some())
+}
+
+/// Completes the string in such a cast, which a rewrite or a coercion has added.
+pub fn complete_cast(mut expr: Expr) -> Transformed<Expr> {
+    let is_time = is_cast_of_text(&expr);
+    let has_changed = match &mut expr {
+        Expr::Cast(cast) if is_time => complete_literal(&mut cast.expr),
+        _ => false,
+    };
+    Transformed::new_transformed(expr, has_changed)
 }
 
 /// Completes a string that the syntax alone shows to be a time.

@@ -133,3 +133,13 @@ fn functions_that_stand_for_operators_and_computed_patterns() {
         ("SELECT to_char(to_timestamp(0), 'YYYY' || '-MM'), to_char(to_timestamp(0), '%d'::text)", "1970-01,01"),
     ]);
 }
+
+#[test]
+fn a_short_time_is_read_wherever_it_stands_for_one() {
+    let later = "greatest(to_timestamp(0), '2026-3-8 5:00')";
+    Session::new().assert_results(&[
+        (&format!("SELECT extract(hour FROM {later})"), "5"),
+        ("SELECT date_diff('hour', to_timestamp(0), '1970-01-01 5:00')", "5"),
+        ("SELECT time_weighted_avg(n) FROM (SELECT n, to_timestamp(n * 60) AS time FROM orders) WHERE time >= '1970-01-01 0:04' AND time < '1970-01-01 0:06'", "4.5"),
+    ]);
+}

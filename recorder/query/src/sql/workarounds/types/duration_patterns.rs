@@ -7,13 +7,13 @@ use datafusion::logical_expr::{Expr, ExprSchemable};
 
 use crate::sql::limits::unbounded;
 use crate::sql::temporal::literals::text_of;
+use crate::sql::temporal::patterns::OF_DURATIONS;
 
-/// PostgreSQL's patterns have become those of `strftime` by now.
 pub(super) fn check(expr: &Expr, schema: &DFSchema) -> Result<()> {
     if let Expr::ScalarFunction(call) = expr
         && unbounded(&call.func).inner().is::<ToCharFunc>()
         && let [value, pattern] = &call.args[..]
-        && text_of(pattern).is_some_and(|text| text.contains('%'))
+        && text_of(pattern).is_some_and(|text| !OF_DURATIONS.contains(&text))
         && matches!(value.get_type(schema), Ok(DataType::Duration(_)))
     {
         return plan_err!(

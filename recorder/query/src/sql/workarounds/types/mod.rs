@@ -39,8 +39,8 @@ pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
 pub(crate) use self::interval_sums::statement_to_plan;
 pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
-use crate::sql::hidden::rewrite_expressions;
-use crate::sql::temporal::patterns;
+use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::temporal::{patterns, time_text};
 
 /// Registers what the corrected plans call. Other recorders need these, too.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -131,11 +131,12 @@ impl AnalyzerRule for BeforeCoercion {
 fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     duration_patterns::check(&expr, schema)?;
     operands::align(expr, schema)?
+        .transform_data(|expr| Ok(time_text::complete_cast(expr)))?
         .transform_data(|expr| Ok(casts::correct(expr, schema)))?
         .transform_data(|expr| Ok(calendar_addition::correct(expr, schema)))?
         .transform_data(|expr| Ok(negation::correct(expr, schema)))?
         .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
-        .transform_data(|expr| Ok(patterns::translate_computed(expr)))?
+        .transform_data(|expr| Ok(patterns::translate(expr)))?
         .transform_data(|expr| Ok(epoch::correct(expr, schema)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
@@ -144,6 +145,13 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
 
 fn calls<F: ScalarUDFImpl>(call: &ScalarFunction) -> bool {
     call.func.inner().is::<F>()
+}
+
+fn complete_coerced_times(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    if !has_expression(&node, time_text::is_cast_of_text)? {
+        return Ok(Transformed::no(node));
+    }
+    rewrite_expressions(node, |expr| Ok(time_text::complete_cast(expr)))
 }
 
 #[derive(Debug)]

@@ -198,16 +198,22 @@ fn compare_with_rows(value: &mut Expr, rows: &mut Subquery, schema: &DFSchema) -
 /// Aligns operands of which the first is compared with the others. Returns whether any has changed.
 fn compare(mut operands: Vec<Operand<'_>>) -> bool {
     if any(&operands, is_timestamp) {
-        let mut has_new_text = false;
-        for operand in &mut operands {
-            has_new_text |= complete_literal(operand.expr);
-        }
+        let has_new_text = complete_texts(&mut operands);
         return compare_times(&mut operands) || has_new_text;
     }
     if any(&operands, |ty| span_type(ty).is_some()) {
         return compare_spans(&mut operands);
     }
     any(&operands, DataType::is_decimal) && compare_decimals(&mut operands)
+}
+
+/// Writes out the short forms of times. Returns whether there were any.
+fn complete_texts(operands: &mut [Operand<'_>]) -> bool {
+    let mut has_changed = false;
+    for operand in operands {
+        has_changed |= complete_literal(operand.expr);
+    }
+    has_changed
 }
 
 fn compare_decimals(operands: &mut [Operand<'_>]) -> bool {
@@ -269,7 +275,8 @@ fn constant_length(expr: &Expr) -> Option<i64> {
 /// Aligns operands of which one becomes the result. Returns whether any has changed.
 fn choose(operands: &mut [Operand<'_>]) -> bool {
     if any(operands, is_timestamp) {
-        return choose_time(operands);
+        let has_new_text = complete_texts(operands);
+        return choose_time(operands) || has_new_text;
     }
     let has_both_kinds =
         any(operands, |ty| span_type(ty) == Some(DURATION)) && any(operands, |ty| *ty == INTERVAL);
