@@ -175,7 +175,7 @@ impl Shared {
         names::inner(&mut statement).into_iter().for_each(show_columns::escape_table);
         if let Some(sql) = names::inner(&mut statement) {
             workarounds::merge_join_keys(sql, &state, &hidden).map_err(failed)?;
-            workarounds::rename_sort_keys(sql);
+            workarounds::rename_sort_keys(sql, &state);
             workarounds::mark_result_columns(sql);
             workarounds::mark_distinct_keys(sql);
         }

@@ -1,7 +1,8 @@
 //! Lets a statement have expressions that differ only in a cast, such as `min(time)` and `min(time::date)`.
 //!
 //! DataFusion identifies the columns of a plan by names that leave casts out, and refuses two of one name. Such a statement is planned
-//! again with each cast in a function that adds it to the name. Other statements keep the names of their columns.
+//! again with each cast in a function that adds it to the name. The same goes for two subqueries of one name. Other statements keep
+//! the names of their columns.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -18,11 +19,13 @@ use datafusion::logical_expr::{
 };
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    self, GroupByExpr, Ident, Query, SelectItem, SetExpr, Visit, Visitor, visit_expressions,
-    visit_expressions_mut,
+    self, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, Visit, VisitMut, Visitor,
+    VisitorMut, visit_expressions, visit_expressions_mut,
 };
 
-use crate::sql::syntax::nodes::folded;
+use super::optimizer::has_node;
+use super::types::project_as;
+use crate::sql::syntax::nodes::{folded, take};
 use crate::sql::{macros, names, statement_to_plan};
 
 const NAME: &str = "named_cast";
@@ -32,20 +35,42 @@ pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
 ) -> Result<LogicalPlan> {
-    let Some(sql) = names::inner(&mut statement).filter(|sql| has_casts(sql)) else {
+    let Some(sql) = names::inner(&mut statement).filter(|sql| has_nameless_parts(sql)) else {
         return statement_to_plan(state, statement).await;
     };
     let is_misread = Visit::visit(&*sql, &mut CastAliasSearch).is_break();
     let usual = statement_to_plan(state, statement.clone()).await;
-    if usual.is_ok() && !is_misread {
+    if let Ok(plan) = &usual
+        && !is_misread
+        && !has_node(plan, has_namesake_keys)?
+    {
         return usual;
     }
-    names::inner(&mut statement).into_iter().for_each(name_casts);
+    names::inner(&mut statement).into_iter().for_each(name_parts);
     let signature = Signature::any(2, Volatility::Immutable);
     state.register_udf(Arc::new(ScalarUDF::from(NamedCast { signature })))?;
-    let named = statement_to_plan(state, statement).await;
-    // If the names were not the cause, the first error is the one in the user's terms.
-    named.map_err(|error| usual.err().unwrap_or(error))
+    match (usual, statement_to_plan(state, statement).await) {
+        (Ok(usual), Ok(named)) => with_names_of(&usual, named),
+        // If the names were not the cause, the first error is the one in the user's terms.
+        (Err(error), Err(_)) => Err(error),
+        (_, named) => named,
+    }
+}
+
+/// Gives the result of a plan the names that another plan of the same statement has. Programs read the columns by them.
+pub(super) fn with_names_of(usual: &LogicalPlan, plan: LogicalPlan) -> Result<LogicalPlan> {
+    if plan.schema().field_names() == usual.schema().field_names() {
+        return Ok(plan);
+    }
+    let columns = plan.schema().iter().map(Expr::from).collect();
+    project_as(columns, usual.schema(), Arc::new(plan))
+}
+
+/// DataFusion accepts the keys `time` and `time::date`, but its rules then take one for the other.
+fn has_namesake_keys(node: &LogicalPlan) -> bool {
+    let LogicalPlan::Aggregate(aggregate) = node else { return false };
+    let mut names = HashSet::new();
+    !aggregate.schema.field_names().into_iter().all(|name| names.insert(name))
 }
 
 /// Finds a sort key that computes with an alias, if a cast of a column with that name is selected too. The planner takes one for the other.
@@ -108,12 +133,36 @@ fn target_of(expr: &ast::Expr) -> Option<String> {
     }
 }
 
-fn has_casts(statement: &ast::Statement) -> bool {
-    let search = visit_expressions(statement, |expr| match target_of(expr) {
-        Some(_) => ControlFlow::Break(()),
-        None => ControlFlow::Continue(()),
+fn has_nameless_parts(statement: &ast::Statement) -> bool {
+    let search = visit_expressions(statement, |expr| {
+        if target_of(expr).is_some() || matches!(expr, ast::Expr::Subquery(_)) {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
     });
     search.is_break()
+}
+
+fn name_parts(statement: &mut ast::Statement) {
+    let _ = VisitMut::visit(statement, &mut SubqueryNamer);
+    name_casts(statement);
+}
+
+/// Names a selected subquery by its text. DataFusion names it by its column, which is often `count(*)` more than once.
+struct SubqueryNamer;
+
+impl VisitorMut for SubqueryNamer {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for item in &mut select.projection {
+            if let SelectItem::UnnamedExpr(expr @ ast::Expr::Subquery(_)) = item {
+                let alias = Ident::with_quote('"', expr.to_string());
+                *item = SelectItem::ExprWithAlias { expr: take(expr), alias };
+            }
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 fn name_casts(statement: &mut ast::Statement) {

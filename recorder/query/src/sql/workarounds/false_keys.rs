@@ -33,6 +33,13 @@ pub(crate) async fn plan_statement(
     let mut keyless = Box::new(state.clone());
     keyless.register_relation_planner(Arc::new(KeylessRelations::default()))?;
     match cast_names::plan_statement(&mut keyless, statement.clone()).await {
+        // Unique keys show in the name of a window function's column, as another frame.
+        Ok(plan) if has_node(&plan, |node| matches!(node, LogicalPlan::Window(_)))? => {
+            match cast_names::plan_statement(state, statement).await {
+                Ok(usual) => cast_names::with_names_of(&usual, plan),
+                Err(_) => Ok(plan),
+            }
+        }
         Ok(plan) => Ok(plan),
         // A statement may select a column that it does not group by, if it groups by the key of the subquery.
         Err(error) => cast_names::plan_statement(state, statement).await.map_err(|_| error),

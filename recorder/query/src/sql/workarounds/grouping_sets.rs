@@ -3,11 +3,8 @@
 //! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
 //! and the statement fails. No rule rewrites a plain column.
 //!
-//! The same is done for keys of one name, such as `time` and `time::date`, which some rules take for each other.
-//!
 //! The rule that merges equal calls of an aggregate also fails on grouping sets, since it loses their hidden column.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -21,9 +18,7 @@ use super::optimizer::{Decision, has_node};
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) || has_namesakes(&aggregate) => {
-            with_plain_keys(aggregate)
-        }
+        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) => with_plain_keys(aggregate),
         other => Ok(Transformed::no(other)),
     });
     rewritten.data()
@@ -40,11 +35,6 @@ fn has_sets(aggregate: &Aggregate) -> bool {
     matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
 }
 
-fn has_namesakes(aggregate: &Aggregate) -> bool {
-    let mut names = HashSet::new();
-    !aggregate.group_expr.iter().all(|key| names.insert(key.schema_name().to_string()))
-}
-
 fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
     let computed: Vec<Expr> =
@@ -57,10 +47,7 @@ fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     inputs.extend(computed.iter().enumerate().map(|(at, key)| key.clone().alias(key_name(at))));
     let input = LogicalPlan::Projection(Projection::try_new(inputs, aggregate.input)?);
 
-    let sets = aggregate.group_expr.into_iter().map(|key| match key {
-        Expr::GroupingSet(_) => with_columns(key, &computed),
-        single => Ok(as_column(single, &computed).data),
-    });
+    let sets = aggregate.group_expr.into_iter().map(|set| with_columns(set, &computed));
     let calls = aggregate.aggr_expr.into_iter().map(|call| {
         // `grouping` finds its arguments among the keys.
         if is_grouping(&call) { with_columns(call, &computed) } else { Ok(call) }
@@ -95,12 +82,11 @@ fn is_grouping(call: &Expr) -> bool {
 
 /// Replaces the computed keys among the direct operands of an expression.
 fn with_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
-    expr.map_children(|operand| Ok(as_column(operand, computed))).data()
-}
-
-fn as_column(key: Expr, computed: &[Expr]) -> Transformed<Expr> {
-    match computed.iter().position(|other| *other == key) {
-        Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
-        None => Transformed::no(key),
-    }
+    let replaced = expr.map_children(|operand| {
+        Ok(match computed.iter().position(|key| *key == operand) {
+            Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
+            None => Transformed::no(operand),
+        })
+    });
+    replaced.data()
 }

@@ -1,23 +1,25 @@
 //! Makes `ORDER BY` use the column of the result that it names.
 //!
 //! DataFusion looks such a name up once more among the columns that the result is computed from. In
-//! `SELECT time::date AS day, max(time) AS time … GROUP BY 1 ORDER BY time` it finds the key of the groups, and sorts by `day`. So the
-//! syntax tree gets a parameter in place of the name, and the plan gets the column.
+//! `SELECT time::date AS day, max(time) AS time … GROUP BY 1 ORDER BY time` it finds the key of the groups, and sorts by `day`. A computed
+//! column without an alias it may not find at all. So the syntax tree gets a parameter in place of the key, and the plan gets the column.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult};
-use datafusion::common::{Column, Result};
+use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast::{
     self, Distinct, OrderByKind, Query, SelectItem, SetExpr, Statement, Value, VisitMut, VisitorMut,
 };
 
 use crate::sql::macros::name_among;
-use crate::sql::syntax::nodes::{folded, literal, number};
+use crate::sql::syntax::nodes::{folded, literal};
 
-/// The column's name follows. No statement can contain this, since the name of a parameter has no space.
-const MARK: &str = "$result column ";
+// No statement can contain these, since the name of a parameter has no space.
+const MARK_OF_NAME: &str = "$result column ";
+const MARK_OF_INDEX: &str = "$result index ";
 
 pub(crate) fn mark_result_columns(statement: &mut Statement) {
     let _ = statement.visit(&mut SortKeyMarker);
@@ -25,19 +27,25 @@ pub(crate) fn mark_result_columns(statement: &mut Statement) {
 
 pub(crate) fn resolve_result_columns(plan: LogicalPlan) -> Result<LogicalPlan> {
     let resolved = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Sort(_) => node.map_expressions(|key| Ok(resolve(key))),
+        LogicalPlan::Sort(ref sort) => {
+            let result = Arc::clone(sort.input.schema());
+            node.map_expressions(|key| {
+                let column = marked_column(&key, &result).map(Expr::Column);
+                Ok(column.map_or(Transformed::no(key), Transformed::yes))
+            })
+        }
         other => Ok(Transformed::no(other)),
     });
     resolved.data()
 }
 
-fn resolve(key: Expr) -> Transformed<Expr> {
-    if let Expr::Placeholder(parameter) = &key
-        && let Some(name) = parameter.id.strip_prefix(MARK)
-    {
-        return Transformed::yes(Expr::Column(Column::new_unqualified(name)));
+fn marked_column(key: &Expr, result: &DFSchema) -> Option<Column> {
+    let Expr::Placeholder(parameter) = key else { return None };
+    if let Some(name) = parameter.id.strip_prefix(MARK_OF_NAME) {
+        return Some(Column::new_unqualified(name));
     }
-    Transformed::no(key)
+    let index = parameter.id.strip_prefix(MARK_OF_INDEX)?.parse().ok()?;
+    result.iter().nth(index).map(Column::from)
 }
 
 struct SortKeyMarker;
@@ -61,13 +69,20 @@ impl VisitorMut for SortKeyMarker {
 }
 
 fn mark(key: &mut ast::Expr, items: &[SelectItem]) {
-    let Some(index) = index_of(key, items) else { return };
-    if let SelectItem::ExprWithAlias { alias, .. } = &items[index] {
-        *key = ast::Expr::value(Value::Placeholder(format!("{MARK}{}", folded(alias))));
-    } else if are_single_columns(&items[..=index]) {
-        // After `DISTINCT`, DataFusion does not find a selected expression again if it reads a column that is not selected.
-        *key = number(index as u64 + 1);
+    let Some(index) = index_of(without_brackets(key), items) else { return };
+    let mark = match &items[index] {
+        SelectItem::ExprWithAlias { alias, .. } => format!("{MARK_OF_NAME}{}", folded(alias)),
+        _ if are_single_columns(&items[..=index]) => format!("{MARK_OF_INDEX}{index}"),
+        _ => return,
+    };
+    *key = ast::Expr::value(Value::Placeholder(mark));
+}
+
+fn without_brackets(mut key: &ast::Expr) -> &ast::Expr {
+    while let ast::Expr::Nested(inner) = key {
+        key = inner;
     }
+    key
 }
 
 /// The item of the select list that a key names, by its position, its alias or its expression.

@@ -3,21 +3,25 @@
 //! DataFusion selects the key beside the result, and then refuses the two columns of one name. Here it is selected under another name, and
 //! left out again after the sort.
 
+use std::collections::HashSet;
 use std::ops::ControlFlow;
 
+use datafusion::execution::SessionState;
 use datafusion::sql::sqlparser::ast::{
-    Distinct, ExcludeSelectItem, Expr, GroupByExpr, Ident, ObjectName, OrderByKind, PipeOperator,
-    Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut, WildcardAdditionalOptions,
-    visit_expressions,
+    Distinct, ExcludeSelectItem, Expr, Function, GroupByExpr, Ident, ObjectName, OrderByKind,
+    PipeOperator, Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut,
+    WildcardAdditionalOptions, visit_expressions,
 };
 
-pub(crate) fn rename_sort_keys(statement: &mut Statement) {
-    let _ = statement.visit(&mut SortKeyRenamer);
+pub(crate) fn rename_sort_keys(statement: &mut Statement, state: &SessionState) {
+    let _ = statement.visit(&mut SortKeyRenamer { state });
 }
 
-struct SortKeyRenamer;
+struct SortKeyRenamer<'a> {
+    state: &'a SessionState,
+}
 
-impl VisitorMut for SortKeyRenamer {
+impl VisitorMut for SortKeyRenamer<'_> {
     type Break = ();
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
@@ -28,7 +32,7 @@ impl VisitorMut for SortKeyRenamer {
         {
             let mut added = Vec::new();
             for key in keys {
-                if is_shadowed(&key.expr, select) {
+                if is_shadowed(&key.expr, select, self.state) {
                     let alias = Ident::with_quote('"', format!("sort key {}", added.len()));
                     let expr = std::mem::replace(&mut key.expr, Expr::Identifier(alias.clone()));
                     added.push(ObjectName::from(vec![alias.clone()]));
@@ -55,7 +59,7 @@ fn takes_more_columns(select: &Select) -> bool {
 }
 
 /// Whether a key is not selected, and reads a table's column whose name is an alias.
-fn is_shadowed(key: &Expr, select: &Select) -> bool {
+fn is_shadowed(key: &Expr, select: &Select, state: &SessionState) -> bool {
     let mut aliases = Vec::new();
     for item in &select.projection {
         if let SelectItem::ExprWithAlias { expr, alias } = item {
@@ -67,8 +71,19 @@ fn is_shadowed(key: &Expr, select: &Select) -> bool {
     }
     let is_alias = |name: &Ident| aliases.iter().any(|it| it.eq_ignore_ascii_case(&name.value));
     let mut has_alias = false;
+    // An aggregate reads the table's columns, whatever the aliases are.
+    let mut aggregated_parts: HashSet<*const Expr> = HashSet::new();
     let search = visit_expressions(key, |part| {
         match part {
+            Expr::Function(call) if is_aggregate(call, state) => {
+                let _ = visit_expressions(call, |inner| {
+                    aggregated_parts.insert(inner);
+                    ControlFlow::<()>::Continue(())
+                });
+            }
+            Expr::Identifier(name) if aggregated_parts.contains(&std::ptr::from_ref(part)) => {
+                has_alias |= is_alias(name);
+            }
             // It may name a column of the result, which the select list cannot read.
             Expr::Identifier(_) => return ControlFlow::Break(()),
             Expr::CompoundIdentifier(parts) => has_alias |= parts.last().is_some_and(is_alias),
@@ -77,4 +92,9 @@ fn is_shadowed(key: &Expr, select: &Select) -> bool {
         ControlFlow::Continue(())
     });
     has_alias && search.is_continue()
+}
+
+fn is_aggregate(call: &Function, state: &SessionState) -> bool {
+    call.over.is_none()
+        && state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase())
 }

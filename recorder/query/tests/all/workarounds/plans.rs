@@ -162,7 +162,7 @@ fn grouping_sets_can_have_equal_calls() {
 fn a_key_and_its_cast_can_be_keys() {
     let sql =
         format!("SELECT x AS a, x::int AS b, count(*) FROM {ROWS} WHERE ok GROUP BY x, x::int");
-    assert_corrected("grouping_sets.rs", &sql, &json!([[1.5, 1, 1]]));
+    assert_corrected("cast_names.rs", &sql, &json!([[1.5, 1, 1]]));
 }
 
 #[test]
@@ -276,4 +276,22 @@ fn a_stored_negative_zero_is_a_peer_of_zero() {
     for (sql, right) in cases {
         assert_corrected("types/float_keys.rs", &sql.replace('@', zeros), &right);
     }
+}
+
+#[test]
+fn a_computed_column_without_an_alias_can_be_a_sort_key() {
+    let sql = format!("SELECT n % 2, count(*) + 1 FROM {ROWS} GROUP BY 1 ORDER BY 2");
+    assert_corrected("result_columns.rs", &sql, &json!([[1, 2], [0, 3]]));
+}
+
+#[test]
+fn an_aggregate_in_a_sort_key_reads_the_table() {
+    let sql = format!("SELECT n % 2, round(max(x)) AS x FROM {ROWS} GROUP BY 1 ORDER BY min(x)");
+    assert_corrected("shadowed_sort_key.rs", &sql, &json!([[0, 3.0], [1, 2.0]]));
+}
+
+#[test]
+fn subqueries_can_have_columns_of_one_name() {
+    let sql = format!("SELECT (SELECT count(*) FROM {ROWS}), (SELECT count(*) FROM range(2))");
+    assert_corrected("cast_names.rs", &sql, &json!([[3, 2]]));
 }
