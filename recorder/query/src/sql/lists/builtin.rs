@@ -57,6 +57,14 @@ pub(super) struct ListFunction {
     signature: Signature,
 }
 
+/// DataFusion's own function, if a [`ListFunction`] stands for it.
+pub(crate) fn original(function: &ScalarUDF) -> &ScalarUDF {
+    match function.inner().downcast_ref::<ListFunction>() {
+        Some(stand_in) => &stand_in.inner,
+        None => function,
+    }
+}
+
 impl ListFunction {
     /// The call that it stands for.
     pub fn expand(&self, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {

@@ -16,6 +16,7 @@ use datafusion::common::Result;
 use datafusion::execution::registry::FunctionRegistry;
 
 pub(crate) use access::ListAccess;
+pub(crate) use builtin::original;
 pub(crate) use convert::TO_LIST;
 use convert::as_list;
 pub(crate) use pushdown::{plan, with_lists};

@@ -1,78 +1,149 @@
-//! Computes with ranks and row numbers as with other integers.
+//! Computes with ranks, row numbers and the lengths of lists as with other integers.
 //!
 //! DataFusion makes them unsigned, and so a decimal beside a signed number. `(row_number() OVER (…) - 1) / 10` then has a fraction.
 //! A stored unsigned column stays as it is, since its values may be too large for a signed one.
 
-use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
-use datafusion::common::{Column, Result};
-use datafusion::logical_expr::{Expr, LogicalPlan, Operator, cast};
+use std::sync::Arc;
 
-use crate::sql::hidden::rewrite_expressions;
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{Column, Result};
+use datafusion::functions_aggregate::approx_distinct::ApproxDistinct;
+use datafusion::functions_nested::cardinality::Cardinality;
+use datafusion::functions_nested::length::ArrayLength;
+use datafusion::functions_nested::position::ArrayPosition;
+use datafusion::logical_expr::{Expr, LogicalPlan, Union, cast};
+
+use super::optimizer::has_node;
+use super::types::project_as;
+use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::lists;
 
 pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let search = plan.apply_with_subqueries(|node| match node {
-        LogicalPlan::Window(_) => Ok(TreeNodeRecursion::Stop),
-        _ => Ok(TreeNodeRecursion::Continue),
-    })?;
-    if search != TreeNodeRecursion::Stop {
+    let has_counts = |node: &LogicalPlan| {
+        matches!(node, LogicalPlan::Window(_)) || has_expression(node, is_count).unwrap_or(true)
+    };
+    if !has_node(&plan, has_counts)? {
         return Ok(plan);
     }
     let mut has_changed = false;
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let inputs: Vec<LogicalPlan> = node.inputs().into_iter().cloned().collect();
-        let node = rewrite_expressions(node, |expr| Ok(with_signed_operands(expr, &inputs)))?;
+        let node = match node {
+            LogicalPlan::Union(union) => with_signed_branches(union)?,
+            other => rewrite_expressions(other, |expr| with_signed_operands(expr, &inputs))?,
+        };
         has_changed |= node.transformed;
         if has_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
     });
     rewritten.data()
 }
 
-fn with_signed_operands(mut expr: Expr, inputs: &[LogicalPlan]) -> Transformed<Expr> {
+/// Comparisons stay as they are, since a limit on a row number is found in them.
+fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transformed<Expr>> {
+    let computes = match &expr {
+        Expr::BinaryExpr(binary) => binary.op.is_numerical_operators(),
+        Expr::ScalarFunction(_) | Expr::Case(_) => true,
+        _ => false,
+    };
+    if !computes {
+        return Ok(Transformed::no(expr));
+    }
+    expr.map_children(|operand| {
+        let is_unsigned_rank =
+            operand.try_as_col().is_some_and(|it| inputs.iter().any(|input| is_rank(it, input)));
+        if is_unsigned_rank || is_count(&operand) {
+            return Ok(Transformed::yes(cast(operand, DataType::Int64)));
+        }
+        Ok(Transformed::no(operand))
+    })
+}
+
+/// Whether an expression calls a function that counts, and has an unsigned result.
+fn is_count(expr: &Expr) -> bool {
+    match expr {
+        Expr::ScalarFunction(call) => {
+            let function = lists::original(&call.func).inner();
+            function.is::<ArrayLength>()
+                || function.is::<Cardinality>()
+                || function.is::<ArrayPosition>()
+        }
+        Expr::AggregateFunction(call) => call.func.inner().is::<ApproxDistinct>(),
+        _ => false,
+    }
+}
+
+/// Casts the ranks that share a column of a union with signed numbers.
+fn with_signed_branches(mut union: Union) -> Result<Transformed<LogicalPlan>> {
+    let branches = union.inputs.clone();
+    let is_signed = |at: usize| {
+        branches.iter().any(|branch| branch.schema().field(at).data_type().is_signed_integer())
+    };
     let mut has_changed = false;
-    if let Expr::BinaryExpr(binary) = &mut expr
-        && is_arithmetic(binary.op)
-    {
-        for operand in [&mut *binary.left, &mut *binary.right] {
-            if matches!(&*operand, Expr::Column(it) if inputs.iter().any(|input| is_rank(it, input)))
-            {
-                *operand = cast(std::mem::take(operand), DataType::Int64);
-                has_changed = true;
-            }
+    for branch in &mut union.inputs {
+        let mut columns = Vec::new();
+        for (at, column) in branch.schema().columns().into_iter().enumerate() {
+            let needs_cast = is_signed(at) && is_rank(&column, branch);
+            let column = Expr::from(column);
+            columns.push(if needs_cast { cast(column, DataType::Int64) } else { column });
+        }
+        if columns.iter().any(|column| column.try_as_col().is_none()) {
+            *branch = Arc::new(project_as(columns, branch.schema(), Arc::clone(branch))?);
+            has_changed = true;
         }
     }
-    Transformed::new_transformed(expr, has_changed)
+    if has_changed {
+        union = Union::try_new_with_loose_types(union.inputs)?;
+    }
+    Ok(Transformed::new_transformed(LogicalPlan::Union(union), has_changed))
 }
 
-fn is_arithmetic(operator: Operator) -> bool {
-    use Operator::{Divide, Minus, Modulo, Multiply, Plus};
-    matches!(operator, Plus | Minus | Multiply | Divide | Modulo)
-}
-
-/// Whether a column of a plan comes unchanged from a window function that counts rows.
+/// Whether a column of a plan is unsigned, and has no other source than functions that count.
 fn is_rank(column: &Column, plan: &LogicalPlan) -> bool {
-    let Some(at) = plan.schema().maybe_index_of_column(column) else { return false };
+    plan.schema().maybe_index_of_column(column).is_some_and(|at| is_rank_at(at, plan))
+}
+
+fn is_rank_at(at: usize, plan: &LogicalPlan) -> bool {
     if *plan.schema().field(at).data_type() != DataType::UInt64 {
         return false;
     }
     match plan {
-        LogicalPlan::Projection(projection) => match projection.expr[at].clone().unalias() {
-            Expr::Column(source) => is_rank(&source, &projection.input),
-            _ => false,
-        },
-        LogicalPlan::SubqueryAlias(alias) => {
-            is_rank(&Column::from(alias.input.schema().qualified_field(at)), &alias.input)
-        }
+        LogicalPlan::Projection(projection) => passes_rank(&projection.expr[at], &projection.input),
+        LogicalPlan::SubqueryAlias(alias) => is_rank_at(at, &alias.input),
         LogicalPlan::Window(window) => match at.checked_sub(window.input.schema().fields().len()) {
-            Some(call) => counts_rows(&window.window_expr[call]),
-            None => is_rank(column, &window.input),
+            Some(call) => passes_rank(&window.window_expr[call], &window.input),
+            None => is_rank_at(at, &window.input),
         },
-        LogicalPlan::Union(_) | LogicalPlan::RecursiveQuery(_) => false,
-        other => other.inputs().into_iter().any(|input| is_rank(column, input)),
+        LogicalPlan::Aggregate(aggregate) => {
+            let first_call = plan.schema().fields().len() - aggregate.aggr_expr.len();
+            match at.checked_sub(first_call) {
+                Some(call) => passes_rank(&aggregate.aggr_expr[call], &aggregate.input),
+                None => is_rank(&plan.schema().qualified_field(at).into(), &aggregate.input),
+            }
+        }
+        LogicalPlan::Union(union) => union.inputs.iter().all(|branch| is_rank_at(at, branch)),
+        LogicalPlan::RecursiveQuery(_) => false,
+        other => {
+            let column = Column::from(other.schema().qualified_field(at));
+            other.inputs().into_iter().any(|input| is_rank(&column, input))
+        }
     }
 }
 
-/// A call that reads no column cannot return a stored value.
-fn counts_rows(call: &Expr) -> bool {
-    matches!(call, Expr::WindowFunction(call) if !call.params.args.iter().any(Expr::any_column_refs))
+/// Whether an unsigned expression is a rank, or selects or adds ranks.
+fn passes_rank(expr: &Expr, input: &LogicalPlan) -> bool {
+    match expr {
+        Expr::Alias(alias) => passes_rank(&alias.expr, input),
+        Expr::Column(column) => is_rank(column, input),
+        _ if is_count(expr) => true,
+        Expr::AggregateFunction(call) => {
+            call.params.args.first().is_some_and(|value| passes_rank(value, input))
+        }
+        // A call that reads no column cannot return a stored value.
+        Expr::WindowFunction(call) => {
+            let value = call.params.args.first();
+            value.is_none_or(|value| !value.any_column_refs() || passes_rank(value, input))
+        }
+        _ => false,
+    }
 }

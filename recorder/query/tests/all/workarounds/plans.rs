@@ -171,6 +171,11 @@ fn ranks_are_divided_as_integers() {
     let sql =
         format!("SELECT (k - 1) / 2, row_number() OVER (ORDER BY n) / 2 FROM ({ranks}) ORDER BY n");
     assert_corrected("signed_ranks.rs", &sql, &json!([[0, 0], [0, 1], [1, 1]]));
+    let sql = format!("SELECT max(k) / 2, sum(7 / nullif(k, 1)) FROM ({ranks})");
+    assert_corrected("signed_ranks.rs", &sql, &json!([[1, 5]]));
+    let sql = format!("SELECT max(k / 2) FROM (SELECT k FROM ({ranks}) UNION ALL SELECT 1)");
+    assert_corrected("signed_ranks.rs", &sql, &json!([[1]]));
+    assert_corrected("signed_ranks.rs", "SELECT array_length([1, 2, 3]) / 2", &json!([[1]]));
 }
 
 #[test]
@@ -294,4 +299,10 @@ fn an_aggregate_in_a_sort_key_reads_the_table() {
 fn subqueries_can_have_columns_of_one_name() {
     let sql = format!("SELECT (SELECT count(*) FROM {ROWS}), (SELECT count(*) FROM range(2))");
     assert_corrected("cast_names.rs", &sql, &json!([[3, 2]]));
+}
+
+#[test]
+fn a_minus_does_not_invert_bits() {
+    let sql = "SELECT value & -value FROM range(4, 7)";
+    assert_corrected("types/negation.rs", sql, &json!([[4], [1], [2]]));
 }

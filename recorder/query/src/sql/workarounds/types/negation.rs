@@ -3,8 +3,8 @@
 //! DataFusion cannot negate a decimal that is NULL, which also stands for an unknown bound. So it fails to plan a window in order of
 //! `-price`. It refuses to negate an unsigned integer, such as a rank.
 //!
-//! Nor can it negate the unknown bounds of a computed value, so it rejects its own plan for `ORDER BY -abs(x)`. And it flips the sign of
-//! NaN, which is then less than any number.
+//! Nor can it negate the unknown bounds of a computed value, so it rejects its own plan for `ORDER BY -abs(x)`. It flips the sign of NaN,
+//! which is then less than any number. And it simplifies `n & -n` as if the minus inverted the bits.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
@@ -32,9 +32,5 @@ pub(super) fn correct(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
 }
 
 fn needs_product(value: &Expr, ty: &DataType) -> bool {
-    match value {
-        Expr::Literal(..) => false,
-        Expr::Column(_) => ty.is_floating(),
-        _ => ty.is_floating() || ty.is_signed_integer(),
-    }
+    value.as_literal().is_none() && (ty.is_floating() || ty.is_signed_integer())
 }
