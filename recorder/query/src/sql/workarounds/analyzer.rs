@@ -8,7 +8,10 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
 
 use super::subqueries::{SubqueryJoins, check_no_outer_reference};
-use super::{empty_subquery, narrowing_casts, set_duplicates};
+use super::{
+    empty_subquery, guarded_division, narrowing_casts, pruned_columns, set_duplicates,
+    simplifications,
+};
 
 /// DataFusion's analyzer rules, after ours.
 pub(crate) fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
@@ -29,7 +32,10 @@ impl AnalyzerRule for RelationalCorrections {
             let node = if is_changed { node.recompute_schema()? } else { node };
             let mut corrected = narrowing_casts::keep_try_casts(node)?
                 .transform_data(set_duplicates::count_duplicates)?
+                .transform_data(pruned_columns::keep_recursion_whole)?
                 .transform_data(empty_subquery::allow_null)?
+                .transform_data(guarded_division::guard_arguments)?
+                .transform_data(simplifications::hide_conditions)?
                 .transform_data(|node| subqueries.replace_in(node))?;
             is_changed |= corrected.transformed;
             corrected.transformed = is_changed;

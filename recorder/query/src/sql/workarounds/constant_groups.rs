@@ -4,8 +4,7 @@
 //! also moves a condition that names no column below the aggregate, where it removes the input and not the result.
 
 use datafusion::common::Result;
-use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
 
 use super::optimizer::Decision;
 
@@ -14,19 +13,8 @@ pub(super) fn keep_keys(plan: &LogicalPlan) -> Result<Decision> {
     Ok(Decision::skip_if(!aggregate.group_expr.iter().any(Expr::any_column_refs)))
 }
 
-pub(super) fn keep_filter_above(plan: &LogicalPlan) -> Result<Decision> {
-    Ok(Decision::skip_if(matches!(plan, LogicalPlan::Filter(filter) if must_stay_above(filter))))
-}
-
-/// Whether this filter, or one directly below it, would change the result of an aggregate by moving below it.
-fn must_stay_above(filter: &Filter) -> bool {
-    let mut conditions = split_conjunction(&filter.predicate);
-    let mut below = &*filter.input;
-    while let LogicalPlan::Filter(next) = below {
-        conditions.extend(split_conjunction(&next.predicate));
-        below = &next.input;
-    }
-    let LogicalPlan::Aggregate(aggregate) = below else { return false };
+/// Whether one of some conditions would change the result of an aggregate by moving below it.
+pub(super) fn must_stay_above(conditions: &[&Expr], aggregate: &Aggregate) -> bool {
     let has_total = aggregate.group_expr.iter().all(|key| matches!(key, Expr::GroupingSet(_)));
     // `random() < 0.5` is to choose among the groups, and not among their rows.
     conditions.iter().any(|it| it.is_volatile() || (has_total && !it.any_column_refs()))

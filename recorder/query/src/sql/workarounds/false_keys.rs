@@ -113,24 +113,12 @@ pub(super) fn keep_distinct(plan: &LogicalPlan) -> Result<Decision> {
     Ok(Decision::Replace(Box::new(LogicalPlan::Aggregate(groups))))
 }
 
-/// The rule that this guards gets the whole plan at once.
-pub(super) fn keep_group_keys(plan: &LogicalPlan) -> Result<Decision> {
-    if !has_node(plan, groups_unique_rows)? {
-        return Ok(Decision::Apply);
-    }
-    let corrected = plan.clone().transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate) => with_certain_keys(aggregate).map(Transformed::yes),
-        other => Ok(Transformed::no(other)),
-    });
-    Ok(Decision::ApplyTo(Box::new(corrected.data()?)))
-}
-
-fn groups_unique_rows(node: &LogicalPlan) -> bool {
+pub(super) fn groups_unique_rows(node: &LogicalPlan) -> bool {
     let LogicalPlan::Aggregate(aggregate) = node else { return false };
     has_keys(&aggregate.input) || !outer_row_keys(aggregate).is_empty()
 }
 
-fn with_certain_keys(mut aggregate: Aggregate) -> Result<LogicalPlan> {
+pub(super) fn with_certain_keys(mut aggregate: Aggregate) -> Result<LogicalPlan> {
     let keys = outer_row_keys(&aggregate);
     aggregate.input = Arc::new(with_keys(Arc::unwrap_or_clone(aggregate.input), &keys)?);
     Ok(LogicalPlan::Aggregate(aggregate))

@@ -7,11 +7,12 @@
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
-use datafusion::logical_expr::{Expr, ExprSchemable, Filter, LogicalPlan};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::physical_expr::intervals::utils::{is_datatype_supported, is_operator_supported};
 
 /// Each condition is hidden by itself, since the physical optimiser may move it to another filter.
-pub(super) fn hide_computed_conditions(mut filter: Filter) -> Result<Transformed<LogicalPlan>> {
+pub(super) fn hide_computed_conditions(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(mut filter) = node else { return Ok(Transformed::no(node)) };
     let mut conditions = Vec::new();
     let mut is_changed = false;
     for condition in split_conjunction(&filter.predicate) {

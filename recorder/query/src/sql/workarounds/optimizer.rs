@@ -15,7 +15,9 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
-use super::{constant_groups, false_keys, grouping_sets, null_safe_joins};
+use super::{
+    constant_groups, false_keys, grouping_sets, null_safe_joins, pruned_columns, pushed_filters,
+};
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
 
@@ -40,10 +42,10 @@ type Guard = fn(&LogicalPlan) -> Result<Decision>;
 pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
     let guarded = [
         guard(EliminateGroupByConstant::new(), constant_groups::keep_keys),
-        guard(PushDownFilter::new(), constant_groups::keep_filter_above),
+        guard(PushDownFilter::new(), pushed_filters::guard_filter),
         guard(EliminateDuplicatedExpr::new(), false_keys::keep_sort_keys),
         guard(ReplaceDistinctWithAggregate::new(), false_keys::keep_distinct),
-        guard(OptimizeProjections::new(), false_keys::keep_group_keys),
+        guard(OptimizeProjections::new(), pruned_columns::guard_plan),
         guard(EliminateCrossJoin::new(), null_safe_joins::keep_join_order),
         guard(ExtractEquijoinPredicate::new(), null_safe_joins::keep_equalities),
         guard(CommonSubexprEliminate::new(), grouping_sets::keep_equal_calls),

@@ -68,12 +68,12 @@ fn correct(plan: LogicalPlan) -> Result<LogicalPlan> {
         return Ok(plan);
     }
     let corrected = plan.transform_up_with_subqueries(|node| {
-        computed_lists::compare_each_row(node)?.transform_data(|node| match node {
-            LogicalPlan::Filter(filter) => filter_bounds::hide_computed_conditions(filter),
-            other => repeated_order::without_repeated_keys(other)?
-                .transform_data(null_filters::reject_null)?
-                .transform_data(expression_order::hide_false_orders),
-        })
+        computed_lists::compare_each_row(node)?
+            .transform_data(guarded_division::guard_filter)?
+            .transform_data(filter_bounds::hide_computed_conditions)?
+            .transform_data(repeated_order::without_repeated_keys)?
+            .transform_data(null_filters::reject_null)?
+            .transform_data(expression_order::hide_false_orders)
     });
     corrected.data()
 }

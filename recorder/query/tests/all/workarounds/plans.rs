@@ -284,6 +284,31 @@ fn a_stored_negative_zero_is_a_peer_of_zero() {
 }
 
 #[test]
+fn conditions_keep_their_meaning() {
+    let cases = [
+        ("n IN (n, 7) AND n IN (2, 8)", json!([[2]])),
+        ("n IN (1, 2, 7, 8) AND n NOT IN (NULL, 2, 5, 6)", json!([])),
+        ("nullif(n, 4) NOT IN (1) OR nullif(n, 4) NOT IN (2)", json!([[1], [2]])),
+        ("CASE WHEN n > 1 THEN 4 / (n - 1) > 1 ELSE false END", json!([[2]])),
+    ];
+    for (condition, right) in cases {
+        let sql = format!("SELECT n FROM {ROWS} WHERE {condition} ORDER BY n");
+        assert_corrected("simplifications.rs", &sql, &right);
+    }
+}
+
+#[test]
+fn a_filter_is_moved_only_where_it_means_the_same() {
+    let sql = format!("SELECT n FROM {ROWS} WHERE n = 2 AND 1 + 1 = n");
+    assert_corrected("pushed_filters.rs", &sql, &json!([[2]]));
+    let peers = format!(
+        "SELECT v, count(*) OVER (PARTITION BY v::int) AS k FROM (SELECT x AS v FROM {ROWS})"
+    );
+    let sql = format!("SELECT k FROM ({peers}) WHERE v = 1.5");
+    assert_corrected("pushed_filters.rs", &sql, &json!([[2]]));
+}
+
+#[test]
 fn a_computed_column_without_an_alias_can_be_a_sort_key() {
     let sql = format!("SELECT n % 2, count(*) + 1 FROM {ROWS} GROUP BY 1 ORDER BY 2");
     assert_corrected("result_columns.rs", &sql, &json!([[1, 2], [0, 3]]));
@@ -305,4 +330,30 @@ fn subqueries_can_have_columns_of_one_name() {
 fn a_minus_does_not_invert_bits() {
     let sql = "SELECT value & -value FROM range(4, 7)";
     assert_corrected("types/negation.rs", sql, &json!([[4], [1], [2]]));
+}
+
+#[test]
+fn a_condition_keeps_zero_from_a_division() {
+    let numbers = "(SELECT value % 3 AS n FROM range(6))";
+    let cases = [
+        ("SELECT count(*) FROM @ WHERE n <> 0 AND 4 / n > 2", json!([[2]])),
+        ("SELECT sum(4 / n) FILTER (WHERE n <> 0) FROM @ GROUP BY n < 5", json!([[12]])),
+        ("SELECT DISTINCT sum(4 / n) FILTER (WHERE n <> 0) OVER () FROM @", json!([[12]])),
+    ];
+    for (sql, right) in cases {
+        assert_corrected("guarded_division.rs", &sql.replace('@', numbers), &right);
+    }
+}
+
+#[test]
+fn a_recursion_keeps_the_columns_that_only_it_reads() {
+    let doubling = "SELECT 1 AS i, 1 AS v UNION ALL SELECT i + 1, v * 2 FROM r WHERE i < 4";
+    let sql = format!("WITH RECURSIVE r AS ({doubling}) SELECT sum(v) FROM r");
+    assert_corrected("pruned_columns.rs", &sql, &json!([[15]]));
+}
+
+#[test]
+fn the_same_computation_can_be_done_twice() {
+    let sql = "SELECT x + 1 AS x FROM (SELECT x + 1 AS x FROM (SELECT 1 AS x))";
+    assert_corrected("pruned_columns.rs", sql, &json!([[3]]));
 }

@@ -1,0 +1,61 @@
+//! Divides only in the rows that a condition has let through.
+//!
+//! DataFusion computes all parts of a filter for all rows, and an aggregate's argument before its `FILTER`. So
+//! `WHERE n <> 0 AND total / n > 1` fails with a division by zero. It computes the result of a `CASE` only where that is needed.
+
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, Result};
+use datafusion::logical_expr::utils::{conjunction, split_conjunction};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, lit, when};
+
+use crate::sql::hidden::rewrite_expressions;
+
+/// It must follow the optimiser, which merges filters, and turns such a `CASE` into `AND` again.
+pub(super) fn guard_filter(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(mut filter) = node else { return Ok(Transformed::no(node)) };
+    let conditions = split_conjunction(&filter.predicate).into_iter().cloned();
+    let (dividing, others): (Vec<Expr>, Vec<Expr>) =
+        conditions.partition(|condition| may_divide_by_zero(condition, filter.input.schema()));
+    let (Some(dividing), Some(others)) = (conjunction(dividing), conjunction(others)) else {
+        return Ok(Transformed::no(LogicalPlan::Filter(filter)));
+    };
+    filter.predicate = when(others, dividing).otherwise(lit(false))?;
+    Ok(Transformed::yes(LogicalPlan::Filter(filter)))
+}
+
+pub(super) fn guard_arguments(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let schema = match &node {
+        LogicalPlan::Aggregate(aggregate) => aggregate.input.schema().clone(),
+        LogicalPlan::Window(window) => window.input.schema().clone(),
+        _ => return Ok(Transformed::no(node)),
+    };
+    rewrite_expressions(node, |mut expr| {
+        let (filter, arguments) = match &mut expr {
+            Expr::AggregateFunction(call) => (&call.params.filter, &mut call.params.args),
+            Expr::WindowFunction(call) => (&call.params.filter, &mut call.params.args),
+            _ => return Ok(Transformed::no(expr)),
+        };
+        let mut has_changed = false;
+        for argument in arguments {
+            if let Some(filter) = filter
+                && !filter.is_volatile()
+                && may_divide_by_zero(argument, &schema)
+            {
+                *argument = when((**filter).clone(), std::mem::take(argument)).end()?;
+                has_changed = true;
+            }
+        }
+        Ok(Transformed::new_transformed(expr, has_changed))
+    })
+}
+
+/// A float that is divided by zero is no error.
+fn may_divide_by_zero(expr: &Expr, schema: &DFSchema) -> bool {
+    let search = expr.exists(|part| {
+        Ok(matches!(part, Expr::BinaryExpr(binary)
+            if matches!(binary.op, Operator::Divide | Operator::Modulo)
+                && binary.right.any_column_refs()
+                && !part.get_type(schema)?.is_floating()))
+    });
+    search.unwrap_or(false)
+}
