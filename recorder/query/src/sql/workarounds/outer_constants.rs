@@ -1,7 +1,8 @@
 //! Keeps a column that is constant on one side of an outer join from counting as constant after it.
 //!
 //! The join adds rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column. Grouping sets add
-//! such rows too.
+//! such rows too. A column that has one constant in each branch of a union is dropped from a sort as well, whose partitions then share
+//! the bound of its limit.
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
+use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
 use super::declared::forget_facts;
@@ -25,7 +27,7 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let corrected = plan.transform_up(|node| {
-            if has_sets_with_constants(&node) {
+            if has_false_constants(&node) {
                 return Ok(Transformed::yes(forget_facts(node)));
             }
             let padded_sides: &[usize] = match join_type(&node) {
@@ -37,7 +39,8 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
             let mut sides: Vec<_> = node.children().into_iter().cloned().collect();
             let mut is_changed = false;
             for &side in padded_sides {
-                if !sides[side].equivalence_properties().constants().is_empty() {
+                // An equality such as `a = coalesce(b, 0)` does not hold in the added rows either.
+                if !sides[side].equivalence_properties().eq_group().is_empty() {
                     sides[side] = forget_facts(Arc::clone(&sides[side]));
                     is_changed = true;
                 }
@@ -59,10 +62,10 @@ impl PhysicalOptimizerRule for OuterJoinConstants {
     }
 }
 
-fn has_sets_with_constants(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn has_false_constants(node: &Arc<dyn ExecutionPlan>) -> bool {
     let aggregate = node.downcast_ref::<AggregateExec>();
-    aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set())
-        && !node.equivalence_properties().constants().is_empty()
+    let has_sets = aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set());
+    (has_sets || node.is::<UnionExec>()) && !node.equivalence_properties().constants().is_empty()
 }
 
 fn join_type(node: &Arc<dyn ExecutionPlan>) -> Option<JoinType> {

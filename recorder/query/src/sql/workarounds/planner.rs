@@ -16,23 +16,30 @@ use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
 use futures::future::BoxFuture;
 
 use super::aggregate_statistics::TrustedStatistics;
+use super::join_order::OneSortedSide;
 use super::outer_constants::OuterJoinConstants;
 use super::subquery_order::OrderBelowSubqueries;
+use super::unique_groups::ForgetUniqueGroups;
 use super::{
-    computed_lists, expression_order, filter_bounds, null_filters, one_sided_joins,
-    physical_filters, repeated_order, unproven_order,
+    computed_lists, expression_order, filter_bounds, guarded_division, null_filters,
+    physical_filters, pushed_projections, repeated_order, unproven_order, window_limits,
 };
 
 /// DataFusion's physical rules, and ours that must come before or in place of them.
 pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> =
-        vec![Arc::new(OuterJoinConstants), Arc::new(OrderBelowSubqueries)];
+    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> = vec![
+        Arc::new(OuterJoinConstants),
+        Arc::new(OneSortedSide),
+        Arc::new(ForgetUniqueGroups),
+        Arc::new(OrderBelowSubqueries),
+    ];
     for rule in PhysicalOptimizer::new().rules {
         let is_replaced = (&*rule as &dyn Any).is::<AggregateStatistics>();
         rules.push(if is_replaced { Arc::new(TrustedStatistics) } else { rule });
     }
-    one_sided_joins::guard_projections(&mut rules);
+    pushed_projections::guard_projections(&mut rules);
     unproven_order::repair_before_check(&mut rules);
+    window_limits::guard_limits(&mut rules);
     physical_filters::without_filter_pushdown(rules)
 }
 

@@ -1,6 +1,7 @@
-//! Keeps projections from moving into the inputs of mark joins, and of semi and anti joins that return their right side.
+//! Keeps projections from moving below the operators whose columns DataFusion misreads.
 //!
-//! DataFusion assumes that the columns of any join are those of its left input, followed by those of its right one.
+//! It assumes that the columns of any join are those of its left input, followed by those of its right one. That is wrong for mark
+//! joins, and for semi and anti joins that return their right side. It also overlooks that a filter may have taken in a projection.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 
 /// Puts our rule in each place of [`ProjectionPushdown`].
@@ -22,7 +24,7 @@ pub(super) fn guard_projections(rules: &mut [Arc<dyn PhysicalOptimizerRule + Sen
     }
 }
 
-/// Applies DataFusion's rule to the parts of a plan that have no such join.
+/// Applies DataFusion's rule to the parts of a plan that have no such operator.
 #[derive(Debug)]
 struct GuardedProjectionPushdown;
 
@@ -48,6 +50,9 @@ impl PhysicalOptimizerRule for GuardedProjectionPushdown {
 }
 
 fn is_misread(node: &Arc<dyn ExecutionPlan>) -> bool {
+    if let Some(filter) = node.downcast_ref::<FilterExec>() {
+        return filter.projection().is_some();
+    }
     let of_hash_join = node.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
     let of_loop_join = node.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type);
     matches!(

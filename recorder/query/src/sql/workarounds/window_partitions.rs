@@ -1,15 +1,18 @@
 //! Tells a window operator that its input is sorted by the keys of `PARTITION BY`.
 //!
 //! DataFusion proves this when it checks the plan. The operator proves it again when it starts, by a weaker method that fails if a key
-//! equals another column or a constant.
+//! equals another column or a constant, or if the range of its values cannot be computed.
 
 use std::sync::Arc;
 
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{Result, internal_err};
 use datafusion::config::ConfigOptions;
+use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrderMode};
 
@@ -38,19 +41,40 @@ impl PhysicalOptimizerRule for SortedPartitions {
 }
 
 fn declare_partitions(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
-    let Some(keys) = unproven_keys(&node) else { return Ok(Transformed::no(node)) };
-    let input = Arc::clone(node.children()[0]);
+    let Some(functions) = unproven_functions(&node) else { return Ok(Transformed::no(node)) };
+    let input = node.children()[0];
+    let input_width = input.schema().fields().len();
+
+    // The keys become columns, since even a declared order of an expression may not be found.
+    let mut columns = columns_of(input);
+    let mut keys: Vec<Arc<dyn PhysicalExpr>> = Vec::new();
+    for key in functions[0].partition_by() {
+        let name = format!("partition key {}", keys.len());
+        keys.push(Arc::new(Column::new(&name, columns.len())));
+        columns.push((Arc::clone(key), name));
+    }
+    let with_keys = Arc::new(ProjectionExec::try_new(columns, Arc::clone(input))?);
     // The operator only looks for the rows at which a key changes, so any direction will do.
     let order = keys.iter().cloned().map(PhysicalSortExpr::new_default);
-    let sorted = EquivalenceProperties::new_with_orderings(input.schema(), [order]);
+    let facts = EquivalenceProperties::new_with_orderings(with_keys.schema(), [order]);
+    let sorted = declare(with_keys, facts);
+
+    let functions = functions.iter().map(|function| partitioned_by(function, &keys));
+    let functions = functions.collect::<Result<_>>()?;
+    let window: Arc<dyn ExecutionPlan> = if node.is::<WindowAggExec>() {
+        Arc::new(WindowAggExec::try_new(functions, sorted, true)?)
+    } else {
+        Arc::new(BoundedWindowAggExec::try_new(functions, sorted, InputOrderMode::Sorted, true)?)
+    };
+    let mut results = columns_of(&window);
+    results.drain(input_width..input_width + keys.len());
+    let without_keys = Arc::new(ProjectionExec::try_new(results, window)?);
     // IMPORTANT: the operators above must not learn of that direction, or they could leave out a sort.
-    let true_facts = node.equivalence_properties().clone();
-    let window = node.with_new_children(vec![declare(input, sorted)])?;
-    Ok(Transformed::yes(declare(window, true_facts)))
+    Ok(Transformed::yes(declare(without_keys, node.equivalence_properties().clone())))
 }
 
-/// The keys of a window operator that would refuse to start.
-fn unproven_keys(node: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn PhysicalExpr>]> {
+/// The functions of a window operator that would refuse to start.
+fn unproven_functions(node: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn WindowExpr>]> {
     let (functions, proven) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
         (window.window_expr(), window.partition_by_sort_keys())
     } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>()
@@ -60,7 +84,29 @@ fn unproven_keys(node: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn PhysicalExpr
     } else {
         return None;
     };
-    let keys = functions.first()?.partition_by();
-    let is_proven = proven.is_ok_and(|proven| proven.len() == keys.len());
-    (!is_proven).then_some(keys)
+    let key_count = functions.first()?.partition_by().len();
+    let is_proven = proven.is_ok_and(|proven| proven.len() == key_count);
+    (!is_proven).then_some(functions)
+}
+
+fn columns_of(plan: &Arc<dyn ExecutionPlan>) -> Vec<(Arc<dyn PhysicalExpr>, String)> {
+    let schema = plan.schema();
+    let names = schema.fields().iter().map(|field| field.name()).enumerate();
+    names.map(|(at, name)| (Arc::new(Column::new(name, at)) as _, name.clone())).collect()
+}
+
+/// The aggregates have moved to the frame operator by now, so all functions are of one kind.
+fn partitioned_by(
+    function: &Arc<dyn WindowExpr>,
+    keys: &[Arc<dyn PhysicalExpr>],
+) -> Result<Arc<dyn WindowExpr>> {
+    let Some(standard) = function.as_any().downcast_ref::<StandardWindowExpr>() else {
+        return internal_err!("{} has not got the frame operator", function.name());
+    };
+    Ok(Arc::new(StandardWindowExpr::new(
+        Arc::clone(standard.get_standard_func_expr()),
+        keys,
+        function.order_by(),
+        Arc::clone(function.get_window_frame()),
+    )))
 }

@@ -100,7 +100,15 @@ fn a_filter_above_an_outer_join_tells_the_sides_apart() {
 fn a_mark_join_keeps_its_columns() {
     let exists = format!("EXISTS (SELECT 1 FROM (SELECT x FROM {ROWS}) b WHERE t.x > b.x)");
     let sql = format!("SELECT n FROM {ROWS} WHERE ok OR {exists} ORDER BY n");
-    assert_corrected("one_sided_joins.rs", &sql, &json!([[1], [4]]));
+    assert_corrected("pushed_projections.rs", &sql, &json!([[1], [4]]));
+}
+
+#[test]
+fn a_filter_keeps_the_columns_that_it_has_selected() {
+    let rows = format!("(SELECT * FROM {ROWS} LIMIT 9)");
+    let join = format!("{rows} a FULL JOIN {rows} b ON a.ok = b.ok");
+    let sql = format!("SELECT b.x + a.x, a.n FROM {join} WHERE b.n IS NOT DISTINCT FROM 1");
+    assert_corrected("pushed_projections.rs", &sql, &json!([[3.0, 1]]));
 }
 
 #[test]
@@ -333,6 +341,15 @@ fn a_minus_does_not_invert_bits() {
 }
 
 #[test]
+fn a_limit_leaves_stacked_windows_the_rows_that_they_reach() {
+    let frame = "OVER (ORDER BY n ROWS BETWEEN CURRENT ROW AND 2 FOLLOWING)";
+    let sums =
+        format!("SELECT n, sum(n) {frame} AS m FROM (SELECT value * 7 % 10 AS n FROM range(10))");
+    let sql = format!("SELECT sum(m) {frame} FROM ({sums}) ORDER BY n LIMIT 2");
+    assert_corrected("window_limits.rs", &sql, &json!([[18], [27]]));
+}
+
+#[test]
 fn a_condition_keeps_zero_from_a_division() {
     let numbers = "(SELECT value % 3 AS n FROM range(6))";
     let cases = [
@@ -346,6 +363,15 @@ fn a_condition_keeps_zero_from_a_division() {
 }
 
 #[test]
+fn a_join_of_sorted_sides_is_not_sorted_by_both() {
+    let ids = "(SELECT value * -1 AS id, value / 9 AS k FROM range(2) ORDER BY id LIMIT 2) a";
+    let tied = "(SELECT value / 9 AS k, value / 7 AS t FROM range(3) ORDER BY t LIMIT 3) b";
+    let sql = format!("SELECT b.t, a.id FROM {ids} JOIN {tied} ON a.k = b.k ORDER BY 1, 2");
+    let right = json!([[0, -1], [0, -1], [0, -1], [0, 0], [0, 0], [0, 0]]);
+    assert_corrected("join_order.rs", &sql, &right);
+}
+
+#[test]
 fn a_recursion_keeps_the_columns_that_only_it_reads() {
     let doubling = "SELECT 1 AS i, 1 AS v UNION ALL SELECT i + 1, v * 2 FROM r WHERE i < 4";
     let sql = format!("WITH RECURSIVE r AS ({doubling}) SELECT sum(v) FROM r");
@@ -356,4 +382,14 @@ fn a_recursion_keeps_the_columns_that_only_it_reads() {
 fn the_same_computation_can_be_done_twice() {
     let sql = "SELECT x + 1 AS x FROM (SELECT x + 1 AS x FROM (SELECT 1 AS x))";
     assert_corrected("pruned_columns.rs", sql, &json!([[3]]));
+}
+
+#[test]
+fn the_count_of_a_group_is_not_unique() {
+    let rank = "rank() OVER (ORDER BY count(*))";
+    let sql = format!(
+        "SELECT count(*) AS c, value AS v, {rank} FROM range(4) GROUP BY 2 ORDER BY c, v DESC"
+    );
+    let right = json!([[1, 3, 1], [1, 2, 1], [1, 1, 1], [1, 0, 1]]);
+    assert_corrected("unique_groups.rs", &sql, &right);
 }
