@@ -17,6 +17,7 @@ use futures::StreamExt;
 use tidewire_table::Decimal;
 
 use super::hidden::rewrite_expressions;
+use super::workarounds::with_current_schema;
 
 /// Aggregates and window functions whose result is exact.
 const EXACT: [&str; 18] = [
@@ -146,7 +147,7 @@ pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<Logical
             }
             Ok(Transformed::yes(expr))
         })?;
-        node.data.recompute_schema().map(Transformed::yes)
+        with_current_schema(node.data).map(Transformed::yes)
     });
     coerced.data()
 }

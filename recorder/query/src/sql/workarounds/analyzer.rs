@@ -8,6 +8,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
 
 use super::subqueries::{SubqueryJoins, check_no_outer_reference};
+use super::union_types::with_current_schema;
 use super::{
     empty_subquery, guarded_division, narrowing_casts, pruned_columns, set_duplicates,
     simplifications,
@@ -29,7 +30,7 @@ impl AnalyzerRule for RelationalCorrections {
         let mut is_changed = false;
         let corrected = plan.transform_up_with_subqueries(|node| {
             // A column may have become nullable further down.
-            let node = if is_changed { node.recompute_schema()? } else { node };
+            let node = if is_changed { with_current_schema(node)? } else { node };
             let mut corrected = narrowing_casts::keep_try_casts(node)?
                 .transform_data(set_duplicates::count_duplicates)?
                 .transform_data(pruned_columns::keep_recursion_whole)?

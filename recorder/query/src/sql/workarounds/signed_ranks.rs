@@ -16,6 +16,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Union, cast};
 
 use super::optimizer::has_node;
 use super::types::project_as;
+use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::lists;
 
@@ -34,7 +35,7 @@ pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan
             other => rewrite_expressions(other, |expr| with_signed_operands(expr, &inputs))?,
         };
         has_changed |= node.transformed;
-        if has_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
+        if has_changed { with_current_schema(node.data).map(Transformed::yes) } else { Ok(node) }
     });
     rewritten.data()
 }
@@ -91,9 +92,6 @@ fn with_signed_branches(mut union: Union) -> Result<Transformed<LogicalPlan>> {
             *branch = Arc::new(project_as(columns, branch.schema(), Arc::clone(branch))?);
             has_changed = true;
         }
-    }
-    if has_changed {
-        union = Union::try_new_with_loose_types(union.inputs)?;
     }
     Ok(Transformed::new_transformed(LogicalPlan::Union(union), has_changed))
 }

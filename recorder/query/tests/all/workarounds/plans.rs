@@ -393,3 +393,12 @@ fn the_count_of_a_group_is_not_unique() {
     let right = json!([[1, 3, 1], [1, 2, 1], [1, 1, 1], [1, 0, 1]]);
     assert_corrected("unique_groups.rs", &sql, &right);
 }
+
+#[test]
+fn a_union_has_the_types_that_its_branches_end_up_with() {
+    let prices = "(VALUES (CAST('1234567.89' AS DECIMAL(11, 2)))) p (price)";
+    let both =
+        format!("SELECT price * 1.5 AS v FROM {prices} UNION ALL SELECT price FROM {prices}");
+    let sql = format!("SELECT v::text FROM ({both}) u JOIN {prices} ON v = price");
+    assert_corrected("union_types.rs", &sql, &json!([["1234567.890"]]));
+}

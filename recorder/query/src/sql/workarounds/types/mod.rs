@@ -39,6 +39,7 @@ pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
 pub(crate) use self::interval_sums::statement_to_plan;
 pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
+use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::temporal::{patterns, time_text};
 
@@ -91,8 +92,9 @@ fn rewrite_nodes(
     let mut has_changed = false;
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let node = rewrite(node)?;
-        has_changed |= node.transformed;
-        if has_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
+        // A union still has the types of its first branch.
+        has_changed |= node.transformed || matches!(node.data, LogicalPlan::Union(_));
+        if has_changed { with_current_schema(node.data).map(Transformed::yes) } else { Ok(node) }
     });
     rewritten.data()
 }

@@ -144,13 +144,6 @@ fn align_union(union: &mut Union) -> Result<bool> {
     for (input, columns) in union.inputs.iter_mut().zip(columns) {
         *input = Arc::new(project_as(columns, input.schema(), input.clone())?);
     }
-    // The names stay those of the union, and DataFusion widens the types of the other columns.
-    let first = union.inputs[0].schema();
-    let fields = union.schema.iter().zip(first.fields()).map(|((table, field), typed)| {
-        (table.cloned(), Arc::new(field.as_ref().clone().with_data_type(typed.data_type().clone())))
-    });
-    union.schema =
-        DFSchema::new_with_metadata(fields.collect(), union.schema.metadata().clone())?.into();
     Ok(true)
 }
 
