@@ -148,16 +148,16 @@ fn name_parts(statement: &mut ast::Statement) {
     name_casts(statement);
 }
 
-/// Names a selected subquery by its text. DataFusion names it by its column, which is often `count(*)` more than once.
+/// Names a selected subquery by its position. DataFusion names it by its column, which is often `count(*)` more than once.
 struct SubqueryNamer;
 
 impl VisitorMut for SubqueryNamer {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        for item in &mut select.projection {
+        for (index, item) in select.projection.iter_mut().enumerate() {
             if let SelectItem::UnnamedExpr(expr @ ast::Expr::Subquery(_)) = item {
-                let alias = Ident::with_quote('"', expr.to_string());
+                let alias = Ident::with_quote('"', format!("subquery {}", index + 1));
                 *item = SelectItem::ExprWithAlias { expr: take(expr), alias };
             }
         }
