@@ -394,6 +394,6 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
         bench.env("PATH", tidewire_skip::venv().join("bin")).current_dir(&dir).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let figures = String::from_utf8(output.stdout).unwrap();
-    // Load, size, the statements and their mean.
-    assert_eq!(figures.lines().count(), 2 + 31 + 1, "{figures}");
+    // Load, size, the statements, their mean, and those in a new process.
+    assert_eq!(figures.lines().count(), 2 + 31 + 1 + 3, "{figures}");
 }

@@ -2,6 +2,7 @@
 
 import importlib.util
 import json
+import shutil
 import statistics
 import subprocess
 import sys
@@ -34,6 +35,7 @@ SERIES = {
 }
 TAGS = {"plant": ("machine", "line"), "quotes": ("symbol",), "trades": ("symbol",), "book": ("symbol",), "requests": ("service",)}
 TOPICS = ("imu", "book", "fleet")
+IN_NEW_PROCESS = ("plant: by line while running", "robot: greatest acceleration by second", "meters: one of many series")
 Ask = Callable[[str], pa.Table]
 
 
@@ -142,6 +144,26 @@ def race(engines: dict[str, Ask], only: str, runs: int) -> None:
         report("geometric mean", "mean", ours, theirs)
 
 
+def race_new_processes(program: str, work: Path, only: str, runs: int) -> None:
+    """Each run of Tidewire starts a process. DuckDB only opens its file anew, which is in its favour."""
+    # The first file is still open, so it would answer from its caches.
+    unopened = shutil.copy(work / "duckdb", work / "duckdb-unopened")
+    for name in (name for name in IN_NEW_PROCESS if only in name):
+        say(f"{name}, in a new process")
+        command = [program, "query", "-d", str(work / "tidewire"), spell(QUERIES[name], DIALECTS["tidewire"])]
+        ours = []
+        theirs = []
+        for _ in range(runs + 1):
+            start = time.perf_counter()
+            subprocess.run(command, capture_output=True, check=True)
+            middle = time.perf_counter()
+            with duckdb.connect(unopened, read_only=True) as db:
+                db.sql(spell(QUERIES[name], DIALECTS["duckdb"])).to_arrow_table()
+            ours.append((middle - start) * 1e3)
+            theirs.append((time.perf_counter() - middle) * 1e3)
+        report(f"{name}, in a new process", "duckdb", ours[1:], theirs[1:])
+
+
 def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
     if not any(only in name for name in QUERIES):
         sys.exit(f"no statement has {only!r} in its name: they begin with plant, market, robot, fleet, requests or meters")
@@ -172,6 +194,7 @@ def main(program: str, only: str, rows: int, runs: int, port: int) -> None:
             race(engines, only, runs)
         finally:
             server.terminate()
+    race_new_processes(program, work, only, runs)
 
 
 if __name__ == "__main__":
