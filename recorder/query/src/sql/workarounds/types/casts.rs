@@ -23,7 +23,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use tidewire_influxql::calendar::to_local;
 use tidewire_table::Decimal;
 
-use super::calls;
+use super::inspect::calls;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{
     self, CLOCK_TIME, is_clock_time, is_local, is_timestamp, timestamp_type, zone_name,

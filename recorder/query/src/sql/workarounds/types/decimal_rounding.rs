@@ -17,7 +17,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use tidewire_table::Decimal;
 
-use super::calls;
+use super::inspect::calls;
 use crate::sql::kernel::{CallTypes, Kernel};
 
 /// The result is the nearest float, since `trunc` has that type.

@@ -12,7 +12,7 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::functions::datetime::date_part::DatePartFunc;
 use datafusion::logical_expr::{Expr, ExprSchemable};
 
-use super::calls;
+use super::inspect::calls;
 use crate::sql::SECOND;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{is_timestamp, timestamp_type, zone_name};

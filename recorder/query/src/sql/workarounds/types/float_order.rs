@@ -15,8 +15,9 @@ use datafusion::functions::core::nullif::NullIfFunc;
 use datafusion::functions_nested::array_has::ArrayHas;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, TryCast, lit};
 
+use super::float_keys;
+use super::inspect::{calls, input_schema};
 use super::operands::{is_choice, is_comparison};
-use super::{calls, float_keys, input_schema};
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::kernel::{CallTypes, Kernel};
 

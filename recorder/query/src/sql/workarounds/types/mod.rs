@@ -12,6 +12,7 @@ mod duration_patterns;
 mod epoch;
 mod float_keys;
 mod float_order;
+mod inspect;
 mod instants;
 mod interval_order;
 mod interval_sums;
@@ -24,18 +25,16 @@ mod time_arithmetic;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult};
-use datafusion::common::{DFSchema, DFSchemaRef, Result};
+use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::execution::{SessionState, SessionStateBuilder};
-
-use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDFImpl};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 
 pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
+use self::inspect::input_schema;
 pub(crate) use self::interval_sums::statement_to_plan;
 pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
@@ -99,14 +98,6 @@ fn rewrite_nodes(
     rewritten.data()
 }
 
-/// The columns that the expressions of a node can read.
-fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
-    match node.inputs()[..] {
-        [input] => input.schema().clone(),
-        ref inputs => Arc::new(merge_schema(inputs)),
-    }
-}
-
 /// The sides of an as-of join are analysed twice, so this rule and the next must be right on their own results.
 #[derive(Debug)]
 struct BeforeCoercion;
@@ -143,10 +134,6 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
-}
-
-fn calls<F: ScalarUDFImpl>(call: &ScalarFunction) -> bool {
-    call.func.inner().is::<F>()
 }
 
 fn complete_coerced_times(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

@@ -20,7 +20,8 @@ use datafusion::logical_expr::{
 use tidewire_table::Decimal;
 
 use super::casts::{exact_cast, is_placed_clock_time};
-use super::{calls, interval_order};
+use super::inspect::calls;
+use super::interval_order;
 use crate::source::time_type;
 use crate::sql::decimals::decimal_literal;
 use crate::sql::temporal::clock::{

@@ -13,8 +13,8 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::functions::datetime::date_part::DatePartFunc;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 
-use super::calls;
 use super::casts::exact_cast;
+use super::inspect::calls;
 use super::span_aggregates::FIELD;
 use crate::sql::SECOND;
 use crate::sql::kernel::{CallTypes, Kernel};
