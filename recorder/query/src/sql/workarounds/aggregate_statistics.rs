@@ -1,7 +1,8 @@
 //! Answers an aggregate from statistics only where they are right.
 //!
 //! DataFusion casts the exact minimum and maximum of a column along with it, although the first time need not be the earliest time of day.
-//! It also counts exactly one distinct value after `WHERE x = 5`, even if no row has that value.
+//! It also counts exactly one distinct value after `WHERE x = 5`, even if no row has that value. And it answers an aggregate that has a
+//! `FILTER` with the result of the next one below it.
 
 use std::sync::Arc;
 
@@ -49,6 +50,7 @@ fn is_misled(node: &Arc<dyn ExecutionPlan>) -> bool {
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         return projection.expr().iter().any(|column| column.expr.is::<CastExpr>());
     }
-    node.downcast_ref::<AggregateExec>()
-        .is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_distinct()))
+    let Some(aggregate) = node.downcast_ref::<AggregateExec>() else { return false };
+    aggregate.aggr_expr().iter().any(|call| call.is_distinct())
+        || aggregate.filter_expr().iter().any(Option::is_some)
 }

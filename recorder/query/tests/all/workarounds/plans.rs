@@ -402,3 +402,10 @@ fn a_union_has_the_types_that_its_branches_end_up_with() {
     let sql = format!("SELECT v::text FROM ({both}) u JOIN {prices} ON v = price");
     assert_corrected("union_types.rs", &sql, &json!([["1234567.890"]]));
 }
+
+#[test]
+fn an_aggregate_with_a_filter_is_not_answered_by_the_one_below() {
+    let sql =
+        format!("SELECT sum(k + 1) FILTER (WHERE k > 0) FROM (SELECT count(*) AS k FROM {ROWS})");
+    assert_corrected("aggregate_statistics.rs", &sql, &json!([[4]]));
+}
