@@ -48,7 +48,7 @@ impl Sessions {
             .with_physical_optimizer_rule(Arc::new(CancellableJoins))
             .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
             .with_physical_optimizer_rule(Arc::new(EvaluateFrames))
-            .with_physical_optimizer_rule(Arc::new(workarounds::SortedPartitions));
+            .with_physical_optimizer_rule(Arc::new(workarounds::SORTED_PARTITIONS));
         builder.expr_planners().get_or_insert_default().insert(0, Arc::new(ListAccess));
         types::configure(&mut builder);
         let mut state = builder.build();

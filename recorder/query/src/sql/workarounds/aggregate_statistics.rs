@@ -4,49 +4,34 @@
 //! It also counts exactly one distinct value after `WHERE x = 5`, even if no row has that value. And it answers an aggregate that has a
 //! `FILTER` with the result of the next one below it.
 
-use std::sync::Arc;
-
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::expressions::CastExpr;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 
-#[derive(Debug)]
-pub(super) struct TrustedStatistics;
+use super::physical_rule::{PhysicalRule, Plan};
 
-impl PhysicalOptimizerRule for TrustedStatistics {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        config: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let optimized = plan.transform_down(|node| {
-            if !node.is::<AggregateExec>() || node.exists(|below| Ok(is_misled(below)))? {
-                return Ok(Transformed::no(node));
-            }
-            let answered = AggregateStatistics::new().optimize(node, config)?;
-            Ok(Transformed::new(answered, true, TreeNodeRecursion::Jump))
-        });
-        optimized.data()
-    }
+/// A value from statistics is never NULL, so the schema changes.
+pub(super) const RULE: PhysicalRule =
+    PhysicalRule::new("TrustedStatistics", answer_from_statistics).changing_schema();
 
-    fn name(&self) -> &str {
-        "TrustedStatistics"
-    }
-
-    /// A value from statistics is never NULL, so the schema changes.
-    fn schema_check(&self) -> bool {
-        false
-    }
+fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    let optimized = plan.transform_down(|node| {
+        if !node.is::<AggregateExec>() || node.exists(|below| Ok(is_misled(below)))? {
+            return Ok(Transformed::no(node));
+        }
+        let answered = AggregateStatistics::new().optimize(node, config)?;
+        Ok(Transformed::new(answered, true, TreeNodeRecursion::Jump))
+    });
+    optimized.data()
 }
 
 /// Whether an operator makes or reads statistics that may be wrong.
-fn is_misled(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn is_misled(node: &Plan) -> bool {
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         return projection.expr().iter().any(|column| column.expr.is::<CastExpr>());
     }

@@ -23,7 +23,7 @@ use datafusion::sql::sqlparser::ast::{
     VisitorMut, visit_expressions, visit_expressions_mut,
 };
 
-use super::optimizer::has_node;
+use super::inspect::{columns_of, has_node};
 use super::types::project_as;
 use crate::sql::syntax::nodes::{folded, take};
 use crate::sql::{macros, names, statement_to_plan};
@@ -62,7 +62,7 @@ pub(super) fn with_names_of(usual: &LogicalPlan, plan: LogicalPlan) -> Result<Lo
     if plan.schema().field_names() == usual.schema().field_names() {
         return Ok(plan);
     }
-    let columns = plan.schema().iter().map(Expr::from).collect();
+    let columns = columns_of(&plan);
     project_as(columns, usual.schema(), Arc::new(plan))
 }
 

@@ -13,12 +13,13 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
-use datafusion::logical_expr::{Aggregate, Distinct, Expr, LogicalPlan};
+use datafusion::logical_expr::{Aggregate, Distinct, LogicalPlan};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{self, GroupByExpr, TableFactor, Visit, Visitor};
 
 use super::cast_names;
-use super::optimizer::{Decision, has_node};
+use super::inspect::{columns_of, has_node};
+use super::optimizer::Decision;
 use super::subqueries::outer_row_keys;
 use crate::sql::names;
 
@@ -108,7 +109,7 @@ pub(super) fn keep_distinct(plan: &LogicalPlan) -> Result<Decision> {
     if !has_keys(input) {
         return Ok(Decision::Apply);
     }
-    let columns = input.schema().iter().map(Expr::from).collect();
+    let columns = columns_of(input);
     let groups = Aggregate::try_new(Arc::clone(input), columns, Vec::new())?;
     Ok(Decision::Replace(Box::new(LogicalPlan::Aggregate(groups))))
 }

@@ -13,7 +13,8 @@ use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
-use super::optimizer::{Decision, has_node};
+use super::inspect::{columns_of, has_node};
+use super::optimizer::Decision;
 
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -43,7 +44,7 @@ fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     }
 
-    let mut inputs: Vec<Expr> = aggregate.input.schema().iter().map(Expr::from).collect();
+    let mut inputs = columns_of(&aggregate.input);
     inputs.extend(computed.iter().enumerate().map(|(at, key)| key.clone().alias(key_name(at))));
     let input = LogicalPlan::Projection(Projection::try_new(inputs, aggregate.input)?);
 

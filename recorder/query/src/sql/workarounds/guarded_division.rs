@@ -8,7 +8,8 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, lit, when};
 
-use crate::sql::hidden::rewrite_expressions;
+use super::inspect::input_schema;
+use crate::sql::hidden::{has_expression, rewrite_expressions};
 
 /// It must follow the optimiser, which merges filters, and turns such a `CASE` into `AND` again.
 pub(super) fn guard_filter(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -24,11 +25,10 @@ pub(super) fn guard_filter(node: LogicalPlan) -> Result<Transformed<LogicalPlan>
 }
 
 pub(super) fn guard_arguments(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let schema = match &node {
-        LogicalPlan::Aggregate(aggregate) => aggregate.input.schema().clone(),
-        LogicalPlan::Window(window) => window.input.schema().clone(),
-        _ => return Ok(Transformed::no(node)),
-    };
+    if !has_expression(&node, is_filtered_call)? {
+        return Ok(Transformed::no(node));
+    }
+    let schema = input_schema(&node);
     rewrite_expressions(node, |mut expr| {
         let (filter, arguments) = match &mut expr {
             Expr::AggregateFunction(call) => (&call.params.filter, &mut call.params.args),
@@ -47,6 +47,14 @@ pub(super) fn guard_arguments(node: LogicalPlan) -> Result<Transformed<LogicalPl
         }
         Ok(Transformed::new_transformed(expr, has_changed))
     })
+}
+
+fn is_filtered_call(expr: &Expr) -> bool {
+    match expr {
+        Expr::AggregateFunction(call) => call.params.filter.is_some(),
+        Expr::WindowFunction(call) => call.params.filter.is_some(),
+        _ => false,
+    }
 }
 
 /// A float that is divided by zero is no error.

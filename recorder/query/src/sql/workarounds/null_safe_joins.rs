@@ -6,7 +6,8 @@
 use datafusion::common::{NullEquality, Result};
 use datafusion::logical_expr::{JoinType, LogicalPlan};
 
-use super::optimizer::{Decision, has_node};
+use super::inspect::has_node;
+use super::optimizer::Decision;
 
 /// The rule that this guards gets the whole plan at once.
 pub(super) fn keep_join_order(plan: &LogicalPlan) -> Result<Decision> {

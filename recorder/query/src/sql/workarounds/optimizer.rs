@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
@@ -58,14 +58,6 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         }
     }
     rules
-}
-
-/// Whether any node of a plan or of its subqueries passes a test.
-pub(super) fn has_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> Result<bool> {
-    let search = plan.apply_with_subqueries(|node| {
-        Ok(if test(node) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    })?;
-    Ok(search == TreeNodeRecursion::Stop)
 }
 
 fn guard(rule: impl OptimizerRule + Send + Sync + 'static, guard: Guard) -> SharedRule {

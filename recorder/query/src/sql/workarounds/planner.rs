@@ -10,37 +10,46 @@ use datafusion::execution::context::QueryPlanner;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
+use datafusion::physical_optimizer::limit_pushdown_past_window::LimitPushPastWindows;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_optimizer::sanity_checker::SanityCheckPlan;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
 use futures::future::BoxFuture;
 
-use super::aggregate_statistics::TrustedStatistics;
-use super::join_order::OneSortedSide;
-use super::outer_constants::OuterJoinConstants;
-use super::subquery_order::OrderBelowSubqueries;
-use super::unique_groups::ForgetUniqueGroups;
+use super::physical_rule::PhysicalRule;
 use super::{
-    computed_lists, expression_order, filter_bounds, guarded_division, null_filters,
-    physical_filters, pushed_projections, repeated_order, unproven_order, window_limits,
+    aggregate_statistics, computed_lists, expression_order, false_constants, filter_bounds,
+    guarded_division, join_order, null_filters, physical_filters, pushed_projections,
+    repeated_order, subquery_order, unique_groups, unproven_order, window_limits,
 };
 
+type SharedRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
+
 /// DataFusion's physical rules, and ours that must come before or in place of them.
-pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> = vec![
-        Arc::new(OuterJoinConstants),
-        Arc::new(OneSortedSide),
-        Arc::new(ForgetUniqueGroups),
-        Arc::new(OrderBelowSubqueries),
+pub(crate) fn physical_rules() -> Vec<SharedRule> {
+    let mut rules: Vec<SharedRule> = vec![
+        Arc::new(false_constants::RULE),
+        Arc::new(join_order::RULE),
+        Arc::new(unique_groups::RULE),
+        Arc::new(subquery_order::RULE),
     ];
-    for rule in PhysicalOptimizer::new().rules {
-        let is_replaced = (&*rule as &dyn Any).is::<AggregateStatistics>();
-        rules.push(if is_replaced { Arc::new(TrustedStatistics) } else { rule });
-    }
-    pushed_projections::guard_projections(&mut rules);
-    unproven_order::repair_before_check(&mut rules);
-    window_limits::guard_limits(&mut rules);
+    rules.extend(PhysicalOptimizer::new().rules);
+    replace::<AggregateStatistics>(&mut rules, aggregate_statistics::RULE);
+    replace::<ProjectionPushdown>(&mut rules, pushed_projections::RULE);
+    replace::<SanityCheckPlan>(&mut rules, unproven_order::RULE);
+    replace::<LimitPushPastWindows>(&mut rules, window_limits::RULE);
     physical_filters::without_filter_pushdown(rules)
+}
+
+/// Puts our rule in each place of one of DataFusion's.
+fn replace<Theirs: Any>(rules: &mut [SharedRule], ours: PhysicalRule) {
+    for rule in rules {
+        if (&**rule as &dyn Any).is::<Theirs>() {
+            *rule = Arc::new(ours);
+        }
+    }
 }
 
 /// DataFusion's physical planner, on a corrected plan.

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Result, TableReference};
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection, SubqueryAlias};
+use datafusion::logical_expr::{LogicalPlan, Projection, SubqueryAlias};
 
 use super::false_keys;
-use super::optimizer::{Decision, has_node};
+use super::inspect::{columns_of, has_node};
+use super::optimizer::Decision;
 use super::types::project_as;
 
 /// The rule leaves a recursive query alone if it reads a subquery of another name, so its first rows become one.
@@ -20,8 +21,8 @@ pub(super) fn keep_recursion_whole(node: LogicalPlan) -> Result<Transformed<Logi
     let name = format!("first rows of {}", query.name);
     let first_rows =
         SubqueryAlias::try_new(Arc::clone(&query.static_term), TableReference::bare(name))?;
-    let columns = first_rows.schema.iter().map(Expr::from).collect();
     let first_rows = Arc::new(LogicalPlan::SubqueryAlias(first_rows));
+    let columns = columns_of(&first_rows);
     query.static_term = Arc::new(project_as(columns, query.static_term.schema(), first_rows)?);
     Ok(Transformed::yes(LogicalPlan::RecursiveQuery(query)))
 }
@@ -51,7 +52,7 @@ fn repeats_its_input(node: &LogicalPlan) -> bool {
 
 /// The rule merges a projection with the next one only, which is now one that changes nothing.
 fn set_apart(mut projection: Projection) -> Result<LogicalPlan> {
-    let columns = projection.input.schema().iter().map(Expr::from).collect();
+    let columns = columns_of(&projection.input);
     let unchanged = Projection::try_new(columns, projection.input)?;
     projection.input = Arc::new(LogicalPlan::Projection(unchanged));
     Ok(LogicalPlan::Projection(projection))

@@ -3,53 +3,28 @@
 //! It assumes that the columns of any join are those of its left input, followed by those of its right one. That is wrong for mark
 //! joins, and for semi and anti joins that return their right side. It also overlooks that a filter may have taken in a projection.
 
-use std::any::Any;
-use std::sync::Arc;
-
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{JoinType, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 
-/// Puts our rule in each place of [`ProjectionPushdown`].
-pub(super) fn guard_projections(rules: &mut [Arc<dyn PhysicalOptimizerRule + Send + Sync>]) {
-    for rule in rules {
-        if (&**rule as &dyn Any).is::<ProjectionPushdown>() {
-            *rule = Arc::new(GuardedProjectionPushdown);
-        }
-    }
-}
+use super::physical_rule::{PhysicalRule, Plan};
 
 /// Applies DataFusion's rule to the parts of a plan that have no such operator.
-#[derive(Debug)]
-struct GuardedProjectionPushdown;
+pub(super) const RULE: PhysicalRule =
+    PhysicalRule::new("GuardedProjectionPushdown", push_projections);
 
-impl PhysicalOptimizerRule for GuardedProjectionPushdown {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        config: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        if !plan.exists(|node| Ok(is_misread(node)))? {
-            return ProjectionPushdown::new().optimize(plan, config);
-        }
-        plan.map_children(|input| self.optimize(input, config).map(Transformed::yes)).data()
+fn push_projections(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    if !plan.exists(|node| Ok(is_misread(node)))? {
+        return ProjectionPushdown::new().optimize(plan, config);
     }
-
-    fn name(&self) -> &str {
-        "GuardedProjectionPushdown"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
+    plan.map_children(|input| push_projections(input, config).map(Transformed::yes)).data()
 }
 
-fn is_misread(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn is_misread(node: &Plan) -> bool {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         return filter.projection().is_some();
     }

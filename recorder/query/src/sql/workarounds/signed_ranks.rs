@@ -14,7 +14,7 @@ use datafusion::functions_nested::length::ArrayLength;
 use datafusion::functions_nested::position::ArrayPosition;
 use datafusion::logical_expr::{Expr, LogicalPlan, Union, cast};
 
-use super::optimizer::has_node;
+use super::inspect::has_node;
 use super::types::project_as;
 use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};

@@ -6,16 +6,16 @@
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
 
+use super::inspect::input_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 
 pub(super) fn hide_conditions(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if !has_expression(&node, is_at_risk)? {
         return Ok(Transformed::no(node));
     }
-    let schema = merge_schema(&node.inputs());
+    let schema = input_schema(&node);
     rewrite_expressions(node, |expr| {
         let is_condition = || expr.get_type(&schema).is_ok_and(|ty| ty == DataType::Boolean);
         if !is_at_risk(&expr) || !is_condition() {

@@ -9,33 +9,18 @@ use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 
-#[derive(Debug)]
-pub(super) struct OrderBelowSubqueries;
+use super::physical_rule::{PhysicalRule, Plan};
 
-impl PhysicalOptimizerRule for OrderBelowSubqueries {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        config: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        if !plan.is::<ScalarSubqueryExec>() {
-            return Ok(plan);
-        }
-        // The statement itself is the first child.
-        let mut children: Vec<_> = plan.children().into_iter().cloned().collect();
-        children[0] =
-            OutputRequirements::new_add_mode().optimize(Arc::clone(&children[0]), config)?;
-        plan.with_new_children(children)
-    }
+pub(super) const RULE: PhysicalRule = PhysicalRule::new("OrderBelowSubqueries", protect_last_sort);
 
-    fn name(&self) -> &str {
-        "OrderBelowSubqueries"
+fn protect_last_sort(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    if !plan.is::<ScalarSubqueryExec>() {
+        return Ok(plan);
     }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
+    // The statement itself is the first child.
+    let mut children: Vec<_> = plan.children().into_iter().cloned().collect();
+    children[0] = OutputRequirements::new_add_mode().optimize(Arc::clone(&children[0]), config)?;
+    plan.with_new_children(children)
 }

@@ -3,7 +3,6 @@
 //! It shortens a sort whose keys are known to be equal. A later rule may lose that knowledge, and its last check then rejects the plan.
 //! It does so too if it cannot compute the range of a sort key.
 
-use std::any::Any;
 use std::sync::Arc;
 
 use datafusion::common::Result;
@@ -12,49 +11,27 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::{LexOrdering, OrderingRequirements};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::sanity_checker::SanityCheckPlan;
+use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
-/// Puts our rule in place of [`SanityCheckPlan`].
-pub(super) fn repair_before_check(rules: &mut [Arc<dyn PhysicalOptimizerRule + Send + Sync>]) {
-    for rule in rules {
-        if (&**rule as &dyn Any).is::<SanityCheckPlan>() {
-            *rule = Arc::new(RepairAndCheck);
-        }
+use super::physical_rule::{PhysicalRule, Plan};
+
+pub(super) const RULE: PhysicalRule = PhysicalRule::new("RepairAndCheck", repair_and_check);
+
+fn repair_and_check(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    let error = match SanityCheckPlan::new().optimize(plan.clone(), config) {
+        Ok(plan) => return Ok(plan),
+        Err(error) => error,
+    };
+    // An operator that now reads from a sort of its own needs no proof of that order.
+    let repaired = plan.transform_up(sort_inputs)?;
+    if !repaired.transformed || repaired.data.exists(|node| Ok(lacks_distribution(node)))? {
+        return Err(error);
     }
+    Ok(repaired.data)
 }
 
-#[derive(Debug)]
-struct RepairAndCheck;
-
-impl PhysicalOptimizerRule for RepairAndCheck {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        config: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let error = match SanityCheckPlan::new().optimize(plan.clone(), config) {
-            Ok(plan) => return Ok(plan),
-            Err(error) => error,
-        };
-        // An operator that now reads from a sort of its own needs no proof of that order.
-        let repaired = plan.transform_up(sort_inputs)?;
-        if !repaired.transformed || repaired.data.exists(|node| Ok(lacks_distribution(node)))? {
-            return Err(error);
-        }
-        Ok(repaired.data)
-    }
-
-    fn name(&self) -> &str {
-        "RepairAndCheck"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-}
-
-fn lacks_distribution(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn lacks_distribution(node: &Plan) -> bool {
     let mut inputs = node.children().into_iter().zip(node.required_input_distribution());
     inputs.any(|(input, required)| {
         let properties = input.equivalence_properties();
@@ -62,15 +39,12 @@ fn lacks_distribution(node: &Arc<dyn ExecutionPlan>) -> bool {
     })
 }
 
-fn sort_inputs(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+fn sort_inputs(node: Plan) -> Result<Transformed<Plan>> {
     let mut requirements = node.required_input_ordering().into_iter();
     node.map_children(|input| sorted(input, requirements.next().flatten()))
 }
 
-fn sorted(
-    input: Arc<dyn ExecutionPlan>,
-    required: Option<OrderingRequirements>,
-) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+fn sorted(input: Plan, required: Option<OrderingRequirements>) -> Result<Transformed<Plan>> {
     let Some(required) = required.map(OrderingRequirements::into_single) else {
         return Ok(Transformed::no(input));
     };

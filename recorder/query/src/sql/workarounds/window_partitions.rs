@@ -11,36 +11,22 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr, PhysicalSortExpr};
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrderMode};
 
 use super::declared::declare;
+use super::physical_rule::{PhysicalRule, Plan};
 
 /// It must follow all rules that build window operators.
-#[derive(Debug)]
-pub(crate) struct SortedPartitions;
+pub(crate) const SORTED_PARTITIONS: PhysicalRule =
+    PhysicalRule::new("SortedPartitions", declare_all_partitions);
 
-impl PhysicalOptimizerRule for SortedPartitions {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        _: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(declare_partitions).data()
-    }
-
-    fn name(&self) -> &str {
-        "SortedPartitions"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
+fn declare_all_partitions(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+    plan.transform_up(declare_partitions).data()
 }
 
-fn declare_partitions(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+fn declare_partitions(node: Plan) -> Result<Transformed<Plan>> {
     let Some(functions) = unproven_functions(&node) else { return Ok(Transformed::no(node)) };
     let input = node.children()[0];
     let input_width = input.schema().fields().len();
@@ -61,7 +47,7 @@ fn declare_partitions(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dy
 
     let functions = functions.iter().map(|function| partitioned_by(function, &keys));
     let functions = functions.collect::<Result<_>>()?;
-    let window: Arc<dyn ExecutionPlan> = if node.is::<WindowAggExec>() {
+    let window: Plan = if node.is::<WindowAggExec>() {
         Arc::new(WindowAggExec::try_new(functions, sorted, true)?)
     } else {
         Arc::new(BoundedWindowAggExec::try_new(functions, sorted, InputOrderMode::Sorted, true)?)
@@ -74,7 +60,7 @@ fn declare_partitions(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dy
 }
 
 /// The functions of a window operator that would refuse to start.
-fn unproven_functions(node: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn WindowExpr>]> {
+fn unproven_functions(node: &Plan) -> Option<&[Arc<dyn WindowExpr>]> {
     let (functions, proven) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
         (window.window_expr(), window.partition_by_sort_keys())
     } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>()
@@ -89,7 +75,7 @@ fn unproven_functions(node: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn WindowE
     (!is_proven).then_some(functions)
 }
 
-fn columns_of(plan: &Arc<dyn ExecutionPlan>) -> Vec<(Arc<dyn PhysicalExpr>, String)> {
+fn columns_of(plan: &Plan) -> Vec<(Arc<dyn PhysicalExpr>, String)> {
     let schema = plan.schema();
     let names = schema.fields().iter().map(|field| field.name()).enumerate();
     names.map(|(at, name)| (Arc::new(Column::new(name, at)) as _, name.clone())).collect()

@@ -86,7 +86,7 @@ fn a_value_that_no_row_has_is_not_counted() {
 #[test]
 fn a_constant_may_be_null_after_an_outer_join() {
     let sql = "SELECT one FROM a LEFT JOIN (SELECT 1 AS one, n FROM b) c ON n = id + 1 ORDER BY one NULLS FIRST";
-    Statements::new().corrects("outer_constants", sql, "  1 1 1 1");
+    Statements::new().corrects("false_constants", sql, "  1 1 1 1");
 }
 
 #[test]

@@ -6,6 +6,8 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, lit};
 
+use crate::sql::workarounds::inspect::columns_of;
+
 /// Makes up names that no other column of the plan has.
 #[derive(Default)]
 pub(super) struct Names {
@@ -48,10 +50,6 @@ impl Names {
         *plan = project(plan.clone(), outputs)?;
         Ok(marker.is_not_null())
     }
-}
-
-pub(super) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
-    plan.schema().columns().into_iter().map(Expr::from).collect()
 }
 
 pub(super) fn project(plan: LogicalPlan, outputs: Vec<Expr>) -> Result<LogicalPlan> {

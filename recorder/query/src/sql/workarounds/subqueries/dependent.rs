@@ -18,12 +18,11 @@ use datafusion::logical_expr::{
     Operator, SkipType, SortExpr, binary_expr, lit, when,
 };
 
-use super::columns::{
-    Names, bind, columns_of, is_correlated, project, seen_from_inside, substitute,
-};
+use super::columns::{Names, bind, is_correlated, project, seen_from_inside, substitute};
 use super::grouped::GroupedAggregate;
 use super::membership::has_rows;
 use super::selection::Selection;
+use crate::sql::workarounds::inspect::columns_of;
 
 const OUTER_NUMBER: &str = "number of the outer row";
 

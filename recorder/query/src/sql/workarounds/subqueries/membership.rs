@@ -14,9 +14,10 @@ use datafusion::logical_expr::{
 };
 
 use super::answers;
-use super::columns::{Names, bind, columns_of, named_as, project, seen_from_inside};
+use super::columns::{Names, bind, named_as, project, seen_from_inside};
 use super::dependent::Dependent;
 use super::selection::Selection;
+use crate::sql::workarounds::inspect::columns_of;
 
 /// The search for NULL copies a subquery, so nested ones grow exponentially.
 const MAX_COPIED_OPERATORS: usize = 5_000;

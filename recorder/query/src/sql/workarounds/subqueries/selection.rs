@@ -4,7 +4,8 @@ use datafusion::common::{Column, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 
-use super::columns::{Names, columns_of, is_correlated, substitute};
+use super::columns::{Names, is_correlated, substitute};
+use crate::sql::workarounds::inspect::columns_of;
 
 /// `SELECT columns FROM rows WHERE conditions`.
 #[derive(Clone)]

@@ -23,13 +23,13 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use tidewire_influxql::calendar::to_local;
 use tidewire_table::Decimal;
 
-use super::inspect::calls;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{
     self, CLOCK_TIME, is_clock_time, is_local, is_timestamp, timestamp_type, zone_name,
 };
 use crate::sql::temporal::literals::{is_clock_text, parse_interval};
 use crate::sql::temporal::span::{self, INTERVAL};
+use crate::sql::workarounds::inspect::calls;
 
 const TAKES: &str = "a value, and a NULL of the type to cast it to";
 

@@ -17,8 +17,8 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use tidewire_table::Decimal;
 
-use super::inspect::calls;
 use crate::sql::kernel::{CallTypes, Kernel};
+use crate::sql::workarounds::inspect::calls;
 
 /// The result is the nearest float, since `trunc` has that type.
 pub(super) static TRUNCATE: Kernel =

@@ -12,11 +12,11 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::functions::datetime::date_part::DatePartFunc;
 use datafusion::logical_expr::{Expr, ExprSchemable};
 
-use super::inspect::calls;
 use crate::sql::SECOND;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{is_timestamp, timestamp_type, zone_name};
 use crate::sql::temporal::literals::text_of;
+use crate::sql::workarounds::inspect::calls;
 
 pub(super) static SECONDS: Kernel = Kernel::new("epoch_seconds", "a timestamp", types, seconds);
 

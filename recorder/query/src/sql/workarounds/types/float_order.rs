@@ -16,10 +16,10 @@ use datafusion::functions_nested::array_has::ArrayHas;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, TryCast, lit};
 
 use super::float_keys;
-use super::inspect::{calls, input_schema};
 use super::operands::{is_choice, is_comparison};
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::kernel::{CallTypes, Kernel};
+use crate::sql::workarounds::inspect::{calls, input_schema};
 
 pub(in crate::sql) static CANONICAL: Kernel =
     Kernel::new("canonical_float", "a float", types, compute);

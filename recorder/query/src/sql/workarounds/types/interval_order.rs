@@ -19,7 +19,7 @@ use datafusion::logical_expr::{
     WindowFrameUnits, cast,
 };
 
-use super::inspect::calls;
+use crate::sql::workarounds::inspect::calls;
 
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::span::{self, INTERVAL, WIDE};

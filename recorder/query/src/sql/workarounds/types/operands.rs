@@ -20,7 +20,6 @@ use datafusion::logical_expr::{
 use tidewire_table::Decimal;
 
 use super::casts::{exact_cast, is_placed_clock_time};
-use super::inspect::calls;
 use super::interval_order;
 use crate::source::time_type;
 use crate::sql::decimals::decimal_literal;
@@ -31,6 +30,7 @@ use crate::sql::temporal::constant_interval;
 use crate::sql::temporal::literals::{is_clock_text, text_of};
 use crate::sql::temporal::span::{self, DURATION, INTERVAL, span_type};
 use crate::sql::temporal::time_text::complete_literal;
+use crate::sql::workarounds::inspect::calls;
 
 struct Operand<'e> {
     expr: &'e mut Expr,

@@ -14,12 +14,12 @@ use datafusion::functions::datetime::date_part::DatePartFunc;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 
 use super::casts::exact_cast;
-use super::inspect::calls;
 use super::span_aggregates::FIELD;
 use crate::sql::SECOND;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::literals::text_of;
 use crate::sql::temporal::span::{self, DAY, DURATION, INTERVAL, span_type};
+use crate::sql::workarounds::inspect::calls;
 
 pub(super) static SECONDS: Kernel = Kernel::new("interval_seconds", "an interval", types, seconds);
 

@@ -1,0 +1,64 @@
+//! Keeps a column from counting as constant where it is not.
+//!
+//! - An outer join and grouping sets add rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column.
+//! - A column that has one constant in each branch of a union is dropped from a sort as well. The sort's partitions then share the bound
+//!   of its limit.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{JoinType, Result};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_plan::ExecutionPlanProperties;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
+use datafusion::physical_plan::union::UnionExec;
+
+use super::declared::forget_facts;
+use super::physical_rule::{PhysicalRule, Plan};
+
+pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetFalseConstants", forget_constants);
+
+fn forget_constants(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+    let corrected = plan.transform_up(|node| {
+        if has_false_constants(&node) {
+            return Ok(Transformed::yes(forget_facts(node)));
+        }
+        let padded_sides: &[usize] = match join_type(&node) {
+            Some(JoinType::Left) => &[1],
+            Some(JoinType::Right) => &[0],
+            Some(JoinType::Full) => &[0, 1],
+            _ => return Ok(Transformed::no(node)),
+        };
+        let mut sides: Vec<_> = node.children().into_iter().cloned().collect();
+        let mut is_changed = false;
+        for &side in padded_sides {
+            // An equality such as `a = coalesce(b, 0)` does not hold in the added rows either.
+            if !sides[side].equivalence_properties().eq_group().is_empty() {
+                sides[side] = forget_facts(Arc::clone(&sides[side]));
+                is_changed = true;
+            }
+        }
+        if !is_changed {
+            return Ok(Transformed::no(node));
+        }
+        node.with_new_children(sides).map(Transformed::yes)
+    });
+    corrected.data()
+}
+
+fn has_false_constants(node: &Plan) -> bool {
+    let aggregate = node.downcast_ref::<AggregateExec>();
+    let has_sets = aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set());
+    (has_sets || node.is::<UnionExec>()) && !node.equivalence_properties().constants().is_empty()
+}
+
+fn join_type(node: &Plan) -> Option<JoinType> {
+    if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+        Some(*join.join_type())
+    } else if let Some(join) = node.downcast_ref::<NestedLoopJoinExec>() {
+        Some(*join.join_type())
+    } else {
+        node.downcast_ref::<SortMergeJoinExec>().map(SortMergeJoinExec::join_type)
+    }
+}

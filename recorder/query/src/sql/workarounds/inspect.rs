@@ -1,0 +1,33 @@
+//! Questions about plans and expressions that several corrections ask.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{DFSchemaRef, Result};
+use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDFImpl};
+
+/// The columns that the expressions of a node can read.
+pub(super) fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
+    match node.inputs()[..] {
+        [input] => input.schema().clone(),
+        ref inputs => Arc::new(merge_schema(inputs)),
+    }
+}
+
+pub(super) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().columns().into_iter().map(Expr::from).collect()
+}
+
+/// Whether any node of a plan or of its subqueries passes a test.
+pub(super) fn has_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> Result<bool> {
+    let search = plan.apply_with_subqueries(|node| {
+        Ok(if test(node) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(search == TreeNodeRecursion::Stop)
+}
+
+pub(super) fn calls<F: ScalarUDFImpl>(call: &ScalarFunction) -> bool {
+    call.func.inner().is::<F>()
+}
