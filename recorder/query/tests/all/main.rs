@@ -10,6 +10,7 @@ mod distributed;
 mod errors;
 mod fields;
 mod fixed;
+mod float_order;
 mod frames;
 mod functions;
 mod influxql;

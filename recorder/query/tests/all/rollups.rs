@@ -440,6 +440,23 @@ fn windows_of_any_length_reach_back_as_far_as_rollups() {
 }
 
 #[test]
+fn groups_that_are_filtered_and_sorted_by_a_float_come_from_the_rollup() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
+    let begin = begin();
+    write(&store, begin, begin + 30 * MINUTE, 0.0);
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT date_bin('5 minutes', time) AS t, site, avg(celsius) AS mean FROM pump \
+               GROUP BY t, site HAVING max(celsius) > 0 ORDER BY mean DESC, t, site LIMIT 4";
+    let raw = query(&engine, sql);
+    assert_eq!(raw.len(), 4);
+
+    Builder::new(store.clone(), vec![rollup_spec(60)]).run_once().unwrap();
+    assert!(format!("{:?}", query(&engine, &format!("EXPLAIN {sql}"))).contains("rollup_1m"));
+    assert!(same(&query(&engine, sql), &raw));
+}
+
+#[test]
 fn nan_of_a_topic_counts_in_sql_and_not_in_influxql() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(common::open(dir.path()));

@@ -113,6 +113,14 @@ fn conditions_select_exactly() {
 }
 
 #[test]
+fn a_condition_on_a_tag_that_the_optimiser_reduces_to_null_selects_nothing() {
+    let (dir, _store) = machines();
+    let sql =
+        "SELECT count(*) AS n FROM cpu a FULL JOIN cpu b ON a.time = b.time WHERE a.host IN (NULL)";
+    assert_eq!(query(dir.path(), sql).to_csv(), "n\n0\n");
+}
+
+#[test]
 fn rows_with_one_time_and_series_count_once() {
     let (dir, store) = machines();
     for round in 0..3 {

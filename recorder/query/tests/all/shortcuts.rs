@@ -371,6 +371,7 @@ fn plans_use_the_shortcuts_for_tables_and_topics() {
             ("SELECT point, count(DISTINCT n) FROM T GROUP BY point", "RunAggregate"),
             ("SELECT * FROM T ORDER BY time DESC LIMIT 10", "top=10 by time"),
             ("SELECT time FROM T ORDER BY x LIMIT 10", "top=10 by x"),
+            ("SELECT time FROM T ORDER BY x, time LIMIT 10", "top=10 by x"),
             ("SELECT lag(x) OVER (PARTITION BY point ORDER BY time) FROM T", " order=["),
             (
                 "SELECT b.x FROM T a ASOF JOIN T b MATCH_CONDITION (a.time > b.time) USING (point)",

@@ -255,6 +255,26 @@ fn aggregates_run_in_the_groups() {
 }
 
 #[test]
+fn zeros_of_both_signs_in_several_groups_are_one_value() {
+    let cluster = Cluster::new(EPOCHS);
+    for (group, level) in (0..).zip([0.0, -0.0, 1.0]) {
+        let point = cluster.point_of(group, EPOCHS[1]);
+        let time = EPOCHS[1] + SECOND;
+        cluster.write(("tanks", &[("point", &point)]), [time].into_iter(), |_| {
+            vec![("level", Value::Float(level))]
+        });
+    }
+    let engine = &cluster.groups[0].engine;
+    for (text, right) in [
+        ("SELECT count(*) AS n FROM tanks GROUP BY level ORDER BY n", "n\n1\n2\n"),
+        ("SELECT count(DISTINCT level) AS n FROM tanks", "n\n2\n"),
+        ("SELECT count(*) AS n FROM tanks WHERE level = 0", "n\n2\n"),
+    ] {
+        assert_eq!(sql(engine, text).to_csv(), right, "{text}");
+    }
+}
+
+#[test]
 fn a_condition_on_the_key_asks_one_group() {
     let cluster = plant();
     let (on, point) = (&cluster.groups[0], cluster.point_of(1, EPOCHS[1]));

@@ -157,7 +157,7 @@ fn a_constant_key_of_a_grouping_set_can_be_null() {
     let rows = "SELECT 7 AS k, value AS n FROM range(3)";
     let sql = format!("SELECT k FROM ({rows}) GROUP BY CUBE (k, n) ORDER BY n, k DESC");
     let right = json!([[null], [7], [null], [7], [null], [7], [null], [7]]);
-    assert_corrected("outer_constants.rs", &sql, &right);
+    assert_corrected("false_constants.rs", &sql, &right);
 }
 
 #[test]
@@ -408,4 +408,26 @@ fn an_aggregate_with_a_filter_is_not_answered_by_the_one_below() {
     let sql =
         format!("SELECT sum(k + 1) FILTER (WHERE k > 0) FROM (SELECT count(*) AS k FROM {ROWS})");
     assert_corrected("aggregate_statistics.rs", &sql, &json!([[4]]));
+}
+
+/// The wrong rows show only if the partitions run in a certain order, so the plan is checked too.
+#[test]
+fn the_label_of_a_branch_of_a_union_stays_a_sort_key() {
+    let dir = common::pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    let branch = |label| format!("SELECT \"motorCurrent\" AS n, {label} AS k FROM \"plant/pumps\"");
+    let sql = format!("{} UNION ALL {} ORDER BY k DESC, n LIMIT 1", branch(1), branch(2));
+    assert_eq!(common::rows(&engine, &sql), json!([[-50, 2]]));
+    let plan = common::rows(&engine, &format!("EXPLAIN {sql}")).to_string();
+    assert!(plan.contains("TopK(fetch=1), expr=[k@1 DESC, n@0"), "{plan}");
+}
+
+#[test]
+fn a_window_over_unique_keys_keeps_the_name_of_its_column() {
+    let dir = common::pumps();
+    let groups = "SELECT point FROM \"plant/pumps\" GROUP BY point";
+    let sql = format!("SELECT rank() OVER (ORDER BY point) FROM ({groups})");
+    let table = Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
+    let name = &table.columns()[0];
+    assert!(name.ends_with("ROWS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW"), "{name}");
 }
