@@ -146,9 +146,12 @@ def race(engines: dict[str, Ask], only: str, runs: int) -> None:
 
 def race_new_processes(program: str, work: Path, only: str, runs: int) -> None:
     """Each run of Tidewire starts a process. DuckDB only opens its file anew, which is in its favour."""
+    names = [name for name in IN_NEW_PROCESS if only in name]
+    if not names:
+        return
     # The first file is still open, so it would answer from its caches.
     unopened = shutil.copy(work / "duckdb", work / "duckdb-unopened")
-    for name in (name for name in IN_NEW_PROCESS if only in name):
+    for name in names:
         say(f"{name}, in a new process")
         command = [program, "query", "-d", str(work / "tidewire"), spell(QUERIES[name], DIALECTS["tidewire"])]
         ours = []
