@@ -1,6 +1,8 @@
 //! Keeps a column from counting as constant where it is not.
 //!
-//! - An outer join and grouping sets add rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column.
+//! - An outer join adds rows in which the column is NULL. DataFusion overlooks those, and removes sorts by the column.
+//! - So do grouping sets. Nor do two equal keys stay equal there, and a key is not constant within the total's group, whose rows are
+//!   therefore not in the order that `first_value` assumes.
 //! - A column that has one constant in each branch of a union is dropped from a sort as well. The sort's partitions then share the bound
 //!   of its limit.
 
@@ -21,7 +23,11 @@ pub(super) const RULE: PhysicalRule = PhysicalRule::new("ForgetFalseConstants", 
 
 fn forget_constants(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
     let corrected = plan.transform_up(|node| {
-        if has_false_constants(&node) {
+        if groups_by_sets(&node) {
+            let aggregate = node.map_children(|input| Ok(Transformed::yes(forget_facts(input))))?;
+            return Ok(aggregate.update_data(forget_facts));
+        }
+        if node.is::<UnionExec>() && !node.equivalence_properties().constants().is_empty() {
             return Ok(Transformed::yes(forget_facts(node)));
         }
         let padded_sides: &[usize] = match join_type(&node) {
@@ -47,10 +53,9 @@ fn forget_constants(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
     corrected.data()
 }
 
-fn has_false_constants(node: &Plan) -> bool {
+fn groups_by_sets(node: &Plan) -> bool {
     let aggregate = node.downcast_ref::<AggregateExec>();
-    let has_sets = aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set());
-    (has_sets || node.is::<UnionExec>()) && !node.equivalence_properties().constants().is_empty()
+    aggregate.is_some_and(|aggregate| aggregate.group_expr().has_grouping_set())
 }
 
 fn join_type(node: &Plan) -> Option<JoinType> {

@@ -431,3 +431,22 @@ fn a_window_over_unique_keys_keeps_the_name_of_its_column() {
     let name = &table.columns()[0];
     assert!(name.ends_with("ROWS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW"), "{name}");
 }
+
+#[test]
+fn the_total_of_a_rollup_has_the_first_value_of_all_groups() {
+    let sorted = "SELECT value AS n, value = 0 AS is_first FROM range(2) ORDER BY n DESC LIMIT 2";
+    let sql = format!(
+        "SELECT n, first_value(is_first ORDER BY n) FROM ({sorted}) GROUP BY ROLLUP (n) ORDER BY n"
+    );
+    let right = json!([[0, true], [1, false], [null, true]]);
+    assert_corrected("false_constants.rs", &sql, &right);
+}
+
+#[test]
+fn equal_keys_of_grouping_sets_are_both_sorted_by() {
+    let rows = "SELECT value AS a, value AS b FROM range(2)";
+    let sql = format!(
+        "SELECT a, b FROM ({rows}) GROUP BY GROUPING SETS ((a), (a, b)) ORDER BY b, a DESC"
+    );
+    assert_corrected("false_constants.rs", &sql, &json!([[0, 0], [1, 1], [1, null], [0, null]]));
+}
