@@ -2,8 +2,6 @@
 //!
 //! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
 //! and the statement fails. No rule rewrites a plain column.
-//!
-//! The rule that merges equal calls of an aggregate also fails on grouping sets, since it loses their hidden column.
 
 use std::sync::Arc;
 
@@ -13,8 +11,7 @@ use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 
-use super::inspect::{columns_of, has_node};
-use super::optimizer::Decision;
+use super::inspect::columns_of;
 
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -25,14 +22,7 @@ pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
     rewritten.data()
 }
 
-/// That rule is called once, for the whole plan.
-pub(super) fn keep_equal_calls(plan: &LogicalPlan) -> Result<Decision> {
-    let groups_by_sets =
-        |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(it) if has_sets(it));
-    Ok(Decision::skip_if(has_node(plan, groups_by_sets)?))
-}
-
-fn has_sets(aggregate: &Aggregate) -> bool {
+pub(super) fn has_sets(aggregate: &Aggregate) -> bool {
     matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
 }
 

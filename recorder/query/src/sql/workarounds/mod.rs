@@ -15,6 +15,7 @@ mod decimal_sum;
 mod declared;
 mod distinct_keys;
 mod empty_subquery;
+mod equal_calls;
 mod expression_order;
 pub(super) mod extremes;
 mod false_constants;

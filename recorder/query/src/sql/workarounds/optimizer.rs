@@ -16,7 +16,7 @@ use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggreg
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
 use super::{
-    constant_groups, false_keys, grouping_sets, null_safe_joins, pruned_columns, pushed_filters,
+    constant_groups, equal_calls, false_keys, null_safe_joins, pruned_columns, pushed_filters,
 };
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -48,7 +48,7 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         guard(OptimizeProjections::new(), pruned_columns::guard_plan),
         guard(EliminateCrossJoin::new(), null_safe_joins::keep_join_order),
         guard(ExtractEquijoinPredicate::new(), null_safe_joins::keep_equalities),
-        guard(CommonSubexprEliminate::new(), grouping_sets::keep_equal_calls),
+        guard(CommonSubexprEliminate::new(), equal_calls::keep_equal_calls),
     ];
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {

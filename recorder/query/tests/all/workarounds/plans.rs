@@ -450,3 +450,15 @@ fn equal_keys_of_grouping_sets_are_both_sorted_by() {
     );
     assert_corrected("false_constants.rs", &sql, &json!([[0, 0], [1, 1], [1, null], [0, null]]));
 }
+
+#[test]
+fn window_calls_can_become_equal() {
+    let rank = |key| format!("cume_dist() OVER (ORDER BY {key})");
+    let sql = format!(
+        "SELECT {} > 0.5, {} > 0.9 FROM {ROWS} ORDER BY n",
+        rank("n"),
+        rank("CASE WHEN true THEN n END")
+    );
+    let right = json!([[false, false], [true, false], [true, true]]);
+    assert_corrected("equal_calls.rs", &sql, &right);
+}
