@@ -24,7 +24,7 @@ use super::subqueries::outer_row_keys;
 use crate::sql::names;
 
 /// Plans a statement whose subqueries have no unique columns.
-pub(crate) async fn plan_statement(
+pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
 ) -> Result<LogicalPlan> {

@@ -462,3 +462,25 @@ fn window_calls_can_become_equal() {
     let right = json!([[false, false], [true, false], [true, true]]);
     assert_corrected("equal_calls.rs", &sql, &right);
 }
+
+#[test]
+fn a_column_can_be_selected_twice() {
+    let cases = [
+        ("n, n, n", json!([[2, 2, 2]])),
+        ("x, *", json!([[1.25, 2, 1.25, false]])),
+        ("t.*, t.n", json!([[2, 1.25, false, 2]])),
+        ("count(*), count(*)", json!([[1, 1]])),
+    ];
+    for (columns, right) in cases {
+        let sql = format!("SELECT {columns} FROM {ROWS} WHERE n = 2");
+        assert_corrected("repeated_columns.rs", &sql, &right);
+    }
+}
+
+#[test]
+fn a_repeated_column_has_a_number_after_its_name() {
+    let dir = common::pumps();
+    let sql = format!("SELECT x, *, n + 1, n + 1 FROM {ROWS} ORDER BY x");
+    let table = Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
+    assert_eq!(table.columns(), ["x_1", "n", "x", "ok", "t.n + 1", "n + 1_1"]);
+}
