@@ -10,8 +10,8 @@ use datafusion::optimizer::{Analyzer, AnalyzerRule};
 use super::subqueries::{SubqueryJoins, check_no_outer_reference};
 use super::union_types::with_current_schema;
 use super::{
-    empty_subquery, guarded_division, narrowing_casts, pruned_columns, set_duplicates,
-    simplifications,
+    empty_subquery, guarded_division, narrowing_casts, operator_shortcuts, pruned_columns,
+    set_duplicates, simplifications,
 };
 
 /// DataFusion's analyzer rules, after ours.
@@ -37,6 +37,7 @@ impl AnalyzerRule for RelationalCorrections {
                 .transform_data(empty_subquery::allow_null)?
                 .transform_data(guarded_division::guard_arguments)?
                 .transform_data(simplifications::hide_conditions)?
+                .transform_data(operator_shortcuts::keep_operators)?
                 .transform_data(|node| subqueries.replace_in(node))?;
             is_changed |= corrected.transformed;
             corrected.transformed = is_changed;

@@ -33,6 +33,7 @@ mod narrowing_casts;
 mod null_filters;
 mod null_safe_joins;
 pub(super) mod nullability;
+mod operator_shortcuts;
 mod optimizer;
 mod percentile_cont;
 mod physical_filters;

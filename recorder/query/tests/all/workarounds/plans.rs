@@ -484,3 +484,21 @@ fn a_repeated_column_has_a_number_after_its_name() {
     let table = Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
     assert_eq!(table.columns(), ["x_1", "n", "x", "ok", "t.n + 1", "n + 1_1"]);
 }
+
+#[test]
+fn simpler_operators_have_the_same_results() {
+    let texts = r"(VALUES (1, 'a\b'), (2, 'ab'), (NULL, NULL)) t (n, text)";
+    let cases = [
+        ("n # n", json!([[0], [0], [null]])),
+        ("n # (n # 3)", json!([[3], [3], [null]])),
+        ("coalesce(n, 0)::decimal(3, 1) / 2 % 1 > 0", json!([[true], [false], [false]])),
+        ("regexp_like(text, '.*')", json!([[true], [true], [null]])),
+        ("text ~ '.*'", json!([[true], [true], [null]])),
+        (r"text ~ 'a\\b'", json!([[true], [false], [null]])),
+        (r"text !~* '^A\x5c'", json!([[false], [true], [null]])),
+    ];
+    for (expr, right) in cases {
+        let sql = format!("SELECT {expr} FROM {texts} ORDER BY n");
+        assert_corrected("operator_shortcuts.rs", &sql, &right);
+    }
+}
