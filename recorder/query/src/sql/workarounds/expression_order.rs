@@ -7,7 +7,6 @@ use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue, internal_err};
 use datafusion::datasource::source_as_provider;
-use datafusion::functions::math::log::LogFunc;
 use datafusion::functions_table::generate_series::GenerateSeriesTable;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
@@ -92,8 +91,6 @@ fn breaks_order(expr: &Expr, schema: &DFSchema) -> bool {
                 || is_calendar_interval(left, schema)
                 || is_calendar_interval(right, schema)
         }
-        // It falls if its base is less than 1.
-        Expr::ScalarFunction(call) => call.func.inner().is::<LogFunc>(),
         _ => false,
     }
 }

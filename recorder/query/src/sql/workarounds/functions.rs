@@ -6,8 +6,8 @@ use datafusion::common::Result;
 use datafusion::execution::registry::FunctionRegistry;
 
 use super::{
-    collected_order, computed_lists, correlation, decimal_sum, extremes, moments, percentile_cont,
-    range_keys, shift,
+    collected_order, computed_lists, correlation, decimal_sum, extremes, function_shortcuts,
+    moments, percentile_cont, range_keys, shift,
 };
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -15,6 +15,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(Arc::new(computed_lists::IS_AMONG.function()))?;
     decimal_sum::register(registry)?;
     extremes::register(registry)?;
+    function_shortcuts::register(registry)?;
     moments::register(registry)?;
     // It uses the corrected moments.
     correlation::register(registry)?;

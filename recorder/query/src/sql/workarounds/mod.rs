@@ -21,6 +21,7 @@ pub(super) mod extremes;
 mod false_constants;
 mod false_keys;
 mod filter_bounds;
+mod function_shortcuts;
 pub(super) mod functions;
 mod grouping_sets;
 mod guarded_division;

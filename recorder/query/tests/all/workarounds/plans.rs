@@ -502,3 +502,19 @@ fn simpler_operators_have_the_same_results() {
         assert_corrected("operator_shortcuts.rs", &sql, &right);
     }
 }
+
+#[test]
+fn simplified_functions_have_the_same_results() {
+    let rows = "(VALUES (2.5, TIMESTAMP '2025-06-01 00:00:00'), (NULL, NULL)) t (x, time)";
+    let conditions = [
+        "power(x, 0) = 1",
+        "log(x, 1) = 0",
+        "log(x, x) = 1",
+        "extract(year FROM time) < 9999",
+        "date_part('year', time) BETWEEN 0 AND 2262",
+    ];
+    for condition in conditions {
+        let sql = format!("SELECT {condition} FROM {rows} ORDER BY x");
+        assert_corrected("function_shortcuts.rs", &sql, &json!([[true], [null]]));
+    }
+}

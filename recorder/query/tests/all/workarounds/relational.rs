@@ -73,7 +73,7 @@ fn expressions_do_not_inherit_an_order_that_they_break() {
         "2 1",
     );
     let logarithms = "SELECT log(0.5, v) AS l FROM (SELECT * FROM (VALUES (2.0), (4.0)) t (v) ORDER BY v LIMIT 5) ORDER BY l";
-    assert_still_needed("expression_order", logarithms, "-2.0 -1.0");
+    assert_still_needed("function_shortcuts", logarithms, "-2.0 -1.0");
     statements.check(logarithms, "-2 -1");
 }
 

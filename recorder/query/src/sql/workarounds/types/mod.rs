@@ -36,6 +36,7 @@ pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
 pub(crate) use self::interval_sums::statement_to_plan;
 pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
+use super::function_shortcuts;
 use super::inspect::input_schema;
 use super::union_types::with_current_schema;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
@@ -130,6 +131,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(span_parts::correct(expr, schema)))?
         .transform_data(|expr| Ok(patterns::translate(expr)))?
         .transform_data(|expr| Ok(epoch::correct(expr, schema)))?
+        .transform_data(|expr| Ok(function_shortcuts::guard_date_part(expr)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
