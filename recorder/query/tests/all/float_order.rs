@@ -53,6 +53,10 @@ fn assert_float_order(engine: &Engine) {
         ("SELECT count(DISTINCT level) FROM @ WHERE n < 4", json!([[2]])),
         ("SELECT count(*) FROM @ WHERE n < 4 GROUP BY level ORDER BY 1", json!([[1], [3]])),
         ("SELECT n FROM @ ORDER BY level, n LIMIT 3", json!([[3], [0], [1]])),
+        (
+            "SELECT b.n FROM @ a ASOF JOIN @ b ON a.level = b.level AND a.time > b.time WHERE a.n < 4 ORDER BY a.n",
+            json!([[0], [1]]),
+        ),
     ];
     for (sql, right) in zeros {
         for table in ["levels", "tanks"] {

@@ -33,6 +33,7 @@ use rule::MatchRule;
 
 use crate::source::{needs_outer_context, time_type};
 use crate::sql::events;
+use crate::sql::workarounds::types::CANONICAL_FLOAT;
 
 /// DataFusion lets rows that are partitioned by some of an operator's keys pass as partitioned by all, except for its own joins. The rows
 /// of our two sides would then not meet.
@@ -273,8 +274,8 @@ impl AsOf {
             let Some(kind) = comparison_coercion(&own, &theirs) else {
                 return plan_err!("{one} and {other} cannot be compared");
             };
-            left_keys.push(cast(one.clone(), kind.clone()));
-            right_keys.push(cast(other.clone(), kind));
+            left_keys.push(comparable(one, &kind));
+            right_keys.push(comparable(other, &kind));
         }
         left_keys.push(cast(self.times.0.clone(), time_type()));
         right_keys.push(cast(self.times.1.clone(), time_type()));
@@ -294,6 +295,12 @@ impl AsOf {
         let right = state.create_physical_plan(&right).await?;
         Ok(Arc::new(AsOfJoinExec::new([left, right], self.keys.len(), columns, schema, condition)))
     }
+}
+
+/// The merge compares the bits of its keys, in which -0.0 differs from 0.
+fn comparable(key: &Expr, kind: &DataType) -> Expr {
+    let key = cast(key.clone(), kind.clone());
+    if kind.is_floating() { CANONICAL_FLOAT.call([key]) } else { key }
 }
 
 /// The needed columns of one side, followed by its keys and its time.
