@@ -6,14 +6,14 @@ use datafusion::arrow::array::{
     Array, AsArray, BinaryArray, LargeBinaryArray, RecordBatch, StructArray,
 };
 use datafusion::arrow::datatypes::{
-    DataType, Field, Float16Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type,
-    Int64Type, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
+    DataType, Date32Type, Field, Float16Type, Float32Type, Float64Type, Int8Type, Int16Type,
+    Int32Type, Int64Type, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
     TimestampNanosecondType, TimestampSecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use serde_json::Value;
 
-use super::time::rfc3339;
+use super::time::{date, rfc3339};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Cell<'a> {
@@ -130,7 +130,10 @@ fn read<'a>(array: &'a dyn Array, field: &Field, row: usize) -> Cell<'a> {
             nested(array.as_fixed_size_list().value(row).as_ref(), inner)
         }
         DataType::Struct(_) => Cell::Nested(object(array.as_struct(), row)),
-        // Dates, intervals, decimals, maps: Arrow's own text.
+        DataType::Date32 => {
+            Cell::Text(Cow::Owned(date(array.as_primitive::<Date32Type>().value(row))))
+        }
+        // Intervals, decimals, maps: Arrow's own text.
         _ => match ArrayFormatter::try_new(array, &FormatOptions::default()) {
             Ok(formatter) if array.data_type().is_decimal() => {
                 Cell::Decimal(formatter.value(row).to_string())

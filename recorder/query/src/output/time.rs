@@ -18,6 +18,15 @@ pub(crate) fn rfc3339(ns: i128, zone: Option<&str>) -> String {
     }
 }
 
+/// The date of a day since the epoch. As in ISO 8601, a year that has not four digits has a sign.
+pub(super) fn date(days: i32) -> String {
+    let (year, month, day) = civil(days.into());
+    match year {
+        0..=9999 => format!("{year:04}-{month:02}-{day:02}"),
+        _ => format!("{year:+05}-{month:02}-{day:02}"),
+    }
+}
+
 /// `None` for a zone or a time that the calendar does not know.
 fn in_zone(ns: i128, zone: &str) -> Option<String> {
     let seconds = i64::try_from(ns.div_euclid(1_000_000_000)).ok()?;
@@ -60,6 +69,13 @@ mod tests {
         assert_eq!(utc(-1), "1969-12-31T23:59:59.999999999Z");
         assert_eq!(utc(951_782_400_000_000_001), "2000-02-29T00:00:00.000000001Z");
         assert_eq!(utc(1_795_306_550_123_000_000), "2026-11-22T00:15:50.123000000Z");
+    }
+
+    #[test]
+    fn every_day_has_a_date() {
+        assert_eq!(date(0), "1970-01-01");
+        assert_eq!(date(-719_529), "-0001-12-31");
+        assert_eq!(date(i32::MAX), "+5881580-07-11");
     }
 
     #[test]
