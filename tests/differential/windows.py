@@ -43,10 +43,16 @@ class Window:
     frame: str
 
 
+def preceding_bound(unit: str, distance: str) -> str:
+    bound = f"{distance} PRECEDING"
+    # The two mean the same, but DuckDB can end the first at the row itself instead of at its last peer.
+    return either(bound, "CURRENT ROW") if unit == "RANGE" and distance == "0" else bound
+
+
 def frame(context: Context, unit: str, distances: list[str]) -> str:
     dice = context.dice
     with dice.part("frame"):
-        preceding = [f"{distance} PRECEDING" for distance in reversed(distances)]
+        preceding = [preceding_bound(unit, distance) for distance in reversed(distances)]
         following = [f"{distance} FOLLOWING" for distance in distances]
         bounds = ["UNBOUNDED PRECEDING", *preceding, "CURRENT ROW", *following, "UNBOUNDED FOLLOWING"]
         kind = dice.pick(["up to the row", "before the row", "any", "any"])
