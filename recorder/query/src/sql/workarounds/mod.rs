@@ -9,6 +9,7 @@ mod cast_names;
 mod collected_order;
 mod computed_lists;
 mod constant_groups;
+mod constant_join_keys;
 mod corrected;
 mod correlation;
 mod decimal_sum;

@@ -15,8 +15,10 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
+use super::inspect::has_node;
 use super::{
-    constant_groups, equal_calls, false_keys, null_safe_joins, pruned_columns, pushed_filters,
+    constant_groups, constant_join_keys, equal_calls, false_keys, null_safe_joins, pruned_columns,
+    pushed_filters,
 };
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -46,7 +48,7 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         guard(EliminateDuplicatedExpr::new(), false_keys::keep_sort_keys),
         guard(ReplaceDistinctWithAggregate::new(), false_keys::keep_distinct),
         guard(OptimizeProjections::new(), pruned_columns::guard_plan),
-        guard(EliminateCrossJoin::new(), null_safe_joins::keep_join_order),
+        guard(EliminateCrossJoin::new(), keep_join_order),
         guard(ExtractEquijoinPredicate::new(), null_safe_joins::keep_equalities),
         guard(CommonSubexprEliminate::new(), equal_calls::keep_equal_calls),
     ];
@@ -58,6 +60,13 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         }
     }
     rules
+}
+
+fn keep_join_order(plan: &LogicalPlan) -> Result<Decision> {
+    if has_node(plan, constant_join_keys::has_constant_key)? {
+        return Ok(Decision::Skip);
+    }
+    null_safe_joins::keep_join_order(plan)
 }
 
 fn guard(rule: impl OptimizerRule + Send + Sync + 'static, guard: Guard) -> SharedRule {

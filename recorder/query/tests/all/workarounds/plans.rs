@@ -518,3 +518,13 @@ fn simplified_functions_have_the_same_results() {
         assert_corrected("function_shortcuts.rs", &sql, &json!([[true], [null]]));
     }
 }
+
+#[test]
+fn a_join_keeps_a_key_that_becomes_constant() {
+    let mut always = String::from("a.value IN (1, a.value)");
+    for _ in 0..4 {
+        always = format!("coalesce({always}, true)");
+    }
+    let sql = format!("SELECT count(*) FROM range(3) a, range(2) b WHERE {always} = (b.value < 1)");
+    assert_corrected("constant_join_keys.rs", &sql, &json!([[3]]));
+}
