@@ -9,9 +9,13 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::analyzer::type_coercion::coerce_union_schema;
 
+use super::types::admit_interval_sums;
+
 /// Derives the schema of a node from its inputs again.
 pub(crate) fn with_current_schema(node: LogicalPlan) -> Result<LogicalPlan> {
-    let LogicalPlan::Union(mut union) = node else { return node.recompute_schema() };
+    let LogicalPlan::Union(mut union) = node else {
+        return admit_interval_sums(node)?.recompute_schema();
+    };
     // The analyzer reports branches that have no common type.
     if let Ok(common) = coerce_union_schema(&union.inputs) {
         let fields = union.schema.iter().zip(common.fields()).map(|((table, field), typed)| {

@@ -528,3 +528,13 @@ fn a_join_keeps_a_key_that_becomes_constant() {
     let sql = format!("SELECT count(*) FROM range(3) a, range(2) b WHERE {always} = (b.value < 1)");
     assert_corrected("constant_join_keys.rs", &sql, &json!([[3]]));
 }
+
+#[test]
+fn a_union_of_durations_and_intervals_has_a_sum() {
+    let hour = "TIMESTAMP '2026-01-01 01:00:00' - TIMESTAMP '2026-01-01 00:00:00'";
+    let price = "CAST('1.5' AS DECIMAL(5, 2)) * 1.5";
+    let spans =
+        format!("SELECT {hour} AS span, {price} AS price UNION ALL SELECT INTERVAL '1 hour', 1");
+    let sql = format!("SELECT sum(span) = INTERVAL '2 hours' FROM ({spans})");
+    assert_corrected("types/interval_sums.rs", &sql, &json!([[true]]));
+}

@@ -21,6 +21,7 @@ use super::coalesced_text;
 use super::interval_order::is_interval;
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::temporal::span::INTERVAL;
+use crate::sql::workarounds::inspect::input_schema;
 
 /// Plans a statement. The types of arguments are not known before, so only one that fails is planned again with stand-ins.
 pub(crate) async fn statement_to_plan(
@@ -69,6 +70,15 @@ pub(super) fn correct(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         return Transformed::yes(expr);
     }
     Transformed::no(expr)
+}
+
+/// Does the same for the calls of a node, whose input may be a union of durations and intervals.
+pub(crate) fn admit_interval_sums(node: LogicalPlan) -> Result<LogicalPlan> {
+    if !matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)) {
+        return Ok(node);
+    }
+    let schema = input_schema(&node);
+    rewrite_expressions(node, |expr| Ok(correct(expr, &schema))).data()
 }
 
 /// The function that a stand-in stands for.

@@ -33,6 +33,7 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 
 pub(in crate::sql) use self::float_order::CANONICAL as CANONICAL_FLOAT;
+pub(super) use self::interval_sums::admit_interval_sums;
 pub(crate) use self::interval_sums::statement_to_plan;
 pub(super) use self::operands::project_as;
 use self::span_aggregates::SpanAggregates;
