@@ -530,6 +530,12 @@ fn a_join_keeps_a_key_that_becomes_constant() {
 }
 
 #[test]
+fn a_time_as_a_date_is_the_day_that_it_names() {
+    let sql = "SELECT '2026-03-08T23:30:00-05:00'::date, DATE '2026-03-08 09:30'";
+    assert_corrected("../temporal/time_text.rs", sql, &json!([["2026-03-08", "2026-03-08"]]));
+}
+
+#[test]
 fn a_union_of_durations_and_intervals_has_a_sum() {
     let hour = "TIMESTAMP '2026-01-01 01:00:00' - TIMESTAMP '2026-01-01 00:00:00'";
     let price = "CAST('1.5' AS DECIMAL(5, 2)) * 1.5";
