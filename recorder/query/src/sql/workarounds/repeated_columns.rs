@@ -48,13 +48,22 @@ impl VisitorMut for RepetitionNamer {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         let wildcards: Vec<SelectItem> =
             select.projection.iter().filter(|item| is_wildcard(item)).cloned().collect();
-        let mut seen: HashMap<Expr, usize> = HashMap::new();
+        let mut seen: HashMap<String, usize> = HashMap::new();
         for item in &mut select.projection {
-            let SelectItem::UnnamedExpr(expr) = item else { continue };
-            let is_in_wildcard = wildcards.iter().any(|wildcard| includes(wildcard, expr));
-            let earlier = seen.entry(expr.clone()).or_insert(usize::from(is_in_wildcard));
+            let (expr, name, is_in_wildcard) = match item {
+                SelectItem::UnnamedExpr(expr) => {
+                    let is_in_wildcard = wildcards.iter().any(|wildcard| includes(wildcard, expr));
+                    let name = name_of(expr);
+                    (expr, name, is_in_wildcard)
+                }
+                // A call such as `last(bid)` has been given its own text as an alias.
+                SelectItem::ExprWithAlias { expr, alias } => (expr, alias.value.clone(), false),
+                _ => continue,
+            };
+            let written = format!("{expr} AS {name}");
+            let earlier = seen.entry(written).or_insert(usize::from(is_in_wildcard));
             if *earlier > 0 {
-                let alias = Ident::with_quote('"', format!("{}_{earlier}", name_of(expr)));
+                let alias = Ident::with_quote('"', format!("{name}_{earlier}"));
                 *item = SelectItem::ExprWithAlias { expr: take(expr), alias };
                 self.has_named = true;
             }

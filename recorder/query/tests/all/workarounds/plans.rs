@@ -469,6 +469,7 @@ fn a_column_can_be_selected_twice() {
         ("n, n, n", json!([[2, 2, 2]])),
         ("x, *", json!([[1.25, 2, 1.25, false]])),
         ("t.*, t.n", json!([[2, 1.25, false, 2]])),
+        ("count_if(ok), count_if(ok)", json!([[0, 0]])),
         ("count(*), count(*)", json!([[1, 1]])),
     ];
     for (columns, right) in cases {
