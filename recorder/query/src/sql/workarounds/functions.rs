@@ -7,7 +7,7 @@ use datafusion::execution::registry::FunctionRegistry;
 
 use super::{
     collected_order, computed_lists, correlation, decimal_sum, extremes, function_shortcuts,
-    moments, percentile_cont, range_keys, shift,
+    logarithm, match_count, moments, percentile_cont, range_keys, shift,
 };
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -16,6 +16,8 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     decimal_sum::register(registry)?;
     extremes::register(registry)?;
     function_shortcuts::register(registry)?;
+    logarithm::register(registry)?;
+    match_count::register(registry)?;
     moments::register(registry)?;
     // It uses the corrected moments.
     correlation::register(registry)?;

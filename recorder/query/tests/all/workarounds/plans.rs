@@ -531,6 +531,18 @@ fn a_join_keeps_a_key_that_becomes_constant() {
 }
 
 #[test]
+fn the_logarithm_of_a_power_is_exact() {
+    let sql = "SELECT log(1000) = 3, log(10, 0.001) = -3, log(2, 536870912) = 29";
+    assert_corrected("logarithm.rs", sql, &json!([[true, true, true]]));
+}
+
+#[test]
+fn no_matches_are_counted_in_null() {
+    let sql = "SELECT regexp_count(text, 'a') FROM (VALUES ('aa'), (NULL)) t (text) ORDER BY text";
+    assert_corrected("match_count.rs", sql, &json!([[2], [null]]));
+}
+
+#[test]
 fn a_time_as_a_date_is_the_day_that_it_names() {
     let sql = "SELECT '2026-03-08T23:30:00-05:00'::date, DATE '2026-03-08 09:30'";
     assert_corrected("../temporal/time_text.rs", sql, &json!([["2026-03-08", "2026-03-08"]]));
