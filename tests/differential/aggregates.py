@@ -40,7 +40,8 @@ AGGREGATES: list[tuple[Type | None, str]] = [
     (Type.ROUNDED, "covar_samp({float}, {level}) @"),
     (Type.ROUNDED, "corr({float}, {int}) @ => nullif(corr({0}, {1}) @, 'NaN')"),
     (Type.ROUNDED, "corr({level}, {level}) @ => nullif(corr({0}, {1}) @, 'NaN')"),
-    (Type.ROUNDED, "regr_slope({float}, {level}) @ => nullif(regr_slope({0}, {1}) @, 'NaN')"),
+    # DuckDB loses digits to the offset of the levels, which has no effect on the slope.
+    (Type.ROUNDED, "regr_slope({float}, {level}) @ => nullif(regr_slope({0}, {1} - 1000000) @, 'NaN')"),
     (Type.ROUNDED, "vwap({float}, abs({int})) @ => (sum({0} * abs({1})) @ / nullif(sum(abs({1}) + 0 * {0}) @, 0))"),
 ]
 # These take no OVER.
