@@ -1,8 +1,8 @@
 //! Lets a statement have expressions that differ only in a cast, such as `min(time)` and `min(time::date)`.
 //!
 //! DataFusion identifies the columns of a plan by names that leave casts out, and refuses two of one name. Such a statement is planned
-//! again with each cast in a function that adds it to the name. The same goes for two subqueries of one name. Other statements keep
-//! the names of their columns.
+//! again with each cast in a function that adds it to the name. The same goes for brackets, as in `(a - b) / 2`, and for
+//! two subqueries of one name. Other statements keep the names of their columns.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -29,6 +29,9 @@ use crate::sql::syntax::nodes::{folded, take};
 use crate::sql::{macros, names, statement_to_plan};
 
 const NAME: &str = "named_cast";
+
+/// Takes the place of the target in a call that stands for brackets.
+const BRACKETS: &str = "()";
 
 /// Plans a statement as [`statement_to_plan`] does.
 pub(super) async fn plan_statement(
@@ -133,9 +136,25 @@ fn target_of(expr: &ast::Expr) -> Option<String> {
     }
 }
 
+fn arithmetic_operands(expr: &ast::Expr) -> Option<[&ast::Expr; 2]> {
+    use ast::BinaryOperator::{Divide, Minus, Modulo, Multiply, Plus};
+    match expr {
+        ast::Expr::BinaryOp { left, op: Plus | Minus | Multiply | Divide | Modulo, right } => {
+            Some([left, right])
+        }
+        _ => None,
+    }
+}
+
+fn is_bracketed(operand: &ast::Expr) -> bool {
+    matches!(operand, ast::Expr::Nested(inner) if arithmetic_operands(inner).is_some())
+}
+
 fn has_nameless_parts(statement: &ast::Statement) -> bool {
     let search = visit_expressions(statement, |expr| {
-        if target_of(expr).is_some() || matches!(expr, ast::Expr::Subquery(_)) {
+        let has_brackets = arithmetic_operands(expr)
+            .is_some_and(|operands| operands.into_iter().any(is_bracketed));
+        if has_brackets || target_of(expr).is_some() || matches!(expr, ast::Expr::Subquery(_)) {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -168,12 +187,21 @@ impl VisitorMut for SubqueryNamer {
 fn name_casts(statement: &mut ast::Statement) {
     let _ = visit_expressions_mut(statement, |expr| {
         if let Some(target) = target_of(expr) {
-            let cast = std::mem::replace(expr, ast::Expr::value(ast::Value::Null));
-            let target = ast::Expr::value(ast::Value::SingleQuotedString(target));
-            *expr = ast::Expr::Function(macros::call(NAME, [cast, target]));
+            name_part(expr, target);
+        } else if arithmetic_operands(expr).is_some()
+            && let ast::Expr::BinaryOp { left, op: _, right } = expr
+        {
+            for operand in [left, right].into_iter().filter(|operand| is_bracketed(operand)) {
+                name_part(operand, BRACKETS.to_owned());
+            }
         }
         ControlFlow::<()>::Continue(())
     });
+}
+
+fn name_part(expr: &mut ast::Expr, target: String) {
+    let target = ast::Expr::value(ast::Value::SingleQuotedString(target));
+    *expr = ast::Expr::Function(macros::call(NAME, [take(expr), target]));
 }
 
 /// Stands for its first argument, until the optimiser puts that in its place. The second is the target of the cast.
@@ -193,6 +221,9 @@ impl ScalarUDFImpl for NamedCast {
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
         match args {
+            [value, Expr::Literal(target, _)] if target.try_as_str() == Some(Some(BRACKETS)) => {
+                Ok(format!("({})", value.schema_name()))
+            }
             [cast, Expr::Literal(target, _)] => {
                 Ok(format!("CAST({} AS {target})", cast.schema_name()))
             }

@@ -557,3 +557,9 @@ fn a_union_of_durations_and_intervals_has_a_sum() {
     let sql = format!("SELECT sum(span) = INTERVAL '2 hours' FROM ({spans})");
     assert_corrected("types/interval_sums.rs", &sql, &json!([[true]]));
 }
+
+#[test]
+fn expressions_can_differ_in_their_brackets_alone() {
+    let sql = format!("SELECT sum((n + 2) * 2) AS a, sum(n + 2 * 2) AS b FROM {ROWS}");
+    assert_corrected("cast_names.rs", &sql, &json!([[26, 19]]));
+}
