@@ -7,7 +7,7 @@ use datafusion::execution::registry::FunctionRegistry;
 
 use super::{
     collected_order, computed_lists, correlation, decimal_sum, extremes, function_shortcuts,
-    logarithm, match_count, moments, percentile_cont, range_keys, shift,
+    logarithm, match_count, moments, percentile_cont, range_keys, replacement_text, shift,
 };
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -23,5 +23,6 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     correlation::register(registry)?;
     percentile_cont::register(registry)?;
     range_keys::register(registry)?;
+    replacement_text::register(registry)?;
     shift::register(registry)
 }

@@ -50,6 +50,7 @@ mod pushed_projections;
 mod range_keys;
 mod repeated_columns;
 mod repeated_order;
+mod replacement_text;
 mod result_columns;
 mod set_duplicates;
 mod shadowed_sort_key;

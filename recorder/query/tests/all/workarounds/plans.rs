@@ -563,3 +563,26 @@ fn expressions_can_differ_in_their_brackets_alone() {
     let sql = format!("SELECT sum((n + 2) * 2) AS a, sum(n + 2 * 2) AS b FROM {ROWS}");
     assert_corrected("cast_names.rs", &sql, &json!([[26, 19]]));
 }
+
+#[test]
+fn a_replacement_can_have_dollars_and_backslashes() {
+    let cases = [
+        (r"'x', 'x', 'US$5'", "US$5"),
+        (r"'price 5', '(\d)', '$\1 or $1'", "price $5 or 5"),
+        (r"'12', '\d+', '<\&>'", "<12>"),
+        (r"'ab', '(b)', '\\1'", r"a\1"),
+        (r"'x', 'x', n || '$x'", "1$x"),
+    ];
+    for (arguments, right) in cases {
+        let sql = format!("SELECT regexp_replace({arguments}) FROM {ROWS} WHERE n = 1");
+        assert_corrected("replacement_text.rs", &sql, &json!([[right]]));
+    }
+}
+
+#[test]
+fn the_result_of_a_replacement_is_still_limited() {
+    let dir = common::pumps();
+    let sql = "SELECT regexp_replace(repeat('a', 100000), 'a', repeat('b', 100000))";
+    let error = Engine::open(dir.path()).unwrap().sql_blocking(sql).unwrap_err().to_string();
+    assert!(error.contains("regexp_replace would make"), "{error}");
+}
