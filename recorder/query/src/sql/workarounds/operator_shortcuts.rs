@@ -34,7 +34,8 @@ fn is_at_risk(expr: &Expr) -> bool {
     use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {
-            Operator::BitwiseXor => !left.column_refs().is_disjoint(&right.column_refs()),
+            // The operands may also share a column of an outer query.
+            Operator::BitwiseXor => left.as_literal().is_none() && right.as_literal().is_none(),
             Operator::Modulo => !right.any_column_refs(),
             RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch => true,
             _ => false,
