@@ -49,8 +49,8 @@ fn a_misplaced_expression_is_told_where_it_belongs() {
 #[test]
 fn values_are_shown_as_sql_writes_them() {
     Session::new().assert_errors(&[
-        ("SELECT 1, 1", "the expression \"1\" at position 0"),
-        ("SELECT INTERVAL '2 days', INTERVAL '2 days'", "INTERVAL '2 days'"),
+        ("SELECT 1, (1)", "the expression \"1\" at position 0"),
+        ("SELECT INTERVAL '2 days', (INTERVAL '2 days')", "INTERVAL '2 days'"),
         ("SELECT x FROM (SELECT INTERVAL '2 days')", "INTERVAL '2 days'"),
         ("SELECT CAST('a' AS INT)", "Cannot cast string 'a'"),
         ("SELECT 1 / 0", "nullif"),
