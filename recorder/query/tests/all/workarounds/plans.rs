@@ -586,3 +586,18 @@ fn the_result_of_a_replacement_is_still_limited() {
     let error = Engine::open(dir.path()).unwrap().sql_blocking(sql).unwrap_err().to_string();
     assert!(error.contains("regexp_replace would make"), "{error}");
 }
+
+#[test]
+fn other_recorders_have_the_corrected_functions() {
+    let dir = common::pumps();
+    let cluster = std::sync::Arc::new(crate::distributed::Cluster::default());
+    let engines: Vec<Engine> = (0..3).map(|_| cluster.join(dir.path())).collect();
+    let zero = "(\"motorCurrent\" - \"motorCurrent\")";
+    let sql = format!(
+        "SELECT min(log(1000 + {zero})) = 3, min(regexp_replace(point, '.+', 'US$5')) FROM \"plant/pumps\""
+    );
+    let plan = common::rows(&engines[0], &format!("EXPLAIN {sql}")).to_string();
+    assert!(plan.contains("Recorders: "), "{plan}");
+    assert_eq!(common::rows(&engines[0], &sql), json!([[true, "US$5"]]));
+    assert_eq!(cluster.failures(), 0);
+}
