@@ -44,17 +44,23 @@ impl Extreme {
         T::Native: From<f32> + Into<f64>,
     {
         if *self == Self::Max {
-            let keep =
-                |max: &mut T::Native, new| *max = if is_greater(new, *max) { new } else { *max };
+            let keep = |max: &mut T::Native, new| *max = greater(*max, new);
             let groups = PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, keep);
             Box::new(groups.with_starting_value(f32::NEG_INFINITY.into()))
         } else {
-            let keep =
-                |min: &mut T::Native, new| *min = if is_greater(*min, new) { new } else { *min };
+            let keep = |min: &mut T::Native, new| *min = lesser(*min, new);
             let groups = PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, keep);
             Box::new(groups.with_starting_value(f32::NAN.into()))
         }
     }
+}
+
+pub(crate) fn greater<Float: Copy + Into<f64>>(one: Float, other: Float) -> Float {
+    if is_greater(other, one) { other } else { one }
+}
+
+pub(crate) fn lesser<Float: Copy + Into<f64>>(one: Float, other: Float) -> Float {
+    if is_greater(one, other) { other } else { one }
 }
 
 /// NaN is greater than any number, as in comparisons.

@@ -23,6 +23,8 @@ pub(super) struct Function {
     /// The arguments, then the keys of its `ORDER BY`.
     pub args: Vec<Expr>,
     pub filter: Option<Expr>,
+    /// Its state, if that of many rows is just their count, sum or extreme.
+    pub plain_state: Option<Vec<StateField>>,
     pub statistic: Option<Statistic>,
     pub end: Option<End>,
 }
@@ -31,12 +33,17 @@ pub(super) struct Function {
 pub(super) struct Statistic {
     /// Among the columns that are read. `None` for a constant.
     column: Option<usize>,
-    /// The fields of the state.
-    state: Vec<(Part, DataType)>,
+    state: Vec<StateField>,
+}
+
+#[derive(Clone)]
+pub(super) struct StateField {
+    pub part: Part,
+    pub ty: DataType,
 }
 
 #[derive(Clone, Copy)]
-enum Part {
+pub(super) enum Part {
     Count,
     Sum,
     Min,
@@ -105,7 +112,9 @@ impl Function {
             None => None,
         };
         let end = End::of(call, &args, input, run_keys);
-        Some(Self { call: call.clone(), args, filter, statistic: None, end })
+        let is_plain = args.len() == 1 && filter.is_none() && !call.is_distinct();
+        let plain_state = if is_plain { plain_state(call) } else { None };
+        Some(Self { call: call.clone(), args, filter, plain_state, statistic: None, end })
     }
 
     pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
@@ -121,8 +130,7 @@ impl Function {
         for expr in self.exprs_mut() {
             *expr = reassign_expr_columns(expr.clone(), schema).ok()?;
         }
-        let is_plain = self.filter.is_none() && !self.call.is_distinct();
-        self.statistic = (is_plain && by_statistics).then(|| self.as_statistic(schema)).flatten();
+        self.statistic = if by_statistics { self.as_statistic(schema) } else { None };
         let value = self.args.first().filter(|value| is_null_only_by_columns(value));
         let columns = value.map(|it| collect_columns(it).iter().map(Column::index).collect());
         if !by_ends || self.call.is_distinct() {
@@ -135,29 +143,34 @@ impl Function {
     }
 
     fn as_statistic(&self, schema: &Schema) -> Option<Statistic> {
-        let [arg] = &self.args[..] else { return None };
-        let parts: &[Part] = match self.call.fun().name() {
-            "count" => &[Part::Count],
-            "sum" => &[Part::Sum],
-            "avg" => &[Part::Count, Part::Sum],
-            "min" => &[Part::Min],
-            "max" => &[Part::Max],
-            _ => return None,
-        };
+        let state = self.plain_state.clone()?;
+        let arg = self.args.first()?;
+        let is_count = matches!(state[..], [StateField { part: Part::Count, .. }]);
         let widened = arg.downcast_ref::<CastExpr>().filter(|cast| {
             *cast.cast_type() == DataType::Float64
                 && cast.expr().data_type(schema).is_ok_and(|ty| ty.is_numeric())
         });
         let column = match arg.downcast_ref::<Literal>() {
-            Some(value) if matches!(parts, [Part::Count]) && !value.value().is_null() => None,
+            Some(value) if is_count && !value.value().is_null() => None,
             _ => Some(widened.map_or(arg, CastExpr::expr).downcast_ref::<Column>()?.index()),
         };
-        let fields = self.call.state_fields().ok().filter(|fields| fields.len() == parts.len())?;
-        let types = fields.iter().map(|field| field.data_type().clone());
-        let state: Vec<_> = parts.iter().copied().zip(types).collect();
-        let is_known = state.iter().all(|(_, ty)| scalar(Number::Integer(0), ty).is_some());
+        let is_known = state.iter().all(|field| scalar(Number::Integer(0), &field.ty).is_some());
         is_known.then_some(Statistic { column, state })
     }
+}
+
+fn plain_state(call: &AggregateFunctionExpr) -> Option<Vec<StateField>> {
+    let parts: &[Part] = match call.fun().name() {
+        "count" => &[Part::Count],
+        "sum" => &[Part::Sum],
+        "avg" => &[Part::Count, Part::Sum],
+        "min" => &[Part::Min],
+        "max" => &[Part::Max],
+        _ => return None,
+    };
+    let fields = call.state_fields().ok().filter(|fields| fields.len() == parts.len())?;
+    let types = fields.iter().map(|field| field.data_type().clone());
+    Some(parts.iter().zip(types).map(|(&part, ty)| StateField { part, ty }).collect())
 }
 
 /// Whether an expression has a value wherever all its columns have one.
@@ -182,10 +195,10 @@ impl Statistic {
     /// The state after the rows of a block. `None` if its summary does not tell.
     pub fn state(&self, block: &BlockSummary) -> Option<Vec<ScalarValue>> {
         let Some(column) = self.column else {
-            return Some(vec![scalar(Number::Integer(block.rows.into()), &self.state[0].1)?]);
+            return Some(vec![scalar(Number::Integer(block.rows.into()), &self.state[0].ty)?]);
         };
         let column = block.columns[column]?;
-        let value = |(part, ty): &(Part, DataType)| match part {
+        let value = |StateField { part, ty }: &StateField| match part {
             Part::Count => scalar(Number::Integer(column.count.into()), ty),
             _ if column.count == 0 => ScalarValue::try_from(ty).ok(),
             Part::Sum => scalar(column.sum?, ty),

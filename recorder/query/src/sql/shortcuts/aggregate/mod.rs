@@ -8,6 +8,7 @@ mod ends;
 mod function;
 mod groups;
 mod plan;
+mod run_states;
 mod sink;
 mod texts;
 mod unnest;

@@ -19,6 +19,7 @@ use super::ends::EndBlocks;
 use super::function::{Accumulator, End};
 use super::groups::Groups;
 use super::plan::{Aggregation, TIME};
+use super::run_states;
 use crate::source::{BatchSink, BlockSummary, Partition, Run, WantedEnds, time_type};
 use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, Side};
 use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
@@ -201,17 +202,34 @@ impl<'p> AggregateSink<'p> {
         let series: Vec<u32> = runs.iter().map(|run| run.series).collect();
         let key_rows = UInt32Array::from_iter_values(runs.iter().map(|run| run.key));
         let run_numbers = self.number_runs(&series, times, &take_arrays(keys, &key_rows, None)?)?;
-        let reads_all_rows = plan.functions.iter().any(|it| it.end.is_none());
-        if !plan.row_keys.is_empty() || plan.is_grouped() && reads_all_rows {
+        self.row_groups.clear();
+        if !plan.row_keys.is_empty() {
             let row_keys = evaluate_all(&plan.row_keys, batch)?;
             self.state.groups.number_rows(&row_keys, &runs, &run_numbers, &mut self.row_groups)?;
         }
         let total = self.state.groups.len();
+        let has_groups_of_runs = plan.is_grouped() && plan.row_keys.is_empty();
         for (at, function) in plan.functions.iter().enumerate() {
             let args = evaluate_all(&function.args, batch)?;
             let passes = function.filter.as_ref().map(|it| passing_rows(it, batch)).transpose()?;
             let accumulator = &mut self.state.accumulators[at];
             let Some(end) = &function.end else {
+                if has_groups_of_runs
+                    && let Some(state) = &function.plain_state
+                    && let Some(states) = run_states::of_runs(state, &args[0], &runs)
+                {
+                    accumulator.merge(&states, &run_numbers, total)?;
+                    continue;
+                }
+                // The rows are numbered only once a function needs that.
+                if has_groups_of_runs && self.row_groups.is_empty() {
+                    self.state.groups.number_rows(
+                        &[],
+                        &runs,
+                        &run_numbers,
+                        &mut self.row_groups,
+                    )?;
+                }
                 let passes = passes.map(|passes| BooleanArray::new(passes, None));
                 accumulator.update(&args, passes.as_ref(), &self.row_groups, total)?;
                 continue;
