@@ -65,6 +65,7 @@ pub(super) mod types;
 mod union_types;
 mod unique_groups;
 mod unproven_order;
+mod widened_sums;
 mod window_limits;
 mod window_partitions;
 

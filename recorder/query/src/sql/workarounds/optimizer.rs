@@ -13,12 +13,13 @@ use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
+use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
 use super::inspect::has_node;
 use super::{
     constant_groups, constant_join_keys, equal_calls, false_keys, null_safe_joins, pruned_columns,
-    pushed_filters,
+    pushed_filters, widened_sums,
 };
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -51,6 +52,7 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         guard(EliminateCrossJoin::new(), keep_join_order),
         guard(ExtractEquijoinPredicate::new(), null_safe_joins::keep_equalities),
         guard(CommonSubexprEliminate::new(), equal_calls::keep_equal_calls),
+        guard(SingleDistinctToGroupBy::new(), widened_sums::keep_single_step),
     ];
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {

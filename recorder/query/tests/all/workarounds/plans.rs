@@ -601,3 +601,10 @@ fn other_recorders_have_the_corrected_functions() {
     assert_eq!(common::rows(&engines[0], &sql), json!([[true, "US$5"]]));
     assert_eq!(cluster.failures(), 0);
 }
+
+#[test]
+fn a_sum_of_decimals_keeps_its_type_beside_a_distinct_aggregate() {
+    let sums = format!("SELECT sum(DISTINCT n) AS n, sum(x::decimal(9, 2)) AS x FROM {ROWS}");
+    let sql = format!("SELECT n FROM ({sums}) WHERE x = 5.25::decimal(19, 2)");
+    assert_corrected("widened_sums.rs", &sql, &json!([[7]]));
+}
