@@ -8,7 +8,9 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::functions::core::expr_fn::{greatest, least};
 use datafusion::functions::regex::regexplike::RegexpLikeFunc;
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, lit};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, lit,
+};
 
 use super::inspect::{calls, input_schema};
 use crate::sql::hidden::{has_expression, rewrite_expressions};
@@ -63,17 +65,18 @@ fn protect(expr: &mut Expr, schema: &DFSchema) -> bool {
             }
             is_decimal
         }
-        Expr::BinaryExpr(regex_match) => protect_pattern(&mut regex_match.right),
-        Expr::ScalarFunction(call) => call.args.get_mut(1).is_some_and(protect_pattern),
+        Expr::BinaryExpr(regex_match) => protect_pattern(&mut regex_match.right, schema),
+        Expr::ScalarFunction(call) => {
+            call.args.get_mut(1).is_some_and(|pattern| protect_pattern(pattern, schema))
+        }
         _ => false,
     }
 }
 
 /// Replaces a regular expression with one that matches the same texts.
-fn protect_pattern(pattern: &mut Expr) -> bool {
-    let Some(text) = pattern.as_literal().and_then(|value| value.try_as_str()?) else {
-        return false;
-    };
+fn protect_pattern(pattern: &mut Expr, schema: &DFSchema) -> bool {
+    let Some(value) = pattern.as_literal() else { return protect_computed(pattern, schema) };
+    let Some(Some(text)) = value.try_as_str() else { return false };
     let may_match_backslash = BACKSLASHES.iter().any(|escape| text.contains(escape));
     if text == ANY_TEXT {
         *pattern = lit("");
@@ -83,4 +86,13 @@ fn protect_pattern(pattern: &mut Expr) -> bool {
         return false;
     }
     true
+}
+
+/// The optimiser may find that a computed pattern is a constant. With a group at its end, it simplifies none.
+fn protect_computed(pattern: &mut Expr, schema: &DFSchema) -> bool {
+    let is_text = pattern.get_type(schema).is_ok_and(|ty| ty.is_string());
+    if is_text {
+        *pattern = binary_expr(std::mem::take(pattern), Operator::StringConcat, lit(EMPTY_GROUP));
+    }
+    is_text
 }

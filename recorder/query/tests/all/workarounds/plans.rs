@@ -495,6 +495,8 @@ fn simpler_operators_have_the_same_results() {
         ("coalesce(n, 0)::decimal(3, 1) / 2 % 1 > 0", json!([[true], [false], [false]])),
         ("regexp_like(text, '.*')", json!([[true], [true], [null]])),
         ("text ~ '.*'", json!([[true], [true], [null]])),
+        ("text ~ ('.' || '*')", json!([[true], [true], [null]])),
+        (r"text ~ ('a' || '\\b')", json!([[true], [false], [null]])),
         (r"text ~ 'a\\b'", json!([[true], [false], [null]])),
         (r"text !~* '^A\x5c'", json!([[false], [true], [null]])),
     ];
