@@ -44,27 +44,10 @@ pub(super) fn complete_in_syntax(expr: &mut ast::Expr) {
     {
         *text = complete;
     }
-    if let Some(text) = date_text(expr)
-        && let Some(date) = date_of(text)
-    {
-        *text = date;
-    }
-}
-
-fn date_text(expr: &mut ast::Expr) -> Option<&mut String> {
-    match expr {
-        ast::Expr::TypedString(TypedString {
-            data_type: DataType::Date,
-            value: ValueWithSpan { value: Value::SingleQuotedString(text), .. },
-            ..
-        }) => Some(text),
-        ast::Expr::Cast { expr: value, data_type: DataType::Date, .. } => quoted(value),
-        _ => None,
-    }
 }
 
 /// The day that is written in a time. Arrow would take the day in UTC.
-fn date_of(text: &str) -> Option<String> {
+pub fn date_of(text: &str) -> Option<String> {
     let (date, _) = text.trim().split_once([' ', 'T'])?;
     let is_time = is_complete(text) || completed(text).is_some();
     if is_time { complete_date(date) } else { None }

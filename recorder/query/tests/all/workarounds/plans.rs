@@ -610,3 +610,17 @@ fn a_sum_of_decimals_keeps_its_type_beside_a_distinct_aggregate() {
     let sql = format!("SELECT n FROM ({sums}) WHERE x = 5.25::decimal(19, 2)");
     assert_corrected("widened_sums.rs", &sql, &json!([[7]]));
 }
+
+#[test]
+fn the_text_of_a_time_becomes_the_date_that_is_written() {
+    let texts = "(VALUES (1, '2026-03-01T23:30:00-05:00'), (2, '2026-03-01 01:00:00+09'), \
+                 (3, '2026-03-01'), (4, NULL)) t (n, text)";
+    let right = json!([["2026-03-01"], ["2026-03-01"], ["2026-03-01"], [null]]);
+    for date in ["text::date", "TRY_CAST(text AS DATE)", "to_date(text)"] {
+        assert_corrected(
+            "types/casts.rs",
+            &format!("SELECT {date} FROM {texts} ORDER BY n"),
+            &right,
+        );
+    }
+}

@@ -4,18 +4,21 @@
 //! - A local time that is cast to `TIMESTAMP` shows the clock of UTC.
 //! - A clock time that a zone skips or repeats cannot be cast to that zone.
 //! - A float is scaled in binary, so 1.005 becomes the decimal 1.00.
+//! - The text of a time with an offset becomes its date in UTC, not the date that is written.
 //! - `'5'` as an interval is 5 months, and a duration as an interval has no days.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, Decimal128Array, IntervalMonthDayNanoArray, TimestampNanosecondArray,
+    Array, ArrayRef, AsArray, Decimal128Array, IntervalMonthDayNanoArray, StringArray,
+    TimestampNanosecondArray,
 };
 use datafusion::arrow::compute::{CastOptions, can_cast_types, cast_with_options};
 use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type, TimestampNanosecondType};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue, exec_datafusion_err};
 use datafusion::functions::core::arrow_cast::ArrowCastFunc;
+use datafusion::functions::datetime::to_date::ToDateFunc;
 use datafusion::logical_expr::interval_arithmetic::Interval;
 use datafusion::logical_expr::preimage::PreimageResult;
 use datafusion::logical_expr::simplify::SimplifyContext;
@@ -27,8 +30,9 @@ use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::clock::{
     self, CLOCK_TIME, is_clock_time, is_local, is_timestamp, timestamp_type, zone_name,
 };
-use crate::sql::temporal::literals::{is_clock_text, parse_interval};
+use crate::sql::temporal::literals::{is_clock_text, parse_interval, text_of};
 use crate::sql::temporal::span::{self, INTERVAL};
+use crate::sql::temporal::time_text::date_of;
 use crate::sql::workarounds::inspect::calls;
 
 const TAKES: &str = "a value, and a NULL of the type to cast it to";
@@ -52,6 +56,9 @@ pub(super) fn correct(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         Expr::Cast(cast) => (&*cast.expr, OnFailure::Error),
         Expr::TryCast(cast) => (&*cast.expr, OnFailure::Null),
         Expr::ScalarFunction(call) if calls::<ArrowCastFunc>(call) && !call.args.is_empty() => {
+            (&call.args[0], OnFailure::Error)
+        }
+        Expr::ScalarFunction(call) if calls::<ToDateFunc>(call) && call.args.len() == 1 => {
             (&call.args[0], OnFailure::Error)
         }
         _ => return Transformed::no(expr),
@@ -91,13 +98,18 @@ fn replacement(
 ) -> Option<Expr> {
     let value = if is_local(to) && is_clock_text(value) {
         cast(value.clone(), CLOCK_TIME)
-    } else if is_faulty(from, to, on_failure) {
+    } else if is_faulty(from, to, on_failure) || may_be_time_as_date(value, from, to) {
         value.clone()
     } else {
         return None;
     };
     let kernel = if on_failure == OnFailure::Null { &TRY_CAST } else { &CAST };
     Some(kernel.call([value, lit(ScalarValue::try_from(to).ok()?)]))
+}
+
+fn may_be_time_as_date(value: &Expr, from: &DataType, to: &DataType) -> bool {
+    let may_be_time = || text_of(value).is_none_or(|text| date_of(text).is_some());
+    from.is_string() && *to == DataType::Date32 && may_be_time()
 }
 
 fn is_faulty(from: &DataType, to: &DataType, on_failure: OnFailure) -> bool {
@@ -164,6 +176,12 @@ fn convert(values: &ArrayRef, to: &DataType, on_failure: OnFailure) -> Result<Ar
             let intervals: IntervalMonthDayNanoArray =
                 each(texts.as_string::<i32>(), on_failure, parse_interval)?;
             Arc::new(intervals)
+        }
+        _ if from.is_string() && *to == DataType::Date32 => {
+            let texts = plain_cast(values, &DataType::Utf8)?;
+            let written_date = |text| Ok(date_of(text).unwrap_or_else(|| text.to_owned()));
+            let dates: StringArray = each(texts.as_string::<i32>(), on_failure, written_date)?;
+            plain_cast(&(Arc::new(dates) as ArrayRef), to)?
         }
         _ => plain_cast(values, to)?,
     })
