@@ -12,7 +12,7 @@ use datafusion::functions_aggregate::approx_distinct::ApproxDistinct;
 use datafusion::functions_nested::cardinality::Cardinality;
 use datafusion::functions_nested::length::ArrayLength;
 use datafusion::functions_nested::position::ArrayPosition;
-use datafusion::logical_expr::{Expr, LogicalPlan, Union, cast};
+use datafusion::logical_expr::{Expr, LogicalPlan, Operator, Union, cast};
 
 use super::inspect::has_node;
 use super::types::project_as;
@@ -43,7 +43,7 @@ pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan
 /// Comparisons stay as they are, since a limit on a row number is found in them.
 fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transformed<Expr>> {
     let computes = match &expr {
-        Expr::BinaryExpr(binary) => binary.op.is_numerical_operators(),
+        Expr::BinaryExpr(binary) => binary.op.is_numerical_operators() || is_bitwise(binary.op),
         Expr::ScalarFunction(_) | Expr::Case(_) => true,
         _ => false,
     };
@@ -58,6 +58,11 @@ fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transforme
         }
         Ok(Transformed::no(operand))
     })
+}
+
+fn is_bitwise(operator: Operator) -> bool {
+    use Operator::{BitwiseAnd, BitwiseOr, BitwiseShiftLeft, BitwiseShiftRight, BitwiseXor};
+    matches!(operator, BitwiseAnd | BitwiseOr | BitwiseXor | BitwiseShiftLeft | BitwiseShiftRight)
 }
 
 /// Whether an expression calls a function that counts, and has an unsigned result.

@@ -624,3 +624,10 @@ fn the_text_of_a_time_becomes_the_date_that_is_written() {
         );
     }
 }
+
+#[test]
+fn the_bits_of_a_rank_combine_with_those_of_a_negative_number() {
+    let ranked = format!("SELECT -n AS n, rank() OVER (ORDER BY n) AS place FROM {ROWS}");
+    let sql = format!("SELECT place # n, place | n, n >> place FROM ({ranked}) WHERE n = -4");
+    assert_corrected("signed_ranks.rs", &sql, &json!([[-1, -1, -1]]));
+}
