@@ -142,7 +142,7 @@ pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<Logical
         let schema = merge_schema(&node.inputs());
         let node = rewrite_expressions(node, |mut expr| {
             align_operands(&mut expr, &schema);
-            if origin == DecimalOrigin::Columns {
+            if origin == DecimalOrigin::Columns || is_inexact_call(&expr) {
                 compute_in_floats(&mut expr, &schema);
             }
             Ok(Transformed::yes(expr))
@@ -154,6 +154,10 @@ pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<Logical
 
 fn is_in(names: &[&str], name: &str) -> bool {
     names.contains(&name)
+}
+
+fn is_inexact_call(expr: &Expr) -> bool {
+    matches!(expr, Expr::ScalarFunction(call) if is_in(&INEXACT, call.name()))
 }
 
 fn align_operands(expr: &mut Expr, schema: &DFSchema) {

@@ -631,3 +631,9 @@ fn the_bits_of_a_rank_combine_with_those_of_a_negative_number() {
     let sql = format!("SELECT place # n, place | n, n >> place FROM ({ranked}) WHERE n = -4");
     assert_corrected("signed_ranks.rs", &sql, &json!([[-1, -1, -1]]));
 }
+
+#[test]
+fn the_power_of_a_decimal_keeps_its_digits() {
+    let sql = "SELECT power(1.5::decimal(3, 1), 2), power(2::decimal(3, 0), 100) > 1e30";
+    assert_corrected("../decimals.rs", sql, &json!([[2.25, true]]));
+}
