@@ -3,6 +3,7 @@
 mod from_first;
 mod joins;
 mod literals;
+mod sharp;
 mod words;
 
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -11,7 +12,7 @@ use super::refusal::Checked;
 
 pub(in crate::sql) fn translate(mut tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan>> {
     tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
-    let tokens = literals::translate(tokens)?;
+    let tokens = literals::translate(sharp::separate(tokens))?;
     let tokens = joins::translate(tokens)?;
     Ok(from_first::add_select(tokens))
 }

@@ -1,0 +1,58 @@
+//! `#` without a space after it. The tokenizer takes it for the start of a name, so `n #3` would select `n` under the alias `#3`.
+
+use datafusion::sql::sqlparser::keywords::{Keyword, RESERVED_FOR_TABLE_ALIAS};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use super::words::precedes_name;
+
+/// With those that begin a clause, these are followed by an operand, which may be a column such as `#count`.
+const BEFORE_OPERANDS: [Keyword; 11] = [
+    Keyword::AND,
+    Keyword::OR,
+    Keyword::NOT,
+    Keyword::BY,
+    Keyword::DISTINCT,
+    Keyword::ALL,
+    Keyword::BETWEEN,
+    Keyword::CASE,
+    Keyword::WHEN,
+    Keyword::THEN,
+    Keyword::ELSE,
+];
+
+pub(super) fn separate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let mut separated: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
+    for TokenWithSpan { token, span } in tokens {
+        match right_operand(&token).filter(|_| separated.last().is_some_and(ends_operand)) {
+            Some(operand) => {
+                separated.extend([Token::Sharp, operand].map(|token| TokenWithSpan { token, span }))
+            }
+            None => separated.push(TokenWithSpan { token, span }),
+        }
+    }
+    separated
+}
+
+/// What follows `#` in a word without quotes.
+fn right_operand(token: &Token) -> Option<Token> {
+    let Token::Word(word) = token else { return None };
+    let operand = word.value.strip_prefix('#').filter(|_| word.quote_style.is_none())?;
+    if operand.bytes().all(|byte| byte.is_ascii_digit()) {
+        return (!operand.is_empty()).then(|| Token::Number(operand.to_owned(), false));
+    }
+    Some(Token::make_word(operand, None))
+}
+
+fn ends_operand(token: &TokenWithSpan) -> bool {
+    match &token.token {
+        Token::Number(..) | Token::HexStringLiteral(_) | Token::Placeholder(_) => true,
+        Token::RParen | Token::RBracket => true,
+        Token::Word(word) if word.keyword == Keyword::END => true,
+        Token::Word(word) => {
+            !precedes_name(Some(token))
+                && !BEFORE_OPERANDS.contains(&word.keyword)
+                && !RESERVED_FOR_TABLE_ALIAS.contains(&word.keyword)
+        }
+        _ => false,
+    }
+}
