@@ -2,6 +2,9 @@
 //!
 //! Arrow reads only the complete form, so the others are written out where a statement takes their text for a time.
 
+use std::borrow::Cow;
+
+use datafusion::arrow::array::StringArray;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::compute::kernels::cast_utils::string_to_datetime;
 use datafusion::common::tree_node::Transformed;
@@ -46,11 +49,31 @@ pub(super) fn complete_in_syntax(expr: &mut ast::Expr) {
     }
 }
 
-/// The day that is written in a time. Arrow would take the day in UTC.
+/// The day that is written in a time, or in a short form of a date. Arrow would take the day in UTC. `None` if the text can stay.
 pub fn date_of(text: &str) -> Option<String> {
-    let (date, _) = text.trim().split_once([' ', 'T'])?;
-    let is_time = is_complete(text) || completed(text).is_some();
+    let trimmed = text.trim();
+    let Some((date, _)) = trimmed.split_once([' ', 'T']) else {
+        return complete_date(trimmed).filter(|date| date != text);
+    };
+    let is_time = is_complete(trimmed) || completed(trimmed).is_some();
     if is_time { complete_date(date) } else { None }
+}
+
+/// Texts that Arrow casts to the days that are written in these.
+pub fn dates_of(texts: &StringArray) -> StringArray {
+    rewritten(texts, date_of)
+}
+
+/// Texts that Arrow casts to the times that these stand for.
+pub fn completed_times(texts: &StringArray) -> StringArray {
+    rewritten(texts, completed)
+}
+
+fn rewritten(texts: &StringArray, rewrite: fn(&str) -> Option<String>) -> StringArray {
+    texts
+        .iter()
+        .map(|text| text.map(|text| rewrite(text).map_or(Cow::Borrowed(text), Cow::Owned)))
+        .collect()
 }
 
 fn time_text(expr: &mut ast::Expr) -> Option<&mut String> {

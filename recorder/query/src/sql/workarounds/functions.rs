@@ -8,6 +8,7 @@ use datafusion::execution::registry::FunctionRegistry;
 use super::{
     collected_order, computed_lists, correlation, decimal_sum, extremes, function_shortcuts,
     logarithm, match_count, moments, percentile_cont, range_keys, replacement_text, shift,
+    written_dates,
 };
 
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -24,5 +25,6 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     percentile_cont::register(registry)?;
     range_keys::register(registry)?;
     replacement_text::register(registry)?;
-    shift::register(registry)
+    shift::register(registry)?;
+    written_dates::register(registry)
 }

@@ -68,6 +68,7 @@ mod unproven_order;
 mod widened_sums;
 mod window_limits;
 mod window_partitions;
+mod written_dates;
 
 pub(crate) use analyzer::analyzer_rules;
 pub(crate) use distinct_keys::{mark_distinct_keys, resolve_distinct_keys};

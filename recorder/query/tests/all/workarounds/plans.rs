@@ -616,7 +616,13 @@ fn the_text_of_a_time_becomes_the_date_that_is_written() {
     let texts = "(VALUES (1, '2026-03-01T23:30:00-05:00'), (2, '2026-03-01 01:00:00+09'), \
                  (3, '2026-03-01'), (4, NULL)) t (n, text)";
     let right = json!([["2026-03-01"], ["2026-03-01"], ["2026-03-01"], [null]]);
-    for date in ["text::date", "TRY_CAST(text AS DATE)", "to_date(text)"] {
+    let dates = [
+        "text::date",
+        "TRY_CAST(text AS DATE)",
+        "(ARRAY[text]::date[])[1]",
+        "nullif(text, DATE '2000-01-01')",
+    ];
+    for date in dates {
         assert_corrected(
             "types/casts.rs",
             &format!("SELECT {date} FROM {texts} ORDER BY n"),
@@ -630,6 +636,41 @@ fn the_bits_of_a_rank_combine_with_those_of_a_negative_number() {
     let ranked = format!("SELECT -n AS n, rank() OVER (ORDER BY n) AS place FROM {ROWS}");
     let sql = format!("SELECT place # n, place | n, n >> place FROM ({ranked}) WHERE n = -4");
     assert_corrected("signed_ranks.rs", &sql, &json!([[-1, -1, -1]]));
+}
+
+#[test]
+fn a_text_beside_a_date_is_the_date_that_is_written() {
+    let (day, time) = ("DATE '2026-03-01'", "'2026-03-01T23:30:00-05:00'");
+    for condition in [
+        format!("{day} = {time}"),
+        format!("{day} IN ({time}, '2000-01-01')"),
+        format!("{day} BETWEEN {time} AND {time}"),
+        format!("lag({day}, 1, {time}) OVER () = {day}"),
+        format!("greatest({day}, {time}) = {day}"),
+        format!("(SELECT max(day) FROM (SELECT {day} AS day UNION ALL SELECT {time})) = {day}"),
+    ] {
+        assert_corrected("types/casts.rs", &format!("SELECT {condition}"), &json!([[true]]));
+    }
+}
+
+#[test]
+fn to_date_returns_the_day_that_is_written() {
+    for (arguments, right) in [
+        ("'2026-03-01T23:30:00-05:00'", "2026-03-01"),
+        ("'2026-03-01 23:30-05:00', '%d.%m.%Y', '%Y-%m-%d %H:%M%:z'", "2026-03-01"),
+        ("'1950-06-15 08:00', '%Y-%m-%d %H:%M'", "1950-06-15"),
+    ] {
+        let sql = format!("SELECT to_date({arguments})");
+        assert_corrected("written_dates.rs", &sql, &json!([[right]]));
+    }
+}
+
+#[test]
+fn a_column_can_have_the_short_forms_of_times() {
+    let texts = "(VALUES ('2026-03-01 23:30'), ('2026/3/1 23:30:00'), ('soon')) t (text)";
+    let condition = "TRY_CAST(text AS TIMESTAMP) = TIMESTAMP '2026-03-01 23:30:00'";
+    let sql = format!("SELECT count(*) FROM {texts} WHERE {condition}");
+    assert_corrected("types/casts.rs", &sql, &json!([[2]]));
 }
 
 #[test]

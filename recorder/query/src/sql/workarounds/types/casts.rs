@@ -5,12 +5,13 @@
 //! - A clock time that a zone skips or repeats cannot be cast to that zone.
 //! - A float is scaled in binary, so 1.005 becomes the decimal 1.00.
 //! - The text of a time with an offset becomes its date in UTC, not the date that is written.
+//! - A column of texts cannot have the short forms of times.
 //! - `'5'` as an interval is 5 months, and a duration as an interval has no days.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, Decimal128Array, IntervalMonthDayNanoArray, StringArray,
+    Array, ArrayRef, AsArray, Decimal128Array, IntervalMonthDayNanoArray, ListArray,
     TimestampNanosecondArray,
 };
 use datafusion::arrow::compute::{CastOptions, can_cast_types, cast_with_options};
@@ -18,7 +19,6 @@ use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type, Timestamp
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue, exec_datafusion_err};
 use datafusion::functions::core::arrow_cast::ArrowCastFunc;
-use datafusion::functions::datetime::to_date::ToDateFunc;
 use datafusion::logical_expr::interval_arithmetic::Interval;
 use datafusion::logical_expr::preimage::PreimageResult;
 use datafusion::logical_expr::simplify::SimplifyContext;
@@ -32,7 +32,7 @@ use crate::sql::temporal::clock::{
 };
 use crate::sql::temporal::literals::{is_clock_text, parse_interval, text_of};
 use crate::sql::temporal::span::{self, INTERVAL};
-use crate::sql::temporal::time_text::date_of;
+use crate::sql::temporal::time_text::{completed_times, date_of, dates_of};
 use crate::sql::workarounds::inspect::calls;
 
 const TAKES: &str = "a value, and a NULL of the type to cast it to";
@@ -56,9 +56,6 @@ pub(super) fn correct(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         Expr::Cast(cast) => (&*cast.expr, OnFailure::Error),
         Expr::TryCast(cast) => (&*cast.expr, OnFailure::Null),
         Expr::ScalarFunction(call) if calls::<ArrowCastFunc>(call) && !call.args.is_empty() => {
-            (&call.args[0], OnFailure::Error)
-        }
-        Expr::ScalarFunction(call) if calls::<ToDateFunc>(call) && call.args.len() == 1 => {
             (&call.args[0], OnFailure::Error)
         }
         _ => return Transformed::no(expr),
@@ -98,7 +95,7 @@ fn replacement(
 ) -> Option<Expr> {
     let value = if is_local(to) && is_clock_text(value) {
         cast(value.clone(), CLOCK_TIME)
-    } else if is_faulty(from, to, on_failure) || may_be_time_as_date(value, from, to) {
+    } else if is_faulty(from, to, on_failure) || misreads_text(value, from, to) {
         value.clone()
     } else {
         return None;
@@ -107,9 +104,22 @@ fn replacement(
     Some(kernel.call([value, lit(ScalarValue::try_from(to).ok()?)]))
 }
 
-fn may_be_time_as_date(value: &Expr, from: &DataType, to: &DataType) -> bool {
-    let may_be_time = || text_of(value).is_none_or(|text| date_of(text).is_some());
-    from.is_string() && *to == DataType::Date32 && may_be_time()
+/// Whether Arrow may take the wrong day from a text, or not know its form. A literal that becomes a timestamp is completed already.
+fn misreads_text(value: &Expr, from: &DataType, to: &DataType) -> bool {
+    match (from, to) {
+        (DataType::List(from), DataType::List(to)) => {
+            from.data_type().is_string() && *to.data_type() == DataType::Date32
+        }
+        (_, DataType::Date32) if from.is_string() => {
+            text_of(value).is_none_or(|text| date_of(text).is_some())
+        }
+        _ => from.is_string() && is_timestamp(to) && value.as_literal().is_none(),
+    }
+}
+
+/// Whether an expression casts to a date, as coercion does with a text that stands beside one.
+pub(super) fn is_cast_to_date(expr: &Expr) -> bool {
+    matches!(expr, Expr::Cast(cast) if *cast.field.data_type() == DataType::Date32)
 }
 
 fn is_faulty(from: &DataType, to: &DataType, on_failure: OnFailure) -> bool {
@@ -179,9 +189,21 @@ fn convert(values: &ArrayRef, to: &DataType, on_failure: OnFailure) -> Result<Ar
         }
         _ if from.is_string() && *to == DataType::Date32 => {
             let texts = plain_cast(values, &DataType::Utf8)?;
-            let written_date = |text| Ok(date_of(text).unwrap_or_else(|| text.to_owned()));
-            let dates: StringArray = each(texts.as_string::<i32>(), on_failure, written_date)?;
-            plain_cast(&(Arc::new(dates) as ArrayRef), to)?
+            plain_cast(&(Arc::new(dates_of(texts.as_string())) as ArrayRef), to)?
+        }
+        _ if from.is_string() && is_timestamp(to) => {
+            // Most columns have only complete times, which are then parsed once.
+            let strict = CastOptions { safe: false, ..CastOptions::default() };
+            if let Ok(times) = cast_with_options(values, to, &strict) {
+                return Ok(times);
+            }
+            let texts = plain_cast(values, &DataType::Utf8)?;
+            plain_cast(&(Arc::new(completed_times(texts.as_string())) as ArrayRef), to)?
+        }
+        (DataType::List(_), DataType::List(element)) => {
+            let (_, offsets, elements, nulls) = values.as_list::<i32>().clone().into_parts();
+            let elements = convert(&elements, element.data_type(), on_failure)?;
+            Arc::new(ListArray::try_new(element.clone(), offsets, elements, nulls)?)
         }
         _ => plain_cast(values, to)?,
     })

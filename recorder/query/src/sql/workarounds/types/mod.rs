@@ -145,6 +145,21 @@ fn complete_coerced_times(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     rewrite_expressions(node, |expr| Ok(time_text::complete_cast(expr)))
 }
 
+fn correct_coerced_dates(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    if matches!(node, LogicalPlan::TableScan(_)) || !has_expression(&node, casts::is_cast_to_date)?
+    {
+        return Ok(Transformed::no(node));
+    }
+    let schema = input_schema(&node);
+    rewrite_expressions(node, |expr| {
+        Ok(if casts::is_cast_to_date(&expr) {
+            casts::correct(expr, &schema)
+        } else {
+            Transformed::no(expr)
+        })
+    })
+}
+
 #[derive(Debug)]
 struct AfterCoercion(SpanAggregates);
 
@@ -156,6 +171,7 @@ impl AnalyzerRule for AfterCoercion {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let plan = rewrite_nodes(plan, |node| {
             complete_coerced_times(node)?
+                .transform_data(correct_coerced_dates)?
                 .transform_data(interval_order::order_by_length)?
                 .transform_data(|node| self.0.correct(node))
         })?;

@@ -29,7 +29,7 @@ use crate::sql::temporal::clock::{
 use crate::sql::temporal::constant_interval;
 use crate::sql::temporal::literals::{is_clock_text, text_of};
 use crate::sql::temporal::span::{self, DURATION, INTERVAL, span_type};
-use crate::sql::temporal::time_text::complete_literal;
+use crate::sql::temporal::time_text::{complete_literal, date_of};
 use crate::sql::workarounds::inspect::calls;
 
 struct Operand<'e> {
@@ -105,9 +105,23 @@ pub(super) fn align(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Exp
                 chosen.map_or(Transformed::new_transformed(expr, has_changed), Transformed::yes)
             );
         }
+        Expr::WindowFunction(call) => match &mut call.params.args[..] {
+            [value, _, default] => align_default(value, default, schema),
+            _ => false,
+        },
         _ => false,
     };
     Ok(Transformed::new_transformed(expr, has_changed))
+}
+
+/// `lag` and `lead` cast their default to the type of the value themselves. Returns whether it has changed.
+fn align_default(value: &Expr, default: &mut Expr, schema: &DFSchema) -> bool {
+    let Some(date) = text_of(default).and_then(date_of) else { return false };
+    let is_of_dates = value.get_type(schema).is_ok_and(|ty| is_date(&ty));
+    if is_of_dates {
+        *default = lit(date);
+    }
+    is_of_dates
 }
 
 /// Aligns the keys of a join and the columns of a union.
