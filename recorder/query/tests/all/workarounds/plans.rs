@@ -674,6 +674,15 @@ fn a_column_can_have_the_short_forms_of_times() {
 }
 
 #[test]
+fn the_mean_of_distinct_integers_tells_large_neighbours_apart() {
+    let rows = "(VALUES (9007199254740992), (9007199254740993), (0), (0), (NULL)) t (n)";
+    for mean in ["avg(DISTINCT n)", "avg(DISTINCT n) OVER ()"] {
+        let sql = format!("SELECT floor({mean} / 1e15) = 6 FROM {rows} LIMIT 1");
+        assert_corrected("types/distinct_mean.rs", &sql, &json!([[true]]));
+    }
+}
+
+#[test]
 fn the_power_of_a_decimal_keeps_its_digits() {
     let sql = "SELECT power(1.5::decimal(3, 1), 2), power(2::decimal(3, 0), 100) > 1e30";
     assert_corrected("../decimals.rs", sql, &json!([[2.25, true]]));

@@ -8,6 +8,7 @@ mod calendar_addition;
 mod casts;
 mod coalesced_text;
 mod decimal_rounding;
+mod distinct_mean;
 mod duration_patterns;
 mod epoch;
 mod float_keys;
@@ -50,6 +51,7 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         &casts::CAST,
         &casts::TRY_CAST,
         &decimal_rounding::TRUNCATE,
+        &distinct_mean::MARK,
         &epoch::SECONDS,
         &float_order::CANONICAL,
         &interval_order::KEY,
@@ -134,6 +136,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(epoch::correct(expr, schema)))?
         .transform_data(|expr| Ok(function_shortcuts::guard_date_part(expr)))?
         .transform_data(|expr| Ok(decimal_rounding::correct(expr, schema)))?
+        .transform_data(|expr| Ok(distinct_mean::mark(expr, schema)))?
         .transform_data(|expr| Ok(interval_sums::correct(expr, schema)))?
         .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
 }

@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
     cast, lit,
 };
 
+use super::distinct_mean::MARK;
 use super::interval_order::{KEY, PACK, UNPACK, is_interval};
 use super::interval_sums::{aggregate_call, original_of};
 use super::operands::project_as;
@@ -57,7 +58,7 @@ impl Calls {
 }
 
 /// The function of an aggregate over a group or a frame, its arguments, and whether it has `DISTINCT`.
-fn parts_of_call(call: &Expr) -> Option<(&Arc<AggregateUDF>, &[Expr], bool)> {
+pub(super) fn parts_of_call(call: &Expr) -> Option<(&Arc<AggregateUDF>, &[Expr], bool)> {
     match call {
         Expr::Alias(alias) => parts_of_call(&alias.expr),
         Expr::AggregateFunction(it) => Some((&it.func, &it.params.args, it.params.distinct)),
@@ -88,7 +89,9 @@ impl<'e> SpanCall<'e> {
         }
         let (function, [argument], is_distinct) = parts_of_call(call)? else { return None };
         let ty = argument.get_type(schema).ok()?;
-        span_type(&ty)?;
+        if span_type(&ty).is_none() && MARK.arguments_of(argument).is_none() {
+            return None;
+        }
         let original = original_of(function);
         Some(Self {
             call,
@@ -223,6 +226,11 @@ impl SpanAggregates {
 
     fn split(&self, call: &SpanCall<'_>, calls: &mut Calls) -> Result<Expr> {
         let argument = || call.argument.clone();
+        if let Some([integer]) = MARK.arguments_of(call.argument) {
+            let sum = calls.add(call.with(&self.sum, cast(integer.clone(), WIDE)));
+            let count = calls.add(call.with(&self.count, integer.clone()));
+            return Ok(cast(sum, DataType::Float64) / cast(count, DataType::Float64));
+        }
         if *call.function == self.count {
             return Ok(calls.add(call.with(call.function, KEY.call([argument()]))));
         }
