@@ -27,31 +27,48 @@ struct PlainDollars;
 impl ScalarCorrection for PlainDollars {
     fn invoke(builtin: &ScalarUDF, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if let [_, pattern, replacement, ..] = &mut call.args[..] {
-            *replacement = translate_all(replacement, may_have_groups(pattern))?;
+            *replacement = translate_all(replacement, pattern, call.number_rows)?;
         }
         builtin.invoke_with_args(call)
     }
 }
 
-fn may_have_groups(pattern: &ColumnarValue) -> bool {
-    match pattern {
-        ColumnarValue::Scalar(pattern) => {
-            pattern.try_as_str().flatten().is_some_and(|text| text.contains('('))
-        }
-        ColumnarValue::Array(_) => true,
+fn translate_all(
+    replacements: &ColumnarValue,
+    patterns: &ColumnarValue,
+    rows: usize,
+) -> Result<ColumnarValue> {
+    // DataFusion compiles a constant pattern only once if the replacement is a constant, too.
+    let is_constant =
+        matches!((replacements, patterns), (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)));
+    let rows = if is_constant { 1 } else { rows };
+    let texts = cast(&replacements.to_array(rows)?, &DataType::Utf8)?;
+    let patterns = cast(&patterns.to_array(rows)?, &DataType::Utf8)?;
+    let pairs = texts.as_string::<i32>().iter().zip(patterns.as_string::<i32>());
+    let translated: StringArray = pairs
+        .map(|(text, pattern)| Some(translate(text?, pattern.is_some_and(has_groups))))
+        .collect();
+    let translated = cast(&translated, &replacements.data_type())?;
+    if is_constant {
+        return Ok(ScalarValue::try_from_array(&translated, 0)?.into());
     }
+    Ok(ColumnarValue::Array(translated))
 }
 
-fn translate_all(replacements: &ColumnarValue, has_groups: bool) -> Result<ColumnarValue> {
-    let texts = cast(&replacements.to_array(1)?, &DataType::Utf8)?;
-    let texts = texts.as_string::<i32>().iter();
-    let translated: StringArray = texts.map(|text| Some(translate(text?, has_groups))).collect();
-    let translated = cast(&translated, &replacements.data_type())?;
-    Ok(match replacements {
-        // DataFusion compiles the pattern only once if the replacement is a constant.
-        ColumnarValue::Scalar(_) => ScalarValue::try_from_array(&translated, 0)?.into(),
-        ColumnarValue::Array(_) => ColumnarValue::Array(translated),
-    })
+/// Whether a pattern has a bracket that captures. An escaped one does not, nor `(?i)` or `(?:…)`.
+fn has_groups(pattern: &str) -> bool {
+    let mut rest = pattern.chars();
+    while let Some(character) = rest.next() {
+        let after = rest.as_str();
+        let captures =
+            !after.starts_with('?') || after.starts_with("?P<") || after.starts_with("?<");
+        match character {
+            '\\' => _ = rest.next(),
+            '(' if captures => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// After a pattern with groups, `$1` and `${name}` still refer to them, as programs expect.

@@ -574,6 +574,8 @@ fn a_replacement_can_have_dollars_and_backslashes() {
         (r"'12', '\d+', '<\&>'", "<12>"),
         (r"'ab', '(b)', '\\1'", r"a\1"),
         (r"'x', 'x', n || '$x'", "1$x"),
+        (r"'a1', n::text, 'US$5'", "aUS$5"),
+        (r"'(X)', '(?i)\(x\)', 'US$5'", "US$5"),
     ];
     for (arguments, right) in cases {
         let sql = format!("SELECT regexp_replace({arguments}) FROM {ROWS} WHERE n = 1");
