@@ -9,11 +9,12 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::functions::core::expr_fn::{greatest, least};
 use datafusion::functions::regex::regexplike::RegexpLikeFunc;
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, lit,
+    BinaryExpr, Case, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, lit,
 };
 
 use super::inspect::{calls, input_schema};
 use crate::sql::hidden::{has_expression, rewrite_expressions};
+use crate::sql::temporal::literals::text_of;
 
 const ANY_TEXT: &str = ".*";
 const EMPTY_GROUP: &str = "()";
@@ -66,9 +67,19 @@ fn protect(expr: &mut Expr, schema: &DFSchema) -> bool {
             is_decimal
         }
         Expr::BinaryExpr(regex_match) => protect_pattern(&mut regex_match.right, schema),
-        Expr::ScalarFunction(call) => {
-            call.args.get_mut(1).is_some_and(|pattern| protect_pattern(pattern, schema))
-        }
+        Expr::ScalarFunction(call) => match &mut call.args[..] {
+            [_, pattern] => protect_pattern(pattern, schema),
+            [_, pattern, flags] if text_of(flags).is_some() => protect_pattern(pattern, schema),
+            [_, pattern, flags] => {
+                // Flags that are NULL would count as none.
+                let cases =
+                    vec![(flags.clone().is_not_null().into(), std::mem::take(pattern).into())];
+                *pattern = Expr::Case(Case::new(None, cases, None));
+                protect_pattern(pattern, schema);
+                true
+            }
+            _ => false,
+        },
         _ => false,
     }
 }

@@ -494,6 +494,7 @@ fn simpler_operators_have_the_same_results() {
         ("n # (n # 3)", json!([[3], [3], [null]])),
         ("coalesce(n, 0)::decimal(3, 1) / 2 % 1 > 0", json!([[true], [false], [false]])),
         ("regexp_like(text, '.*')", json!([[true], [true], [null]])),
+        ("regexp_like(text, 'a', CASE WHEN n = 1 THEN 'i' END)", json!([[true], [null], [null]])),
         ("text ~ '.*'", json!([[true], [true], [null]])),
         ("text ~ ('.' || '*')", json!([[true], [true], [null]])),
         (r"text ~ ('a' || '\\b')", json!([[true], [false], [null]])),
