@@ -42,6 +42,16 @@ pub(crate) fn compute_with_signed_ranks(plan: LogicalPlan) -> Result<LogicalPlan
 
 /// Comparisons stay as they are, since a limit on a row number is found in them.
 fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transformed<Expr>> {
+    if let Expr::WindowFunction(mut call) = expr {
+        // The default of `lag` gets the type of the value, and may be negative.
+        let mut has_changed = false;
+        if let [value, _, _] = &mut call.params.args[..] {
+            let signed = as_signed(std::mem::take(value), inputs);
+            has_changed = signed.transformed;
+            *value = signed.data;
+        }
+        return Ok(Transformed::new_transformed(Expr::WindowFunction(call), has_changed));
+    }
     let computes = match &expr {
         Expr::BinaryExpr(binary) => binary.op.is_numerical_operators() || is_bitwise(binary.op),
         Expr::ScalarFunction(_) | Expr::Case(_) => true,
@@ -50,14 +60,16 @@ fn with_signed_operands(expr: Expr, inputs: &[LogicalPlan]) -> Result<Transforme
     if !computes {
         return Ok(Transformed::no(expr));
     }
-    expr.map_children(|operand| {
-        let is_unsigned_rank =
-            operand.try_as_col().is_some_and(|it| inputs.iter().any(|input| is_rank(it, input)));
-        if is_unsigned_rank || is_count(&operand) {
-            return Ok(Transformed::yes(cast(operand, DataType::Int64)));
-        }
-        Ok(Transformed::no(operand))
-    })
+    expr.map_children(|operand| Ok(as_signed(operand, inputs)))
+}
+
+fn as_signed(operand: Expr, inputs: &[LogicalPlan]) -> Transformed<Expr> {
+    let is_unsigned_rank =
+        operand.try_as_col().is_some_and(|it| inputs.iter().any(|input| is_rank(it, input)));
+    if is_unsigned_rank || is_count(&operand) {
+        return Transformed::yes(cast(operand, DataType::Int64));
+    }
+    Transformed::no(operand)
 }
 
 fn is_bitwise(operator: Operator) -> bool {

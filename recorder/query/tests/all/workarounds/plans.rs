@@ -642,6 +642,14 @@ fn the_bits_of_a_rank_combine_with_those_of_a_negative_number() {
 }
 
 #[test]
+fn the_rank_before_the_first_can_be_negative() {
+    let ranked = format!("SELECT rank() OVER (ORDER BY n) AS place FROM {ROWS}");
+    let sql =
+        format!("SELECT lag(place, 1, -1) OVER (ORDER BY place) FROM ({ranked}) ORDER BY place");
+    assert_corrected("signed_ranks.rs", &sql, &json!([[-1], [1], [2]]));
+}
+
+#[test]
 fn a_text_beside_a_date_is_the_date_that_is_written() {
     let (day, time) = ("DATE '2026-03-01'", "'2026-03-01T23:30:00-05:00'");
     for condition in [
