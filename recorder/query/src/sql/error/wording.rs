@@ -132,6 +132,9 @@ fn reworded(message: &str) -> String {
         let lines = framed.lines().filter(|line| !matches!(line.trim_matches('~'), "" | ")"));
         return lines.collect::<Vec<_>>().join("\n");
     }
+    if core.contains("CompiledTooBig(") {
+        return "the regular expression is too large\n  hint: use smaller counts in {…}".to_owned();
+    }
     // The planner speaks of a wildcard even if there is none.
     if let Some((_, column)) = core.split_once("While expanding wildcard, ") {
         return cleaned(column.split(", currently only").next().unwrap_or(column));

@@ -55,6 +55,7 @@ fn values_are_shown_as_sql_writes_them() {
         ("SELECT CAST('a' AS INT)", "Cannot cast string 'a'"),
         ("SELECT 1 / 0", "nullif"),
         ("SELECT regexp_match(book, '(') FROM orders", "unclosed group"),
+        ("SELECT book ~ 'a{1000}{1000}{1000}' FROM orders", "the regular expression is too large"),
         ("SELECT @a", "variables"),
         ("SELECT a.b.c.d.e.f.g FROM orders", "so many dots"),
     ]);
