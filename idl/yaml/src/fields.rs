@@ -28,7 +28,7 @@ impl Fields {
 }
 
 /// More diagnostics at once are of no use.
-const MAX_PROBLEMS: usize = 50;
+pub(crate) const MAX_PROBLEMS: usize = 50;
 
 /// Collects diagnostics. Reading continues after an error, so that all are shown at once.
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Tag};
 
+use crate::fields::MAX_PROBLEMS;
 use crate::span::{Problem, Source, Span};
 use crate::tree::{Key, Node, Scalar, Value};
 use crate::typography;
@@ -13,6 +14,8 @@ use crate::typography;
 const MAX_DEPTH: usize = 64;
 /// Nodes with every alias counted as what it stands for.
 const MAX_NODES: usize = 100_000;
+/// Readers copy the texts that they take, so a long one must not be repeated at will.
+const MAX_REPEATED_BYTES: usize = 16 << 20;
 
 /// What a text holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +43,7 @@ pub fn read(source: &Arc<Source>, content: Content) -> Result<Rc<Node>, Vec<Prob
         open: Vec::new(),
         anchors: HashMap::new(),
         root: None,
-        nodes: 0,
+        size: Size::default(),
         problems: Vec::new(),
         at: Position::default(),
     };
@@ -89,12 +92,19 @@ struct Reader<'s> {
     source: &'s Arc<Source>,
     value: bool,
     open: Vec<Open>,
-    anchors: HashMap<usize, (Rc<Node>, usize)>,
+    anchors: HashMap<usize, (Rc<Node>, Size)>,
     root: Option<Rc<Node>>,
-    nodes: usize,
+    size: Size,
     problems: Vec<Problem>,
     /// The last position that was looked up.
     at: Position,
+}
+
+/// The size of a part of the tree, with every alias counted as what it stands for.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    nodes: usize,
+    text_bytes: usize,
 }
 
 /// A position in the text, by line and column from 1, and by byte offset.
@@ -114,11 +124,13 @@ impl Default for Position {
 struct Open {
     anchor: usize,
     span: Span,
-    /// The count of nodes when it was opened.
-    nodes_before: usize,
+    /// The size of the tree when it was opened.
+    size_before: Size,
     is_map: bool,
     items: Vec<Rc<Node>>,
     entries: Vec<(Key, Rc<Node>)>,
+    /// The line of each key so far.
+    key_lines: HashMap<String, usize>,
     /// A key that waits for its value.
     key: Option<Key>,
 }
@@ -197,9 +209,10 @@ impl Reader<'_> {
                     problem.map_or(Ok(()), Err)?;
                 }
                 let verbatim = self.verbatim(&text, plain, &span);
+                let size = Size { nodes: 1, text_bytes: text.len() };
                 let scalar = Scalar { text: text.into_owned(), plain, verbatim };
                 let node = Rc::new(Node { value: Value::Scalar(scalar), span });
-                self.place(node, anchor, 1)
+                self.place(node, anchor, size)
             }
             Event::Alias(id) => {
                 let Some((node, size)) = self.anchors.get(&id).cloned() else {
@@ -268,10 +281,11 @@ impl Reader<'_> {
         self.open.push(Open {
             anchor,
             span: Span { width: 1, ..span },
-            nodes_before: self.nodes,
+            size_before: self.size,
             is_map,
             items: Vec::new(),
             entries: Vec::new(),
+            key_lines: HashMap::new(),
             key: None,
         });
         Ok(())
@@ -280,21 +294,32 @@ impl Reader<'_> {
     fn close(&mut self) -> Result<(), Problem> {
         let Some(open) = self.open.pop() else { return Ok(()) };
         let value = if open.is_map { Value::Map(open.entries) } else { Value::List(open.items) };
-        let size = self.nodes - open.nodes_before + 1;
-        self.nodes = open.nodes_before;
+        let size = Size {
+            nodes: self.size.nodes - open.size_before.nodes + 1,
+            text_bytes: self.size.text_bytes - open.size_before.text_bytes,
+        };
+        self.size = open.size_before;
         self.place(Rc::new(Node { value, span: open.span }), open.anchor, size)
     }
 
+    fn grow(&mut self, size: Size, span: &Span) -> Result<(), Problem> {
+        self.size.nodes += size.nodes;
+        self.size.text_bytes += size.text_bytes;
+        let (what, remedy) = if self.size.nodes > MAX_NODES {
+            let what = format!("more than {MAX_NODES} values, aliases expanded");
+            (what, "split the file and use fewer aliases of aliases")
+        } else if self.size.text_bytes > self.source.text.len() + MAX_REPEATED_BYTES {
+            let what = format!("aliases repeat more than {} MiB of text", MAX_REPEATED_BYTES >> 20);
+            (what, "use fewer aliases of this value")
+        } else {
+            return Ok(());
+        };
+        Err(Problem { span: span.clone(), what, remedy: remedy.to_owned() })
+    }
+
     /// Puts a complete node into what is open around it.
-    fn place(&mut self, node: Rc<Node>, anchor: usize, size: usize) -> Result<(), Problem> {
-        self.nodes = self.nodes.saturating_add(size);
-        if self.nodes > MAX_NODES {
-            return Err(Problem {
-                span: node.span.clone(),
-                what: format!("more than {MAX_NODES} values, aliases expanded"),
-                remedy: "split the file and use fewer aliases of aliases".to_owned(),
-            });
-        }
+    fn place(&mut self, node: Rc<Node>, anchor: usize, size: Size) -> Result<(), Problem> {
+        self.grow(size, &node.span)?;
         if anchor > 0 {
             self.anchors.insert(anchor, (node.clone(), size));
         }
@@ -319,19 +344,42 @@ impl Reader<'_> {
                 };
                 let key = Key { text: scalar.text.clone(), span: node.span.clone() };
                 // `<<` may repeat in no YAML either, but gets its message from the merge.
-                if let Some((first, _)) = open.entries.iter().find(|(k, _)| k.text == key.text) {
-                    self.problems.push(Problem {
+                match open.key_lines.get(&key.text) {
+                    None => drop(open.key_lines.insert(key.text.clone(), key.span.line)),
+                    Some(_) if self.problems.len() >= MAX_PROBLEMS => {}
+                    Some(line) => self.problems.push(Problem {
                         span: key.span.clone(),
-                        what: format!(
-                            "duplicate key `{}`; the first is on line {}",
-                            key.text, first.span.line
-                        ),
+                        what: format!("duplicate key `{}`; the first is on line {line}", key.text),
                         remedy: "keep one of them, or rename it".to_owned(),
-                    });
+                    }),
                 }
                 open.key = Some(key);
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problems(text: &str) -> Vec<Problem> {
+        read(&Source::new("t.yaml", text), Content::Value).err().unwrap_or_default()
+    }
+
+    #[test]
+    fn aliases_cannot_repeat_a_long_text_at_will() {
+        let long = "x".repeat(1 << 20);
+        let repeated = |times| format!("a: &a [{long}]\nb: [{}]", vec!["*a"; times].join(","));
+        assert_eq!(problems(&repeated(15)), []);
+        assert_eq!(problems(&repeated(17))[0].what, "aliases repeat more than 16 MiB of text");
+    }
+
+    #[test]
+    fn only_the_first_duplicate_keys_are_reported() {
+        let found = problems(&"a: 1\n".repeat(10_000));
+        assert_eq!(found.len(), MAX_PROBLEMS);
+        assert_eq!(found[9].what, "duplicate key `a`; the first is on line 1");
     }
 }
