@@ -59,7 +59,8 @@ impl Repository {
         remote_volumes: Option<&dyn RemoteVolumes>,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
-        let (id, source) = (new_id(), self.prepare(dir)?);
+        let source = self.prepare(dir)?;
+        let id = self.next_id()?;
         let mut upload = Upload::begin(self, dir, progress)?;
         for _ in 0..MAX_ROUNDS {
             if upload.data_files()? <= MAX_OPEN_FILES {
@@ -114,10 +115,6 @@ impl Repository {
         }
         Ok(source)
     }
-}
-
-pub fn new_id() -> String {
-    jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string()
 }
 
 /// The offloaded volumes that have data.

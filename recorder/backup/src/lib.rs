@@ -29,6 +29,7 @@ mod backup;
 mod deprecated;
 mod error;
 mod groups;
+mod id;
 mod manifest;
 mod repository;
 mod restore;

@@ -19,7 +19,7 @@ pub const CHUNK_BYTES: u64 = 8 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     pub(crate) format: u32,
-    /// When it began, in UTC: `20261226T183000.123Z`.
+    /// When it began, in UTC: `20261226T183000.123Z`. It is later if the clock was behind the backup before.
     pub id: String,
     /// The folder of the recording.
     pub source: String,

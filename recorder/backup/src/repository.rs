@@ -5,7 +5,7 @@ use tidewire_store::json;
 use tidewire_tiers::ObjectStorage;
 
 use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS};
-use crate::{Backup, BackupError};
+use crate::{Backup, BackupError, id};
 
 const BACKUPS: &str = "backups";
 pub const CHUNKS: &str = "chunks";
@@ -55,6 +55,11 @@ impl Repository {
             .collect();
         ids.sort();
         Ok(ids)
+    }
+
+    /// The name of a backup that begins now.
+    pub(crate) fn next_id(&self) -> Result<String, BackupError> {
+        Ok(id::after(&self.ids()?, jiff::Timestamp::now()))
     }
 
     /// One backup by its name, or the latest.

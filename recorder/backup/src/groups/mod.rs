@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_store::replication::shards::{Group, Shards};
 
-use crate::backup::{Upload, new_id};
+use crate::backup::Upload;
 use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS, Volume};
 use crate::{Backup, BackupError, BackupReport, Progress, Repository};
 use client::{CheckpointFile, Connection, unexpected};
@@ -43,7 +43,9 @@ impl Repository {
         max_wait: Duration,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
-        let (id, source, began) = (new_id(), self.prepare(dir)?, Instant::now());
+        let source = self.prepare(dir)?;
+        let id = self.next_id()?;
+        let began = Instant::now();
         let mut upload = Upload::begin(self, dir, progress)?;
         let all = loop {
             match open_all(shards)? {
