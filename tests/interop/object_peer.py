@@ -1,6 +1,7 @@
 """Objects as others have them: a server like S3 (moto) on loopback, and Parquet as pyarrow reads it.
 
 serve BUCKET   a server with that bucket; says where it listens, and then the keys whenever a line comes
+serve-locked BUCKET   the same with Object Lock
 read FOLDER    tables below a folder as pyarrow finds them: rows, columns with their types, compression
 """
 
@@ -14,14 +15,29 @@ import pyarrow.parquet
 from moto.server import ThreadedMotoServer
 
 
-def serve(bucket):
+def accepting_checksums(app):
+    """S3 takes a checksum's own header as proof of one. Moto looks only for a second header, which AWS's libraries add."""
+
+    def call(environ, respond):
+        if "HTTP_X_AMZ_CHECKSUM_SHA256" in environ:
+            environ["HTTP_X_AMZ_SDK_CHECKSUM_ALGORITHM"] = "SHA256"
+        return app(environ, respond)
+
+    return call
+
+
+def serve(bucket, is_locked=False):
     server = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
     server.start()
     url = "http://{}:{}".format(*server.get_host_and_port())
     store = boto3.client(
         "s3", endpoint_url=url, region_name="us-east-1", aws_access_key_id="key", aws_secret_access_key="secret"
     )
-    store.create_bucket(Bucket=bucket)
+    store.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=is_locked)
+    if is_locked:
+        server._server.app = accepting_checksums(server._server.app)
+        lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
+        store.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
     print(url, flush=True)
     for _ in sys.stdin:
         pages = store.get_paginator("list_objects_v2").paginate(Bucket=bucket)
@@ -50,6 +66,8 @@ def read(folder):
 match sys.argv[1:]:
     case ["serve", bucket]:
         serve(bucket)
+    case ["serve-locked", bucket]:
+        serve(bucket, is_locked=True)
     case ["read", folder]:
         read(pathlib.Path(folder))
     case _:

@@ -80,11 +80,21 @@ fn record(dir: &Path) {
 
 #[test]
 fn s3_backups_are_incremental_and_restore_rows_and_tokens() {
+    back_up_to_bucket("serve");
+}
+
+#[test]
+fn a_bucket_with_object_lock_takes_backups() {
+    back_up_to_bucket("serve-locked");
+}
+
+fn back_up_to_bucket(kind_of_store: &str) {
     let scratch = tempfile::tempdir().unwrap();
     let (live, restored) = (scratch.path().join("live"), scratch.path().join("restored"));
     record(&live);
     cli(&["token", "add", "grafana", "--read", "*", "-d", text(&live)]).succeeds();
-    let object_store = Child::spawn(Peer::python("object_peer.py").args(["serve", "backups"]));
+    let object_store =
+        Child::spawn(Peer::python("object_peer.py").args([kind_of_store, "backups"]));
     let url = object_store.line(TIMEOUT);
     let run = |args: &[&str]| {
         let bucket = [

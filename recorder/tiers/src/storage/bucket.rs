@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use hyper::{Method, Request, StatusCode};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, Checksum};
 use object_store::client::{HttpClient, HttpConnector, HttpRequestBody, ReqwestConnector};
 use object_store::path::Path;
 use object_store::signer::Signer;
@@ -45,6 +45,9 @@ pub fn cancel_on(flag: Arc<AtomicBool>) {
 #[derive(Debug)]
 pub struct Bucket {
     store: AmazonS3,
+    /// Takes the uploads once the store has demanded a checksum, as a bucket with Object Lock does. Some other stores refuse one.
+    with_checksums: OnceLock<AmazonS3>,
+    name: String,
     prefix: String,
     client: SharedClient,
     /// `None` if requests are not signed.
@@ -65,26 +68,21 @@ impl HttpConnector for SharedClient {
 
 impl Bucket {
     pub fn open(bucket: &str, prefix: String, address: &str) -> Result<Self, TierError> {
-        use AmazonS3ConfigKey::{Client, Region, SkipSignature};
-        let failed = |what: String| TierError::Address { address: address.to_owned(), what };
-        let mut builder = allowed(AmazonS3Builder::from_env(), address)?;
-        // The library's timeout covers a whole request, also while bytes flow.
-        if std::env::var_os("AWS_TIMEOUT").is_none() {
-            builder = builder.with_config(Client(ClientConfigKey::Timeout), "7 days");
-        }
+        use AmazonS3ConfigKey::{Region, SkipSignature};
+        let builder = configured(bucket, address)?;
         let is_signed = builder.get_config_value(&SkipSignature).is_none_or(|it| it != "true");
         let region = builder.get_config_value(&Region).unwrap_or_else(|| "us-east-1".to_owned());
-        let signing_region = is_signed.then_some(region);
-        let retry =
-            RetryConfig { max_retries: 4, retry_timeout: STALL_TIMEOUT, ..RetryConfig::default() };
         let client = SharedClient::default();
-        let builder = builder
-            .with_bucket_name(bucket)
-            .with_retry(retry)
-            .with_http_connector(client.clone())
-            .with_config(Client(ClientConfigKey::ConnectTimeout), "5 seconds");
-        let store = builder.build().map_err(|error| failed(text(&error)))?;
-        Ok(Self { store, prefix, client, signing_region, deletes_singly: AtomicBool::new(false) })
+        let failed = |error| TierError::Address { address: address.to_owned(), what: text(&error) };
+        Ok(Self {
+            store: builder.with_http_connector(client.clone()).build().map_err(failed)?,
+            with_checksums: OnceLock::new(),
+            name: bucket.to_owned(),
+            prefix,
+            client,
+            signing_region: is_signed.then_some(region),
+            deletes_singly: AtomicBool::new(false),
+        })
     }
 
     fn path(&self, name: &str) -> Result<Path, String> {
@@ -94,7 +92,22 @@ impl Bucket {
     }
 
     pub fn put(&self, name: &str, bytes: Bytes) -> Result<(), String> {
-        let (store, path) = (self.store.clone(), self.path(name)?);
+        if let Some(store) = self.with_checksums.get() {
+            return self.upload(store.clone(), name, bytes);
+        }
+        match self.upload(self.store.clone(), name, bytes.clone()) {
+            Err(what) if demands_checksum(&what) => {
+                let builder = configured(&self.name, &self.name).map_err(|it| it.to_string())?;
+                let store = builder.with_checksum_algorithm(Checksum::SHA256).build();
+                let store = store.map_err(|error| text(&error))?;
+                self.upload(self.with_checksums.get_or_init(|| store).clone(), name, bytes)
+            }
+            other => other,
+        }
+    }
+
+    fn upload(&self, store: AmazonS3, name: &str, bytes: Bytes) -> Result<(), String> {
+        let path = self.path(name)?;
         let time = STALL_TIMEOUT + Duration::from_secs(bytes.len() as u64 / MIN_UPLOAD_RATE);
         wait(async move { within(time, store.put(&path, bytes.into())).await.map(drop) })
     }
@@ -172,6 +185,27 @@ async fn within<T>(
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, String> {
     tokio::time::timeout(time, work).await.map_err(|_| NO_RESPONSE)?.map_err(|error| text(&error))
+}
+
+/// The settings of the environment, with our timeouts.
+fn configured(bucket: &str, address: &str) -> Result<AmazonS3Builder, TierError> {
+    use AmazonS3ConfigKey::Client;
+    let mut builder = allowed(AmazonS3Builder::from_env(), address)?;
+    // The library's timeout covers a whole request, also while bytes flow.
+    if std::env::var_os("AWS_TIMEOUT").is_none() {
+        builder = builder.with_config(Client(ClientConfigKey::Timeout), "7 days");
+    }
+    let retry =
+        RetryConfig { max_retries: 4, retry_timeout: STALL_TIMEOUT, ..RetryConfig::default() };
+    Ok(builder
+        .with_bucket_name(bucket)
+        .with_retry(retry)
+        .with_config(Client(ClientConfigKey::ConnectTimeout), "5 seconds"))
+}
+
+/// Stores have different codes for this refusal, but all name the header that they miss.
+fn demands_checksum(refusal: &str) -> bool {
+    refusal.to_ascii_lowercase().contains("content-md5")
 }
 
 /// Requires credentials in the environment. Otherwise the library would look for a credentials server in the network.
