@@ -6,7 +6,9 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{EPOCH, Node, Server, TIMEOUT, cli, cluster, files, text, until, with_secret};
+use tidewire_tests::{
+    EPOCH, Node, Server, SmallDisk, TIMEOUT, cli, cluster, files, text, until, with_secret,
+};
 
 use crate::damage::flip;
 
@@ -124,4 +126,27 @@ fn a_cluster_with_tls_is_restored_from_one_backup() {
     await_members(&nodes[0], 3);
     write(&nodes[1], 1000..1001);
     await_rows(&nodes, 1001);
+}
+
+#[test]
+fn a_token_is_revoked_on_full_disks() {
+    let Some(disk) = SmallDisk::mount(200) else { return };
+    let nodes = cluster(None, &["n0", "n1"].map(|name| disk.path().join(name)), &[]);
+    await_members(&nodes[0], 2);
+    let add = ["token", "add", "plc", "--read", "*", "-d", text(&nodes[0].dir), "--json"];
+    let secret = cli(&add).succeeds().json()["token"].take();
+    let header = format!("authorization: Bearer {}", secret.as_str().unwrap());
+    let status = |node: &Node<'_>| node.web().call("GET /metrics", &[&header], "").0;
+    nodes.iter().for_each(|node| until("the token is known", || status(node) == 200));
+
+    let ballast = disk.fill();
+    cli(&["token", "revoke", "plc", "-d", text(&nodes[0].dir)]).succeeds();
+    nodes.iter().for_each(|node| until("the token is refused", || status(node) == 401));
+
+    std::fs::remove_file(ballast).unwrap();
+    for node in &nodes {
+        let file = node.dir.join("tokens.json");
+        until("the file is rewritten", || !std::fs::read_to_string(&file).unwrap().contains("plc"));
+        assert_eq!(status(node), 401);
+    }
 }

@@ -102,8 +102,8 @@ pub struct Authenticator {
     everything: Arc<Scope>,
 }
 
-/// Inode, length, and modification time.
-type Stamp = Option<(u64, u64, i64, i64)>;
+/// Inode, links, length, and modification time.
+type Stamp = Option<(u64, u64, u64, i64, i64)>;
 
 #[derive(Debug, Default)]
 struct TokenCache {
@@ -166,12 +166,15 @@ impl Authenticator {
         Ok(Caller { scope: self.everything.clone(), token: None })
     }
 
-    /// Detects revocations while requests with a token are open. It never returns.
+    /// Detects revocations while requests with a token are open, and saves those of a full disk. It never returns.
     pub async fn watch(&self) {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
-            if self.known.receiver_count() > 0 {
-                self.reload();
+            self.reload();
+            if self.known.borrow().list.has_links {
+                let tokens = self.tokens.clone();
+                // It fails for as long as the disk is full.
+                let _ = tokio::task::spawn_blocking(move || tokens.save_links()).await;
             }
         }
     }
@@ -180,7 +183,8 @@ impl Authenticator {
     fn reload(&self) {
         let mut stamp = self.stamp.lock();
         let file = fs::metadata(self.tokens.file()).ok();
-        let now = file.map(|file| (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
+        let now = file
+            .map(|file| (file.ino(), file.nlink(), file.len(), file.ctime(), file.ctime_nsec()));
         if now == *stamp && !self.known.borrow().is_stale {
             return;
         }

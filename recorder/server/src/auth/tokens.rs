@@ -40,6 +40,9 @@ pub const PREFIX: &str = "tw_";
 const SECRET_BYTES: usize = 24;
 const FILE: &str = "tokens.json";
 
+/// On a full disk a token is revoked by a hard link to the file, which takes no space. Its name is this prefix and the token's hash.
+const REVOCATION_LINK: &str = "tokens.revoked-";
+
 /// The tokens of a recording.
 #[derive(Clone, Debug)]
 pub struct Tokens {
@@ -123,6 +126,9 @@ pub(super) struct List {
     /// Hashes of revoked tokens, so that another recorder does not bring them back.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     revoked: BTreeSet<String>,
+    /// Some revocations are only links.
+    #[serde(skip)]
+    pub has_links: bool,
 }
 
 impl List {
@@ -134,6 +140,11 @@ impl List {
 
     pub fn is_revoked(&self, text: &str) -> bool {
         self.revoked.contains(&hash(text))
+    }
+
+    fn revoke(&mut self, hashes: impl IntoIterator<Item = String>) {
+        self.revoked.extend(hashes);
+        self.tokens.retain(|token| !self.revoked.contains(&token.hash));
     }
 }
 
@@ -157,11 +168,49 @@ impl Tokens {
     }
 
     pub(super) fn read(&self) -> Result<List, TokenError> {
-        match fs::read(self.file()) {
-            Ok(text) => self.parse(&text),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(List::default()),
-            Err(source) => Err(TokenError::Io { file: self.file(), source }),
+        // IMPORTANT: first, since a link is removed only after the file has its revocation.
+        let linked = self.linked_revocations()?;
+        let mut list = match fs::read(self.file()) {
+            Ok(text) => self.parse(&text)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => List::default(),
+            Err(source) => return Err(TokenError::Io { file: self.file(), source }),
+        };
+        list.has_links = !linked.is_empty();
+        list.revoke(linked);
+        Ok(list)
+    }
+
+    /// The hashes of the tokens that were revoked while the disk was full.
+    fn linked_revocations(&self) -> Result<Vec<String>, TokenError> {
+        let failed = |source| TokenError::Io { file: self.dir.clone(), source };
+        let entries = match fs::read_dir(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(failed)?,
+        };
+        let mut hashes = Vec::new();
+        for entry in entries {
+            let name = entry.map_err(failed)?.file_name();
+            hashes.extend(name.to_string_lossy().strip_prefix(REVOCATION_LINK).map(str::to_owned));
         }
+        Ok(hashes)
+    }
+
+    fn link_of(&self, hash: &str) -> PathBuf {
+        self.dir.join(format!("{REVOCATION_LINK}{hash}"))
+    }
+
+    /// Revokes tokens without writing the file.
+    fn link_revocations<'t>(&self, tokens: impl IntoIterator<Item = &'t Token>) -> io::Result<()> {
+        for token in tokens {
+            fs::hard_link(self.file(), self.link_of(&token.hash))?;
+        }
+        File::open(&self.dir)?.sync_all()
+    }
+
+    /// Moves the revocations that are only links into the file, where backups find them.
+    pub(super) fn save_links(&self) -> Result<(), TokenError> {
+        let _lock = self.lock()?;
+        self.replace(&self.read()?)
     }
 
     fn parse(&self, text: &[u8]) -> Result<List, TokenError> {
@@ -183,25 +232,34 @@ impl Tokens {
     /// # Errors
     /// The file cannot be changed, or the bytes are not an [export](Self::export).
     pub fn merge(&self, export: &[u8]) -> Result<(), TokenError> {
-        let (other, _lock) = (self.parse(export)?, self.lock()?);
+        let mut other = self.parse(export)?;
+        let _lock = self.lock()?;
         let before = match self.read() {
             Err(TokenError::Damaged { file, what }) => {
                 tracing::warn!(
                     "{} is damaged ({what}): it is replaced with that of another recorder",
                     file.display()
                 );
+                other.revoke(self.linked_revocations()?);
                 return self.replace(&other);
             }
             read => read?,
         };
-        let List { mut tokens, mut revoked } = before.clone();
-        revoked.extend(other.revoked);
-        let known: BTreeSet<String> = tokens.iter().map(|token| token.hash.clone()).collect();
-        tokens.extend(other.tokens.into_iter().filter(|token| !known.contains(&token.hash)));
-        tokens.retain(|token| !revoked.contains(&token.hash));
-        tokens.sort_by_key(|token| token.created);
-        let merged = List { tokens, revoked };
-        if merged == before { Ok(()) } else { self.replace(&merged) }
+        let mut merged = before.clone();
+        let known: BTreeSet<&str> = before.tokens.iter().map(|token| &*token.hash).collect();
+        merged
+            .tokens
+            .extend(other.tokens.into_iter().filter(|token| !known.contains(&*token.hash)));
+        merged.revoke(other.revoked);
+        merged.tokens.sort_by_key(|token| token.created);
+        if merged == before {
+            return Ok(());
+        }
+        self.replace(&merged).inspect_err(|_| {
+            // The merge is retried, but a revoked token must not work until then.
+            let gone = before.tokens.iter().filter(|token| merged.revoked.contains(&token.hash));
+            let _ = self.link_revocations(gone);
+        })
     }
 
     /// Creates a token and returns its secret, which is not stored.
@@ -238,8 +296,10 @@ impl Tokens {
         if gone.is_empty() {
             return Ok(false);
         }
-        list.revoked.extend(gone.into_iter().map(|token| token.hash));
-        self.replace(&list)?;
+        list.revoke(gone.iter().map(|token| token.hash.clone()));
+        if let Err(error) = self.replace(&list) {
+            self.link_revocations(&gone).map_err(|_| error)?;
+        }
         Ok(true)
     }
 
@@ -253,6 +313,7 @@ impl Tokens {
 
     fn replace(&self, list: &List) -> Result<(), TokenError> {
         let (file, new) = (self.file(), self.dir.join(format!("{FILE}.new")));
+        let linked = self.linked_revocations()?;
         let write = || {
             let mut out = OpenOptions::new()
                 .write(true)
@@ -269,7 +330,8 @@ impl Tokens {
             out.write_all(&json::encode(list))?;
             out.sync_all()?;
             fs::rename(&new, &file)?;
-            File::open(&self.dir)?.sync_all()
+            File::open(&self.dir)?.sync_all()?;
+            linked.iter().try_for_each(|hash| fs::remove_file(self.link_of(hash)))
         };
         write().map_err(|source| TokenError::Io { file: file.clone(), source })
     }
