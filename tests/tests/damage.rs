@@ -128,10 +128,14 @@ fn the_scrub_shows_damage_and_every_language_reports_it() {
             .contains("tidewire_damaged_files 1")
     );
     let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> map(fn: (r) => ({r with _value: r._value * 2.0}))"#;
-    // SQL returns the undamaged rows, and reports the damage in a header.
-    let sql = format!("http://{}/api/v1/sql", server.http);
+    let sum = "SELECT sum(v * v) FROM pump";
+    let (status, refusal) = server.call("POST /api/v1/sql", &[], sum);
+    assert!(status == 500 && refusal.contains("damage"), "{status} {refusal}");
+    let url = format!("http://{}", server.http);
+    cli(&["query", "--server", &url, sum]).fails_with(1, &["damage"]);
+    // On request SQL returns the undamaged rows, and reports the damage in a header.
     let mut curl = Command::new("curl");
-    curl.args(["-si", &sql, "-d", "SELECT sum(v * v) FROM pump"]);
+    curl.args(["-sif", &format!("{url}/api/v1/sql?partial=true"), "-d", sum]);
     let responses = [
         (200, CommandOutput::of(&mut curl).succeeds().out),
         server.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),

@@ -28,12 +28,21 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(3600);
 const PREFETCH_BATCHES: usize = 8;
 
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Server(ForkSafe<Arc<Client>>);
+pub struct Server {
+    client: ForkSafe<Arc<Client>>,
+    /// Whether results may lack what is damaged or unavailable.
+    is_partial: bool,
+}
 
 #[pymethods]
 impl Server {
     #[new]
-    fn new(address: String, token: Option<String>, ca_file: Option<PathBuf>) -> PyResult<Self> {
+    fn new(
+        address: String,
+        token: Option<String>,
+        ca_file: Option<PathBuf>,
+        partial: bool,
+    ) -> PyResult<Self> {
         embed::prepare();
         let options = ClientOptions {
             server: address,
@@ -42,21 +51,20 @@ impl Server {
             timeout: SILENCE_TIMEOUT,
             ..ClientOptions::default()
         };
-        Ok(Self(ForkSafe::new("recording", Client::new(options).raise::<RecordingError>()?.into())))
+        let client = Client::new(options).raise::<RecordingError>()?;
+        Ok(Self { client: ForkSafe::new("recording", client.into()), is_partial: partial })
     }
 
     fn start(&self, py: Python<'_>, sql: String) -> PyResult<ServerAnswer> {
-        let client = Arc::clone(&*self.0.get()?);
+        let client = Arc::clone(&*self.client.get()?);
+        let query = if self.is_partial { Client::partial_sql } else { Client::sql };
         let request = Task::start(move || {
-            client
-                .sql(&sql, "arrow")
+            query(&client, &sql, "arrow")
                 .map(|mut result| (result.notes.take(), StreamReader::try_new(result, None)))
         })?;
         let (notes, stream) = loop {
             match request.result(py, None)? {
-                Some(refused @ Err(ClientError::Refused(_))) => {
-                    break refused.raise::<QueryError>()?;
-                }
+                Some(Err(ClientError::Refused(reason))) => return Err(refused(&reason)),
                 Some(other) => break other.raise::<RecordingError>()?,
                 None => {}
             }
@@ -75,7 +83,16 @@ impl Server {
     }
 
     fn close(&self) {
-        self.0.close();
+        self.client.close();
+    }
+}
+
+fn refused(reason: &str) -> PyErr {
+    match reason.split_once(DAMAGE) {
+        Some((_, damaged)) => RecordingError::new_err(format!(
+            "a part of the recording is damaged: {damaged}. `tidewire.open(…, partial=True)` reads the rest"
+        )),
+        None => QueryError::new_err(reason.to_owned()),
     }
 }
 

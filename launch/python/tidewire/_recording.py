@@ -145,7 +145,7 @@ class _Served(Recording):
 
     def __init__(self, address: str, token: str | None, ca_file: str | os.PathLike[str] | None, partial: bool) -> None:
         self.path, self._name, self._folder, self._partial = Path(address), address, "DIR", partial
-        self._engine = _native.Server(address, token, ca_file)
+        self._engine = _native.Server(address, token, ca_file, partial)
         try:
             self.sql("SELECT 1", progress=False)
         except QueryError as error:

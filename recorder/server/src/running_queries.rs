@@ -79,6 +79,7 @@ impl Shared {
         while let Some(batch) = rows.next().await? {
             text.extend(encoder.put(&batch)?);
         }
+        rows.check()?;
         text.extend(encoder.end()?);
         serde_json::from_slice(&text).map_err(|error| ApiError::new(500, error.to_string()))
     }

@@ -103,7 +103,7 @@ async fn execute(
         .filter(|(_, it)| it.data_type().is_decimal())
         .map(|(at, _)| at.to_string())
         .collect();
-    let mut reply = write(rows, encoding, buffered).await?;
+    let mut reply = write(rows, encoding, buffered, scope.is_partial()).await?;
     if let (false, Ok(value)) = (decimals.is_empty(), HeaderValue::from_str(&decimals.join(","))) {
         reply.headers_mut().insert("tidewire-decimals", value);
     }
@@ -140,7 +140,12 @@ fn accepted(headers: &HeaderMap) -> Option<Encoding> {
 }
 
 /// Sends a result of less than `buffered` bytes at once, and streams a larger one.
-async fn write(mut rows: Rows, encoding: Encoding, buffered: usize) -> Result<Response, ApiError> {
+async fn write(
+    mut rows: Rows,
+    encoding: Encoding,
+    buffered: usize,
+    may_be_partial: bool,
+) -> Result<Response, ApiError> {
     let mut encoder = Encoder::new(encoding, rows.schema())?;
     let (mut bytes, first_notes) = (Vec::new(), rows.notes().len());
     while bytes.len() < buffered {
@@ -152,6 +157,9 @@ async fn write(mut rows: Rows, encoding: Encoding, buffered: usize) -> Result<Re
                     response::typed(Body::Whole(Some(bytes.into())), encoding.media_type());
                 response::add_notes(&mut reply, &rows.notes()[first_notes..]);
                 if let Err(problem) = rows.check() {
+                    if !may_be_partial {
+                        return Err(problem);
+                    }
                     response::add_notes(&mut reply, &[problem.text().to_owned()]);
                 }
                 return Ok(reply);
