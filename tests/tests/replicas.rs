@@ -150,3 +150,28 @@ fn a_token_is_revoked_on_full_disks() {
         assert_eq!(status(node), 401);
     }
 }
+
+#[test]
+fn a_recorder_that_lags_never_hides_its_own_write() {
+    let (_dirs, nodes) = start(&[]);
+    write(&nodes[0], 0..1);
+    let follows = |node: &&Node<'_>| {
+        members(node).iter().any(|member| member["here"] == true && member["leads"] == false)
+    };
+    let behind = nodes.iter().find(follows).unwrap();
+    let other = nodes.iter().find(|node| node.http != behind.http).unwrap();
+    behind.signal(libc::SIGSTOP);
+    // Each deletion rewrites files, so these entries take long to apply.
+    for round in 1..100 {
+        write(other, round * 1000..(round + 1) * 1000);
+        other.influxql(&format!("DELETE FROM pump WHERE time < {}", EPOCH + round * 100));
+    }
+    behind.signal(libc::SIGCONT);
+
+    until("it acknowledges", || behind.endpoint().write("order", "orders id=1i"));
+    until("it has caught up", || {
+        let (status, response) = Server::get_csv(&behind.http, "SELECT id FROM orders").unwrap();
+        assert!(status == 503 || response == "id\n1\n", "{status} {response}");
+        status == 200
+    });
+}

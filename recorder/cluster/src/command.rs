@@ -101,6 +101,15 @@ impl CommandHeader {
         Self { change: Some(change), fence, ..Self::default() }
     }
 
+    /// Whether a client waits for it. The other commands come from the bus, or from the cluster's own work.
+    pub fn is_from_client(&self) -> bool {
+        let is_captured = self.samples
+            || !self.from.is_empty()
+            || matches!(self.change, Some(Change::Topic { .. }));
+        let is_upkeep = self.moved || self.basis.is_some() || self.placement_command.is_some();
+        !is_captured && !is_upkeep
+    }
+
     pub fn of_map(map: &ShardMap, group: GroupId) -> Self {
         Self { map: Some(map.clone().into()), fence: Fence::any(group), ..Self::default() }
     }

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -51,6 +51,8 @@ pub struct Proposer {
     pub batcher: Batcher,
     pub handshaker: Arc<Handshaker>,
     pub applied_index: watch::Receiver<u64>,
+    /// The last entry that this recorder has acknowledged to a client. It is ahead of `applied_index` while the recorder lags.
+    pub acknowledged_index: AtomicU64,
     /// Which samples of the bus have come through the log.
     pub writers: Arc<RwLock<SeenWriters>>,
     /// Which recorders store old data.
@@ -106,6 +108,7 @@ impl Proposer {
             raft,
             handshaker,
             applied_index,
+            acknowledged_index: AtomicU64::default(),
             writers,
             volumes,
             remote: RemoteCache::default(),
@@ -258,14 +261,19 @@ impl Proposer {
         self.membership().nodes().next().is_none() && self.refused.lock().is_some()
     }
 
+    /// `None` if it is this recorder's group.
+    fn other_group(&self, group: Option<GroupId>) -> Option<GroupId> {
+        let (own, _) = self.share.get()?;
+        group.filter(|group| *group != own)
+    }
+
     /// Commits a command in a group; `None` is this recorder's. After a stale command both sides have the newer shard map.
     async fn submit_to(
         &self,
         group: Option<GroupId>,
         command: InFlight,
     ) -> Result<Applied, StoreError> {
-        let own = self.share.get().map(|(own, _)| own);
-        let done = match group.filter(|group| own.is_some_and(|own| own != *group)) {
+        let done = match self.other_group(group) {
             Some(other) => self.link.commit(other, &command).await?,
             None => self.commit_here(&command).await?,
         };
@@ -316,8 +324,15 @@ impl Proposer {
     ) -> Vec<Result<Applied, StoreError>> {
         let start = |(head, rows): (CommandHeader, Vec<u8>)| {
             let (own, group) = (self.clone(), head.fence.map(|fence| fence.group));
+            let must_be_read = head.is_from_client() && self.other_group(group).is_none();
             let command = self.link.session.begin(head, rows);
-            self.link.start(async move { own.submit_to(group, command).await })
+            self.link.start(async move {
+                let done = own.submit_to(group, command).await?;
+                if must_be_read {
+                    own.acknowledged_index.fetch_max(done.index, Ordering::AcqRel);
+                }
+                Ok(done)
+            })
         };
         let pending: Vec<_> = commands.into_iter().map(start).collect();
         let stopped = |_| Err(StoreError::Alone { what: "this recorder is stopping".into() });

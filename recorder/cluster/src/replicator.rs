@@ -122,6 +122,10 @@ impl Replicator for RaftReplicator {
         *self.0.applied_index.borrow()
     }
 
+    fn acknowledged(&self) -> u64 {
+        self.0.acknowledged_index.load(Ordering::Acquire)
+    }
+
     fn wait_for(&self, index: u64) -> bool {
         let wait = |own: Arc<Proposer>| async move { own.wait_applied(index, APPLY_TIMEOUT).await };
         Replicator::reached(self) >= index || self.0.wait(wait).flatten().is_some()

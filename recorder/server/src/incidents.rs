@@ -124,9 +124,10 @@ pub async fn find(
     shared: &Arc<Shared>,
     filter: Filter<'_>,
 ) -> Result<(Vec<Incident>, bool), ApiError> {
+    let permit = shared.admit_query().await?;
     shared.publish_writes().await?;
     let here = shared.clone();
-    let tables = shared.queries.acquire().await?.work(move || Tables::find(&here)).await??;
+    let tables = permit.work(move || Tables::find(&here)).await??;
     let Some(tables) = tables else { return Ok((Vec::new(), false)) };
     let only = filter.id.map(|id| format!("WHERE id = {}", quote_text(id))).unwrap_or_default();
     let from = filter.from.map(|us| us.saturating_mul(1000).max(-i64::MAX));
@@ -157,7 +158,7 @@ pub async fn snapshots(shared: &Arc<Shared>, incident: &Incident) -> Result<Vec<
         Some(find) => find(&point, from..=to.saturating_add(999)),
         None => Ok(Vec::new()),
     };
-    Ok(shared.queries.acquire().await?.work(find).await??)
+    Ok(shared.admit_query().await?.work(find).await??)
 }
 
 async fn apply_reviews(

@@ -63,9 +63,23 @@ pub struct Rows {
 }
 
 impl Shared {
+    /// Waits for a permit to read rows, and until this recorder has applied the writes that it has acknowledged.
+    pub async fn admit_query(&self) -> Result<Permit, ApiError> {
+        let permit = self.queries.acquire().await?;
+        let Some(replicator) = self.store.replicator() else { return Ok(permit) };
+        let acknowledged = replicator.acknowledged();
+        if replicator.reached() >= acknowledged {
+            return Ok(permit);
+        }
+        match spawn_blocking(move || replicator.wait_for(acknowledged)).await {
+            Ok(true) => Ok(permit),
+            _ => Err(ApiError::busy("this recorder is catching up with its cluster")),
+        }
+    }
+
     /// Starts a SQL query once it is admitted.
     pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Rows, ApiError> {
-        let permit = self.queries.acquire().await?;
+        let permit = self.admit_query().await?;
         let deadline = Instant::now() + self.options.max_query_time;
         self.publish_writes().await?;
         let running = with_deadline(deadline, self.engine.start(sql, scope)).await?;
@@ -86,7 +100,7 @@ impl Shared {
 
     /// The names and types of a SQL query's parameters.
     pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, ApiError> {
-        let _permit = self.queries.acquire().await?;
+        let _permit = self.admit_query().await?;
         let deadline = Instant::now() + self.options.max_query_time;
         self.publish_writes().await?;
         with_deadline(deadline, self.engine.parameters(sql, scope)).await

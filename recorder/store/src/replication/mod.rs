@@ -176,7 +176,13 @@ pub trait Replicator: Debug + Send + Sync {
         0
     }
 
-    /// Waits until that entry is applied. Returns `false` on timeout.
+    /// The index of the last log entry that this recorder has acknowledged to a client.
+    #[doc(hidden)]
+    fn acknowledged(&self) -> u64 {
+        0
+    }
+
+    /// Waits until an entry is applied. Returns `false` on timeout.
     fn wait_for(&self, reached: u64) -> bool {
         let _ = reached;
         true

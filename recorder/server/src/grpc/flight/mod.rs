@@ -158,7 +158,7 @@ impl Sql {
 
     async fn influxql(&self, text: String, scope: ReadScope) -> DataResult {
         let here = self.shared.clone();
-        let permit = self.shared.queries.acquire().await?;
+        let permit = self.shared.admit_query().await?;
         let cancel = CancelOnDrop::new(self.shared.options.max_query_time);
         let wanted = cancel.cancellation();
         let ask = move || {

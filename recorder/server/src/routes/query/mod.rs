@@ -132,7 +132,7 @@ async fn result(
         runs.push(authorize(&shared, &caller, statement.effect())?);
     }
     let output = Output::new(&parameters, compressed)?;
-    let permit = shared.queries.acquire().await?;
+    let permit = shared.admit_query().await?;
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
     let (here, cancellation, scope) =
         (shared.clone(), cancel_on_drop.cancellation(), caller.read_scope());

@@ -49,7 +49,7 @@ pub async fn get(
         let should_continue = |points| points <= memory && !wanted.is_cancelled();
         viewer.recording(here.store.dir(), times, &|name| caller.may_read(name), &should_continue)
     };
-    let bytes = shared.queries.acquire().await?.work(draw).await?;
+    let bytes = shared.admit_query().await?.work(draw).await?;
     match bytes.map_err(|error| ApiError::new(500, error))? {
         Some(bytes) => Ok(typed(Body::Whole(Some(bytes.into())), "application/octet-stream")),
         None => Err(ApiError::new(413, "too much data for one view: choose a shorter time range")),

@@ -81,7 +81,7 @@ impl Table {
 pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,
 ) -> Result<Response, ApiError> {
-    let (permit, here) = (shared.queries.acquire().await?, shared.clone());
+    let (permit, here) = (shared.admit_query().await?, shared.clone());
     shared.publish_writes().await?;
     let list = move || {
         let (all, missing) = here.engine.schema(&caller.read_scope().partial(true))?;
@@ -112,7 +112,7 @@ pub async fn tags(
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let limit = parameters.limit(DEFAULT_VALUES, MAX_VALUES)?;
-    let (permit, here) = (shared.queries.acquire().await?, shared.clone());
+    let (permit, here) = (shared.admit_query().await?, shared.clone());
     shared.publish_writes().await?;
     let cancel = CancelOnDrop::new(shared.options.max_query_time);
     let query = cancel.cancellation();

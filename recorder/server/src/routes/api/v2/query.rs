@@ -67,7 +67,7 @@ async fn execute(
         "application/vnd.flux" => FluxRequest::new(String::from_utf8_lossy(&body)),
         _ => FluxRequest::read(&body)?,
     };
-    let permit = shared.queries.acquire().await?;
+    let permit = shared.admit_query().await?;
     let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
     let cancellation = cancel_on_drop.cancellation();
     let (chunks, body) = mpsc::channel(4);

@@ -57,7 +57,7 @@ pub async fn post(
         ));
     }
     let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
-    let permit = shared.queries.acquire().await?;
+    let permit = shared.admit_query().await?;
     let cancel = CancelOnDrop::new(shared.options.max_query_time);
     let (here, cancellation) = (shared.clone(), cancel.cancellation());
     let job = move || {
