@@ -83,3 +83,13 @@ fn a_retry_is_stored_once_when_its_rows_have_another_owner() {
     groups.command(0, &["remove", "--group", "b"]).succeeds();
     assert_eq!(write(&groups, "future", future), "128");
 }
+
+#[test]
+fn a_table_that_is_deleted_in_all_groups_loses_its_types() {
+    let groups = Groups::start(&[("a", 1), ("b", 1)], &[]);
+    let node = &groups.nodes[0];
+    node.web().write_lines(lines(&all_points(), Some(EPOCH)));
+    node.influxql("DELETE FROM load");
+    node.web().write_lines(format!("load,point=p0 value=\"high\" {EPOCH}"));
+    assert_eq!(node.web().sql("SELECT value FROM load"), "high");
+}

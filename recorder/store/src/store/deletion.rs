@@ -38,7 +38,10 @@ impl Store {
 
     /// Applies a committed deletion.
     pub fn apply_deletion(&self, deletion: &Deletion) -> Result<(), StoreError> {
-        self.shared.delete_where(&Predicate::new(deletion)?, true).map(drop)
+        self.shared.delete_where(&Predicate::new(deletion)?, true)?;
+        // A table may be gone now, here or in another group. Its next rows must not get the former types.
+        self.staging.forget(|_| true);
+        Ok(())
     }
 
     /// Removes the samples of a topic in a range of source times, and returns their number. The topic and its type stay registered.
