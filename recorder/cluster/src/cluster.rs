@@ -321,7 +321,7 @@ async fn begin(
     let log = Log::open(&dir, options.keep_log_bytes)?;
     let ahead = repair.as_ref().map_or(0, |it| it.ahead);
     let last = log.last().map_or(0, |last| last.index).max(ahead);
-    let machine = StateMachine::open(store.clone(), &dir, last)?;
+    let machine = StateMachine::open(store.clone(), &dir, &log, last)?;
     let shared = machine.shared();
     let network = Network {
         handshaker: handshaker.clone(),

@@ -19,7 +19,7 @@ use tokio::task::{block_in_place, spawn_blocking};
 use crate::ClusterError;
 use crate::raft::applied::AppliedState;
 use crate::raft::log::Log;
-use crate::raft::{Vote, files};
+use crate::raft::{Vote, contained, files};
 use crate::rpc::{Peer, Request, Response};
 
 /// The folder of the cluster's state, inside a recording.
@@ -133,6 +133,8 @@ async fn send_files(
     check()?;
     rollups.map_or(Ok(()), |rollups| fs::write(copy.0.join(ROLLUPS), rollups))?;
     saved.ahead = log.last().map_or(0, |last| last.index);
+    let newest = block_in_place(|| contained::newest_volume(&copy.0, log, saved.applied_index()));
+    saved.contained_volume = saved.contained_volume.max(newest.map_err(io::Error::other)?);
     for path in list(&copy.0)? {
         let name = path.strip_prefix(&copy.0).unwrap_or(&path).to_string_lossy().into_owned();
         let mut file = File::open(&path)?;

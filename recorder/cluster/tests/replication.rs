@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_cluster::{Cluster, ClusterError, ClusterOptions};
+use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::{IdempotencyKey, WriteOutcome};
 use tidewire_store::{Batch, Kind, Store, StoreOptions, TableName, Value};
 
@@ -106,4 +107,34 @@ fn invalid_options_are_refused_with_the_reason() {
     store.write(row(&store, "cpu", 1)).unwrap();
     let join = ClusterOptions { join: vec!["127.0.0.1:1".into()], ..at("127.0.0.1:0") };
     assert!(matches!(refused(join), ClusterError::HasRows(_)));
+}
+
+#[test]
+fn a_volume_keeps_its_rows_when_an_earlier_deletion_is_applied_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = node(dir.path(), &[]);
+    let write = |value| first.store.write(row(&first.store, "cpu", value)).unwrap();
+    write(1);
+    write(2);
+    first.store.delete_where(&Deletion::of(&TableName::new("cpu"), false, &(2..=9))).unwrap();
+    write(3);
+    until("the volume begins", || first.store.replicator().unwrap().begin_volume(100));
+    write(200);
+    let rows_of_volume = |node: &Node| {
+        node.store.seal().unwrap();
+        node.store.maintain().unwrap();
+        until("the volume is ready", || node.store.volumes()[0].is_ready);
+        node.store.volumes()[0].content.rows
+    };
+    assert_eq!(rows_of_volume(&first), 2);
+    first.cluster.stop();
+    until("the store is released", || Arc::strong_count(&first.store) == 1);
+    Arc::into_inner(first.store).unwrap().close().unwrap();
+
+    // After a crash the recorder does not know how far it has come.
+    let _ = std::fs::remove_file(dir.path().join("cluster/applied.json"));
+    let restarted = node(dir.path(), &[]);
+    restarted.store.write(row(&restarted.store, "later", 4)).unwrap();
+    assert_eq!(rows_of_volume(&restarted), 2);
+    assert!(has(&restarted, "later"));
 }

@@ -30,6 +30,9 @@ pub struct AppliedState {
     /// The recording may contain parts of the entries up to this one.
     #[serde(default)]
     pub ahead: u64,
+    /// The recording contains this volume, and so everything before it: see [`super::contained`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contained_volume: Option<u64>,
     /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are left out.
     #[serde(default)]
     pub rollups_changed: u64,

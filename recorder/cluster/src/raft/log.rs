@@ -152,6 +152,12 @@ impl Log {
     }
 
     /// The last purged entry.
+    /// `None` also if it cannot be read.
+    pub fn entry(&self, index: u64) -> Option<Entry> {
+        let entries = self.0.lock().range(index, index.checked_add(1)?, usize::MAX).ok()?;
+        entries.into_iter().find(|entry| entry.log_id.index == index)
+    }
+
     pub fn purged(&self) -> Option<LogId> {
         self.0.lock().purged
     }

@@ -1,6 +1,7 @@
 //! Raft, by way of openraft: its log store, network and state machine.
 
 pub mod applied;
+pub mod contained;
 pub mod entry;
 pub mod files;
 pub mod idempotency;

@@ -2,7 +2,7 @@
 //!
 //! The Raft log makes entries durable, so applying does not wait for the store's journal. [`Checkpointer`] periodically does, and
 //! saves the applied index. After a crash everything from there on is applied again, which is idempotent
-//! (`docs/decisions/0013-raft-replication.md`).
+//! (`docs/decisions/0013-raft-replication.md`). Only what precedes a volume is not: see [`contained`].
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -25,10 +25,11 @@ use tokio::task::block_in_place;
 
 use super::applied::AppliedState;
 use super::idempotency::{IdempotencyKeys, Verdict};
+use super::log::Log;
 use super::replay::ReplayFilter;
 use super::share::OwnShare;
 use super::writers::SeenWriters;
-use super::{Entry, LogId, StorageError, Types, files};
+use super::{Entry, LogId, StorageError, Types, contained, files};
 use crate::ClusterError;
 use crate::command::{Applied, Command, CommandHeader};
 use crate::file_shipping::SeqIndex;
@@ -72,7 +73,7 @@ pub struct Checkpointer {
 
 impl StateMachine {
     /// `last` is the last entry of the log.
-    pub fn open(store: Arc<Store>, dir: &Path, last: u64) -> Result<Self, ClusterError> {
+    pub fn open(store: Arc<Store>, dir: &Path, log: &Log, last: u64) -> Result<Self, ClusterError> {
         let file = dir.join(AppliedState::FILE);
         let saved: Option<AppliedState> = files::read(&file)?;
         let mut state = saved.clone().unwrap_or_default();
@@ -80,6 +81,8 @@ impl StateMachine {
         let placement = RwLock::new(std::mem::take(&mut state.placement));
         let volumes = Arc::new(SharedPlacement { placement, ..SharedPlacement::default() });
         state.ahead = state.ahead.max(last);
+        let newest = contained::newest_volume(store.dir(), log, state.applied_index())?;
+        state.contained_volume = state.contained_volume.max(newest);
         let replay = ReplayFilter::open(&store, state.applied_index(), state.ahead)?;
         let (last, applied) =
             (Arc::new(Mutex::new(saved)), watch::Sender::new(state.applied_index()));
@@ -140,6 +143,27 @@ impl StateMachine {
         Ok(done)
     }
 
+    /// Whether the recording has the effects of the current command of an entry, since it has a volume that began after it.
+    fn is_contained(&self, entry: u64) -> bool {
+        self.state.contained_volume.is_some_and(|volume| {
+            // The entry of the volume may have commands after the one that began it.
+            let has_begun = || self.volumes.placement.read().volumes.contains_key(&volume);
+            entry <= volume && !has_begun()
+        })
+    }
+
+    /// Changes the recording, unless it contains that change already.
+    fn change_store<T>(
+        &self,
+        entry: u64,
+        change: impl Fn(&Store) -> Result<T, StoreError>,
+    ) -> Result<(), StoreError> {
+        if self.is_contained(entry) {
+            return Ok(());
+        }
+        persist(|| change(&self.store)).map(drop)
+    }
+
     /// Applies the samples that no recorder has proposed before. Also returns the number of duplicates.
     fn apply_samples(
         &mut self,
@@ -169,9 +193,9 @@ impl StateMachine {
             for ((_, sample), is_new) in some.iter().zip(is_new) {
                 let is_there = self.replay.as_ref().is_some_and(|it| it.has(topic, &sample.info));
                 if is_new && !is_there {
-                    persist(|| match head.moved {
-                        true => self.store.apply_moved_sample(topic, sample),
-                        false => self.store.apply_sample(topic, sample),
+                    self.change_store(entry, |store| match head.moved {
+                        true => store.apply_moved_sample(topic, sample),
+                        false => store.apply_sample(topic, sample),
                     })?;
                 }
                 known += u64::from(!is_new);
@@ -196,11 +220,11 @@ impl StateMachine {
     /// Installs a shard map. If that ends a move, the rows that this group does not own are purged.
     fn apply_map(&mut self, new: Share, entry: u64) -> Result<(), StoreError> {
         let old = self.state.share.replace(new.clone()).filter(|old| old.map.moving.is_some());
-        self.share.replace(&new, || {
+        self.share.clone().replace(&new, || {
             let Some(old) = old else { return Ok(()) };
             self.volumes.changed.store(entry, Ordering::Release);
             self.state.rollups_changed = entry;
-            persist(|| self.store.apply_map(&old.map, &new.map, new.group))?;
+            self.change_store(entry, |store| store.apply_map(&old.map, &new.map, new.group))?;
             self.replay.as_mut().map_or(Ok(()), |replay| replay.refresh(&self.store))
         })
     }
@@ -233,21 +257,21 @@ impl StateMachine {
                 return Ok((WriteOutcome::Before(body), 0));
             }
             seen.insert(key.text.clone());
-            persist(|| self.store.apply_rows(&rows))?;
+            self.change_store(entry, |store| store.apply_rows(&rows))?;
             if verdict == Verdict::New {
                 persist(|| self.keys.write(&self.store, key, entry, head.time))?;
             }
         } else if is_new {
             if !rows.is_empty() {
-                persist(|| match head.moved {
-                    true => self.store.apply_moved_rows(&rows),
-                    false => self.store.apply_rows(&rows),
+                self.change_store(entry, |store| match head.moved {
+                    true => store.apply_moved_rows(&rows),
+                    false => store.apply_rows(&rows),
                 })?;
             }
             known = self.note_samples(&head, entry);
             if let Some(marks) = &head.marks {
                 self.state.rollups_changed = entry;
-                persist(|| self.store.apply_moved_marks(marks))?;
+                self.change_store(entry, |store| store.apply_moved_marks(marks))?;
             }
             if let Some((map, fence)) = head.map.zip(head.fence) {
                 self.apply_map(Share { group: fence.group, map: *map }, entry)?;
@@ -263,7 +287,7 @@ impl StateMachine {
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);
                 self.state.rollups_changed = entry;
-                persist(|| self.store.apply_deletion(&deletion))?;
+                self.change_store(entry, |store| store.apply_deletion(&deletion))?;
                 if let Some(replay) = &mut self.replay {
                     replay.refresh(&self.store)?;
                 }
@@ -274,7 +298,7 @@ impl StateMachine {
                     self.volumes.changed.store(entry, Ordering::Release);
                     self.state.rollups_changed = entry;
                 }
-                persist(|| self.store.apply_change(change.clone()))?;
+                self.change_store(entry, |store| store.apply_change(change.clone()))?;
             }
         }
         Ok((WriteOutcome::Written, known))

@@ -70,7 +70,8 @@ pub fn has_more(recording: &Path, other: &Path) -> Result<bool, StoreError> {
 
 impl Volumes {
     /// Reads the volumes of a recording. Most have none.
-    pub(crate) fn read(dir: &Path) -> Result<Self, StoreError> {
+    #[doc(hidden)]
+    pub fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
