@@ -85,6 +85,21 @@ fn a_retry_is_stored_once_when_its_rows_have_another_owner() {
 }
 
 #[test]
+fn a_removed_first_group_acknowledges_nothing_when_it_wakes() {
+    let groups = Groups::start(&[("a", 1), ("b", 1)], &[]);
+    let own_rows = lines(&groups.points_of("a", EPOCH), Some(EPOCH));
+    let first = &groups.nodes[0];
+    first.web().write_lines(&own_rows);
+    first.signal(libc::SIGSTOP);
+    groups.command(1, &["remove", "--group", "a", "--lost"]).succeeds();
+    first.signal(libc::SIGCONT);
+
+    let (status, response) = first.web().call("POST /write", &[], &own_rows);
+    assert!(status == 503 && response.contains("group a was removed"), "{status} {response}");
+    assert_eq!(first.web().call("GET /health", &[], "").0, 503);
+}
+
+#[test]
 fn a_table_that_is_deleted_in_all_groups_loses_its_types() {
     let groups = Groups::start(&[("a", 1), ("b", 1)], &[]);
     let node = &groups.nodes[0];

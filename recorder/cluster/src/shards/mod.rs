@@ -3,7 +3,7 @@
 //! Every group has the shard map in its own log, and applies a command only if it was routed by that version. `link` reaches the
 //! other groups. `router` splits writes, `capture` divides the samples of the bus, and `fan_out` sends deletions and changes of
 //! databases to all. The leader of the first group is the `coordinator`: it changes the map as `plan` says, and has the groups
-//! `copy` the rows that change their owner.
+//! `copy` the rows that change their owner. By its `lease` a recorder learns that its group was removed.
 
 mod access;
 mod admin;
@@ -12,6 +12,7 @@ mod coordinator;
 mod copy;
 mod fan_out;
 mod handler;
+mod lease;
 mod link;
 mod load;
 mod plan;
@@ -42,6 +43,7 @@ pub struct GroupTasks {
     slots: slots::SlotCache,
     announced: capture::Announced,
     copy: copy::CopyTask,
+    lease: lease::Lease,
     write_rate: report::WriteRate,
     /// Why the coordinator does not change the map as it should.
     problem: Mutex<Option<String>>,
@@ -56,6 +58,7 @@ impl GroupTasks {
 /// They are idle until the cluster has a shard map.
 pub fn spawn_tasks(proposer: &Arc<Proposer>) {
     tokio::spawn(coordinator::run(proposer.clone()));
+    tokio::spawn(lease::run(proposer.clone()));
     tokio::spawn(report::run(proposer.clone()));
     tokio::spawn(standby::run(proposer.clone()));
 }

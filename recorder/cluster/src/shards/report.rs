@@ -110,11 +110,6 @@ impl Proposer {
             self.submit(CommandHeader::of_change(change, Fence::any(own)), Vec::new()).await?;
         }
         let synced = self.sync_map(coordinator).await;
-        if synced.is_err() {
-            // It may have been removed.
-            let other = &map.groups[rand::random::<u64>() as usize % map.groups.len()];
-            self.sync_map(other.id).await?;
-        }
         self.sync_map(own).await.and(synced)?;
         let (nodes, records) = self.voters().await;
         if coordinator == own {

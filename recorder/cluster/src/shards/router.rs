@@ -167,13 +167,16 @@ impl Proposer {
                     Ok((head, rows)) => {
                         commands
                             .push((CommandHeader { fence: Fence::at(group, &map), ..head }, rows));
-                        parts.push(load);
+                        parts.push((group, load));
                     }
                     Err(error) => routed.failed.push((load, error)),
                 }
             }
             let mut stale: Option<Load> = None;
-            for (part, result) in parts.into_iter().zip(self.propose_all(commands)) {
+            for ((group, part), result) in parts.into_iter().zip(self.propose_all(commands)) {
+                let result = result.and_then(|done| {
+                    if done.stale { Ok(done) } else { self.check_membership(group).map(|()| done) }
+                });
                 match (result, &mut stale) {
                     (Ok(done), _) if !done.stale => routed.applied.push(done),
                     (Ok(_), Some(stale)) => stale.append(part),
