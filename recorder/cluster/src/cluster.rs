@@ -224,6 +224,8 @@ impl Drop for Cluster {
         if let Some(runtime) = self.runtime.take() {
             let raft = self.proposer.raft.clone();
             let _ = runtime.block_on(async { timeout(SHUTDOWN_TIMEOUT, raft.shutdown()).await });
+            let tasks = &self.proposer.link.tasks;
+            let _ = runtime.block_on(async { timeout(SHUTDOWN_TIMEOUT, tasks.stop()).await });
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
     }
@@ -354,7 +356,8 @@ async fn begin(
     proposer.unsynced.store(extensions.gossip.len(), Ordering::Release);
     let states = extensions.gossip.clone();
     let handler = RpcHandler::new(proposer.clone(), store.clone(), log.clone(), states);
-    tokio::spawn(listen(listener, handshaker, Arc::new(handler)));
+    let tasks = proposer.link.tasks.clone();
+    tasks.spawn(listen(listener, handshaker, Arc::new(handler), tasks.clone()));
     if !begun && options.join.is_empty() {
         if identity.sharded && share.is_none() {
             let what =
@@ -371,17 +374,17 @@ async fn begin(
         raft.initialize(members).await.map_err(|error| start(&error))?;
     }
     for (name, state) in extensions.gossip {
-        tokio::spawn(gossip::pull(proposer.clone(), name, state));
+        tasks.spawn(gossip::pull(proposer.clone(), name, state));
     }
-    tokio::spawn(heal::watch(proposer.clone(), store.clone(), log.clone()));
-    tokio::spawn(maintenance::run(proposer.clone(), store.clone(), log, options.keep_log_bytes));
-    tokio::spawn(failure_detector::run(proposer.clone()));
-    tokio::spawn(file_shipping::ship(proposer.clone(), store.clone()));
-    tokio::spawn(volumes::reconcile::run(proposer.clone(), store.clone()));
-    tokio::spawn(volumes::leader::run(proposer.clone(), store.clone()));
+    tasks.spawn(heal::watch(proposer.clone(), store.clone(), log.clone()));
+    tasks.spawn(maintenance::run(proposer.clone(), store.clone(), log, options.keep_log_bytes));
+    tasks.spawn(failure_detector::run(proposer.clone()));
+    tasks.spawn(file_shipping::ship(proposer.clone(), store.clone()));
+    tasks.spawn(volumes::reconcile::run(proposer.clone(), store.clone()));
+    tasks.spawn(volumes::leader::run(proposer.clone(), store.clone()));
     shards::spawn_tasks(&proposer);
     let is_restored = own_group.is_some_and(|group| group.nodes.is_empty());
     let (group, seeds, restored) = (extensions.group, options.join, share.filter(|_| is_restored));
-    tokio::spawn(Joiner { proposer: proposer.clone(), identity, group, seeds, restored }.run());
+    tasks.spawn(Joiner { proposer: proposer.clone(), identity, group, seeds, restored }.run());
     Ok((proposer, address))
 }

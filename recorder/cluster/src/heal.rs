@@ -62,7 +62,7 @@ pub async fn watch(proposer: Arc<Proposer>, store: Arc<Store>, log: Log) {
 
 /// Snapshots being sent to damaged recorders.
 #[derive(Default)]
-pub struct Transfers(Mutex<HashMap<u64, JoinHandle<Result<(), String>>>>);
+pub struct Transfers(Mutex<HashMap<u64, JoinHandle<Option<Result<(), String>>>>>);
 
 impl Transfers {
     /// Starts a transfer unless one is running. A finished one is an error: a recorder that still polls was not healed by it.
@@ -78,13 +78,23 @@ impl Transfers {
             let mut all = self.0.lock();
             let start = || {
                 let peer = Peer::new(address, Some(node), proposer.handshaker.clone());
-                tokio::spawn(send(proposer.raft.clone(), store.clone(), log.clone(), peer))
+                proposer.link.tasks.spawn(send(
+                    proposer.raft.clone(),
+                    store.clone(),
+                    log.clone(),
+                    peer,
+                ))
             };
             let is_finished = all.entry(node).or_insert_with(start).is_finished();
             if is_finished { all.remove(&node) } else { None }
         };
         let Some(ended) = ended else { return Ok(()) };
-        Err(ended.await.ok().and_then(Result::err).unwrap_or("its files were sent before".into()))
+        Err(ended
+            .await
+            .ok()
+            .flatten()
+            .and_then(Result::err)
+            .unwrap_or("its files were sent before".into()))
     }
 }
 

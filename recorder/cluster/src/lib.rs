@@ -51,6 +51,7 @@ mod rpc_handler;
 mod session;
 mod shards;
 mod snapshot;
+mod tasks;
 mod volumes;
 
 pub use backup_client::BackupClient;

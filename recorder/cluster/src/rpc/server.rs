@@ -13,6 +13,7 @@ use super::stream::Stream;
 use super::{
     FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read, write_frames,
 };
+use crate::tasks::Tasks;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -25,13 +26,21 @@ pub trait Handler: Send + Sync + 'static {
 }
 
 /// Accepts connections for ever.
-pub async fn listen(socket: TcpListener, handshaker: Arc<Handshaker>, handler: Arc<impl Handler>) {
+pub async fn listen(
+    socket: TcpListener,
+    handshaker: Arc<Handshaker>,
+    handler: Arc<impl Handler>,
+    tasks: Tasks,
+) {
     loop {
         match socket.accept().await {
             Ok((stream, peer)) => {
                 let (handshaker, handler) = (handshaker.clone(), handler.clone());
-                tokio::spawn(async move {
-                    if let Err(error) = serve_connection(stream, &handshaker, handler).await {
+                let requests = tasks.clone();
+                tasks.spawn(async move {
+                    if let Err(error) =
+                        serve_connection(stream, &handshaker, handler, &requests).await
+                    {
                         tracing::debug!(%peer, %error, "a cluster connection closed");
                     }
                 });
@@ -48,6 +57,7 @@ async fn serve_connection(
     stream: TcpStream,
     handshaker: &Handshaker,
     handler: Arc<impl Handler>,
+    tasks: &Tasks,
 ) -> io::Result<()> {
     let mut stream = timeout(HANDSHAKE_TIMEOUT, Stream::accept(stream, handshaker)).await??;
     let mut next = read(&mut stream.reader(), MAX_FRAME_BYTES).await?;
@@ -66,7 +76,7 @@ async fn serve_connection(
         let (head, body) = next;
         let head: FrameHeader<serde_json::Value> = serde_json::from_slice(&head)?;
         let (handler, responses) = (handler.clone(), responses.clone());
-        tokio::spawn(async move {
+        tasks.spawn(async move {
             let (response, body) = match serde_json::from_value::<Request>(head.say) {
                 Ok(call) => handler.handle(call, body).await,
                 Err(error) => {

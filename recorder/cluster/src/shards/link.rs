@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::command::{Applied, CommandHeader};
 use crate::rpc::{GroupRequest, GroupResponse, Handshaker, Peer, Request, Response, upgrade};
 use crate::session::{InFlight, Session};
+use crate::tasks::Tasks;
 
 /// How long a request waits for a group to elect a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +31,7 @@ const SUSPECT_TIME: Duration = Duration::from_secs(10);
 pub struct Link {
     pub handshaker: Arc<Handshaker>,
     pub session: Arc<Session>,
-    handle: Handle,
+    pub tasks: Tasks,
     newest: RwLock<Option<Arc<ShardMap>>>,
     peers: Mutex<HashMap<String, Arc<Peer>>>,
     /// When each recorder failed last.
@@ -63,7 +64,8 @@ impl std::fmt::Debug for Link {
 impl Link {
     pub fn new(handshaker: Arc<Handshaker>, handle: Handle) -> Arc<Self> {
         let (newest, peers, suspects, groups) = Default::default();
-        Self { handshaker, session: Session::new(), handle, newest, peers, suspects, groups }.into()
+        let tasks = Tasks::new(handle);
+        Self { handshaker, session: Session::new(), tasks, newest, peers, suspects, groups }.into()
     }
 
     /// Starts a future from outside the runtime. The channel closes without a result if the runtime stops.
@@ -72,7 +74,7 @@ impl Link {
         F: Future<Output: Send> + Send + 'static,
     {
         let (reply, done) = sync_channel(1);
-        self.handle.spawn(async move { drop(reply.send(work.await)) });
+        self.tasks.spawn(async move { drop(reply.send(work.await)) });
         done
     }
 

@@ -57,8 +57,9 @@ impl GroupTasks {
 
 /// They are idle until the cluster has a shard map.
 pub fn spawn_tasks(proposer: &Arc<Proposer>) {
-    tokio::spawn(coordinator::run(proposer.clone()));
-    tokio::spawn(lease::run(proposer.clone()));
-    tokio::spawn(report::run(proposer.clone()));
-    tokio::spawn(standby::run(proposer.clone()));
+    let tasks = &proposer.link.tasks;
+    tasks.spawn(coordinator::run(proposer.clone()));
+    tasks.spawn(lease::run(proposer.clone()));
+    tasks.spawn(report::run(proposer.clone()));
+    tasks.spawn(standby::run(proposer.clone()));
 }

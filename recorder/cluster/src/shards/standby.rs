@@ -132,7 +132,7 @@ pub async fn run(proposer: Arc<Proposer>) {
         sleep(TICK).await;
         let mut tasks = JoinSet::new();
         for (group, _) in proposer.groups.standby.0.lock().iter().filter(|(_, it)| it.bytes > 0) {
-            tasks.spawn(deliver(proposer.clone(), *group));
+            tasks.spawn(proposer.link.tasks.track(deliver(proposer.clone(), *group)));
         }
         while tasks.join_next().await.is_some() {}
     }
