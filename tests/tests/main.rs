@@ -43,6 +43,7 @@ mod limits;
 mod mcap_exchange;
 mod models;
 mod modules;
+mod monitoring;
 mod mqtt;
 mod network;
 mod novelty;

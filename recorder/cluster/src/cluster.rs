@@ -35,7 +35,7 @@ use crate::rpc_handler::RpcHandler;
 use crate::shards::{self, GroupTasks, Link, MemberShards};
 use crate::{
     ClusterError, ClusterOptions, Extensions, failure_detector, file_shipping, gossip, heal,
-    maintenance, snapshot, volumes,
+    maintenance, snapshot, volumes, watch,
 };
 
 /// Threads for RPCs and log writes.
@@ -321,6 +321,7 @@ async fn begin(
     }
     let repair = repair::prepare(&dir, node_id)?;
     let log = Log::open(&dir, options.keep_log_bytes)?;
+    log.report_to(store.activity().clone());
     let ahead = repair.as_ref().map_or(0, |it| it.ahead);
     let last = log.last().map_or(0, |last| last.index).max(ahead);
     let machine = StateMachine::open(store.clone(), &dir, &log, last)?;
@@ -378,6 +379,8 @@ async fn begin(
     }
     tasks.spawn(heal::watch(proposer.clone(), store.clone(), log.clone()));
     tasks.spawn(maintenance::run(proposer.clone(), store.clone(), log, options.keep_log_bytes));
+    tasks.spawn(watch::poll_peers(proposer.clone()));
+    tasks.spawn(watch::follow_elections(proposer.clone(), store.activity().clone()));
     tasks.spawn(failure_detector::run(proposer.clone()));
     tasks.spawn(file_shipping::ship(proposer.clone(), store.clone()));
     tasks.spawn(volumes::reconcile::run(proposer.clone(), store.clone()));

@@ -53,6 +53,7 @@ mod shards;
 mod snapshot;
 mod tasks;
 mod volumes;
+mod watch;
 
 pub use backup_client::BackupClient;
 pub use cluster::{Cluster, Status, View, is_group_name};

@@ -1,6 +1,5 @@
 //! Background tasks: snapshots, log purging, and leadership handover on a full disk.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +19,6 @@ const TICK: Duration = Duration::from_millis(500);
 /// At most this much is applied again after a crash.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often the peers' status is polled.
-const STATUS_INTERVAL: Duration = Duration::from_secs(3);
-
 /// Exists while the recording has rows from before the cluster began, which no Raft log has.
 const UNLOGGED_ROWS: &str = "apart.json";
 
@@ -40,14 +36,9 @@ pub fn has_unlogged_rows(dir: &Path) -> bool {
 pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>, log: Log, keep_bytes: u64) {
     let Proposer { raft, dir, .. } = &*proposer;
     let mut has_unlogged = has_unlogged_rows(dir);
-    let (mut saved, mut watched) = (Instant::now(), Instant::now());
-    let mut silent = BTreeMap::new();
+    let mut saved = Instant::now();
     loop {
         sleep(TICK).await;
-        if watched.elapsed() >= STATUS_INTERVAL {
-            log_silent_peers(&proposer, &mut silent).await;
-            watched = Instant::now();
-        }
         let now = raft.metrics().borrow().clone();
         if now.running_state.is_err() {
             return;
@@ -101,23 +92,4 @@ async fn yield_leadership(proposer: &Proposer, store: &Store) {
     proposer.raft.runtime_config().heartbeat(!aside);
     // A recorder whose log is ahead of all others must stay electable.
     proposer.raft.runtime_config().elect(!able(0) && proposer.repair.lock().is_none());
-}
-
-/// Logs peers that stop responding, and those that are back.
-async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32>) {
-    for Member { address, answers, here, .. } in proposer.members().await {
-        if answers {
-            if silent.remove(&address).is_some_and(|times| times > 1) {
-                tracing::warn!("{address} is reachable again");
-            }
-        } else if !here {
-            let times = silent.entry(address.clone()).or_default();
-            *times += 1;
-            if *times == 2 {
-                tracing::warn!(
-                    "{address} is unreachable; if it is permanently lost: tidewire cluster remove {address}"
-                );
-            }
-        }
-    }
 }

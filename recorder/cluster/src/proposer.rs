@@ -11,7 +11,9 @@ use bytes::Bytes;
 use openraft::{BasicNode, StoredMembership};
 use parking_lot::{Mutex, RwLock};
 use tidewire_store::replication::shards::{GroupId, Service, ShardMap};
-use tidewire_store::replication::{ConnectionHandler, Member, MembershipError, OnPeerDown};
+use tidewire_store::replication::{
+    ClusterCondition, ConnectionHandler, Member, MembershipError, OnPeerDown,
+};
 use tidewire_store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -80,6 +82,8 @@ pub struct Proposer {
     pub repair: Mutex<Option<Repair>>,
     /// Gossiped states that it has not pulled since its start.
     pub unsynced: AtomicUsize,
+    /// What it has last seen of the other recorders.
+    pub condition: Mutex<ClusterCondition>,
     pub share: Arc<OwnShare>,
     pub link: Arc<Link>,
     pub groups: GroupTasks,
@@ -124,6 +128,7 @@ impl Proposer {
             fatal: Mutex::default(),
             repair: Mutex::default(),
             unsynced: AtomicUsize::default(),
+            condition: Mutex::default(),
             share,
             link,
             groups,

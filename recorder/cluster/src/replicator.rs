@@ -10,8 +10,8 @@ use tidewire_idl::SampleInfo;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::shards::{Service, Shards};
 use tidewire_store::replication::{
-    Captured, Change, ConnectionHandler, IdempotencyKey, Member, MembershipError, OnPeerDown,
-    Placement, PlacementChange, Replicator, WriteOutcome,
+    Captured, Change, ClusterCondition, ConnectionHandler, IdempotencyKey, Member, MembershipError,
+    OnPeerDown, Placement, PlacementChange, Replicator, WriteOutcome,
 };
 use tidewire_store::volumes::{RemoteFiles, RemoteVolumes};
 use tidewire_store::{Batch, StoreError};
@@ -163,6 +163,13 @@ impl Replicator for RaftReplicator {
 
     fn members(&self) -> Vec<Member> {
         self.0.wait(|own| async move { own.members().await }).unwrap_or_default()
+    }
+
+    fn condition(&self) -> Option<ClusterCondition> {
+        let mut condition = self.0.condition.lock().clone();
+        condition.has_leader = self.0.leader().is_some();
+        condition.is_leader = self.0.is_leader();
+        Some(condition)
     }
 
     fn members_with_damage(&self) -> Vec<(Member, u64)> {

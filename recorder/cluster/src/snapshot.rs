@@ -7,10 +7,12 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::sync_dir;
+use tidewire_store::activity::Work;
 use tidewire_store::replication::while_closed;
 use tidewire_store::volumes::{find_tier, has_more};
 use tidewire_store::{Problem, Store, StoreError};
@@ -115,6 +117,7 @@ async fn send_files(
         None => Ok(()),
     };
     check()?;
+    let began = Instant::now();
     let (own, number) = (vote, rand::random::<u64>() >> 11);
     let request = async |call, body| match peer.call(call, body).await? {
         Response::Accepted { vote } => Ok(vote),
@@ -148,11 +151,10 @@ async fn send_files(
                 .await?;
         }
     }
-    request(
-        Request::EndSnapshot { vote: own, number, saved: Box::new(saved), purpose },
-        Bytes::new(),
-    )
-    .await
+    let end = Request::EndSnapshot { vote: own, number, saved: Box::new(saved), purpose };
+    let vote = request(end, Bytes::new()).await?;
+    store.activity().report(Work::Snapshot, began, bytes, format_args!("sent to {}", peer.address));
+    Ok(vote)
 }
 
 /// All files under a folder.

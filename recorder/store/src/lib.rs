@@ -42,6 +42,8 @@ mod samples;
 pub mod store;
 mod v1;
 
+#[doc(hidden)]
+pub use base::activity;
 pub use base::{error, json, manifest, mount, options};
 pub use maintenance::{checkpoint, repair};
 pub use replication::volumes;

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use tidewire_store::activity::Work;
 use tidewire_store::rollups::Expiring;
 use tidewire_store::volumes::{Content, Volume};
 use tidewire_store::{Store, StoreReader, TableName};
@@ -64,6 +65,9 @@ impl Mover {
                     Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
                     Err(error) => error.to_string(),
                 };
+                store
+                    .activity()
+                    .note_outcome(Work::TierMove, Some(&why).filter(|why| !why.is_empty()));
                 if why != progress && !why.is_empty() {
                     tracing::warn!("old rows and samples stay here for now: {why}");
                 }
@@ -100,11 +104,13 @@ fn run_once(
         .into_iter()
         .find(|step| saturating_nanos(after) >= 2 * step)
         .unwrap_or(1_000_000_000);
+    let began = Instant::now();
     let moved =
         offload(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
     if moved.objects > 0 {
         let (rows, samples, to) = (moved.rows, moved.samples, place.address());
-        tracing::info!("{rows} rows and {samples} samples are in {to} now");
+        let subject = format_args!("{rows} rows and {samples} samples are in {to} now");
+        store.activity().report(Work::TierMove, began, moved.bytes, subject);
     }
     Ok(())
 }

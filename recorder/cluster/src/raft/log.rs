@@ -22,6 +22,7 @@ use openraft::{OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
 use tidewire_log::files::open_or_create;
 use tidewire_log::{Scanner, Segments};
+use tidewire_store::activity::{Activity, Work};
 use tokio::task::block_in_place;
 
 use super::{Entry, LogId, StorageError, Types, Vote, entry, files};
@@ -50,6 +51,7 @@ pub struct Log(Arc<Mutex<Inner>>);
 
 #[derive(Debug)]
 struct Inner {
+    activity: Activity,
     dir: PathBuf,
     files: Segments,
     /// A segment is rolled at this size.
@@ -105,6 +107,7 @@ impl Log {
         let committed = dir.join("committed");
         let committed = open_or_create(&committed).map_err(ClusterError::io(&committed))?;
         let mut inner = Inner {
+            activity: Activity::default(),
             dir: dir.to_owned(),
             files: logs.clone(),
             segment_bytes: (keep / RETAINED_SEGMENTS).max(MIN_SEGMENT_BYTES),
@@ -151,13 +154,18 @@ impl Log {
         inner.locations.back().map(|location| location.id).max(inner.purged)
     }
 
-    /// The last purged entry.
+    /// Has its syncs counted there.
+    pub fn report_to(&self, activity: Activity) {
+        self.0.lock().activity = activity;
+    }
+
     /// `None` also if it cannot be read.
     pub fn entry(&self, index: u64) -> Option<Entry> {
         let entries = self.0.lock().range(index, index.checked_add(1)?, usize::MAX).ok()?;
         entries.into_iter().find(|entry| entry.log_id.index == index)
     }
 
+    /// The last purged entry.
     pub fn purged(&self) -> Option<LogId> {
         self.0.lock().purged
     }
@@ -459,7 +467,9 @@ impl RaftLogStorage<Types> for Log {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         // openraft waits for this write before it does anything else.
+        let began = Instant::now();
         callback.log_io_completed(block_in_place(|| self.write(entries)));
+        self.0.lock().activity.count(Work::RaftSync, began, 0);
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tidewire_store::replication::ClusterCondition;
 
 use super::Shared;
 use crate::auth::{Authorized, Caller, Read};
@@ -57,7 +58,11 @@ fn write(shared: &Shared, caller: &Caller) -> Result<String, ApiError> {
         counts.overwriting.clone(),
     );
 
+    shared.store.activity().register(&mut registry);
+
     let mut figures = server_metrics(shared);
+    let cluster = shared.store.replicator().and_then(|replicator| replicator.condition());
+    figures.extend(cluster.iter().flat_map(cluster_metrics));
     figures.extend(shared.options.figures.get());
     // A caller with a restricted scope learns nothing about other tables.
     let seen = |(name, value): &(String, String)| name == TOPIC_LABEL && caller.may_read(value);
@@ -129,10 +134,11 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
             "Files in which the scrub has found damage",
             shared.store.damage().len() as f64,
         ),
+        one("data_files", "Files of rows and samples", shared.store.data_file_count() as f64),
         one("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
         one(
             "refusing",
-            "1 while writes to the disk fail",
+            "1 while it accepts no writes",
             f64::from(u8::from(stats.refusal.is_some())),
         ),
         one(
@@ -166,6 +172,23 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
             "Payload bytes recorded per topic since the server started",
             topic.bytes_in,
         ));
+    }
+    figures
+}
+
+fn cluster_metrics(cluster: &ClusterCondition) -> Vec<Metric> {
+    let one = |name, help, value: f64| Metric { name, help, labels: Vec::new(), value };
+    let mut figures = vec![
+        one("cluster_has_leader", "1 while it knows its group's leader", cluster.has_leader.into()),
+        one("cluster_is_leader", "1 while it leads its group", cluster.is_leader.into()),
+        one("cluster_voters", "Recorders that count for its group's quorum", cluster.voters as f64),
+        one("cluster_reachable_voters", "Voters that respond", cluster.reachable_voters as f64),
+        one("cluster_entries_behind", "Log entries not applied yet", cluster.entries_behind as f64),
+    ];
+    for (group, is_up) in &cluster.other_groups {
+        let labels = vec![("group".to_owned(), group.clone())];
+        let help = "1 while a majority of another group responds";
+        figures.push(Metric { labels, ..one("cluster_group_up", help, (*is_up).into()) });
     }
     figures
 }

@@ -1,5 +1,6 @@
 //! What every layer uses: errors, options, the manifest, and the names in a recording's folder.
 
+pub mod activity;
 pub mod error;
 pub mod json;
 pub mod layout;
@@ -10,6 +11,7 @@ pub mod problem;
 pub mod time;
 mod worker;
 
+pub(crate) use activity::{Activity, Work};
 pub(crate) use error::StoreError;
 pub(crate) use layout::{INDEX, JOURNAL, MANIFEST, PARTS, disk_bytes};
 pub(crate) use manifest::{

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::bypass::{self, FloodWatch, batch_interval, full_batch_bytes};
 use super::shared::Shared;
 use super::state::State;
-use crate::base::{JOURNAL, Refusal, StoreOptions};
+use crate::base::{JOURNAL, Refusal, StoreOptions, activity};
 use crate::catalog;
 use crate::files::{self, LogFile};
 use crate::journal::queue::{Batch, SpareBuffer};
@@ -233,7 +233,9 @@ impl Committer {
             self.write_catalog(catalog).map_err(|e| (catalog::path(&self.shared.dir), e))?;
         }
         if !records.is_empty() {
+            let began = Instant::now();
             self.journal.commit(records, first_seq, durable)?;
+            self.shared.activity.count(activity::Work::JournalSync, began, records.len() as u64);
         }
         Ok(())
     }

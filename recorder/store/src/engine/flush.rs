@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidewire_table::{Run, combine_in_parts};
 
 use super::shared::Shared;
-use crate::base::{Refusal, StoreError};
+use crate::base::{Refusal, StoreError, Work};
 use crate::index::{Entry, TableEntry};
 use crate::rows::windows::{cut, windows};
 use crate::rows::{Memtable, Packed, TableRuns, TableState};
@@ -93,6 +93,7 @@ impl Flusher {
 
     /// Writes a frozen memtable to files and releases it.
     fn flush(&self, memtable: &Memtable) -> Result<(), StoreError> {
+        let began = Instant::now();
         let shared = &*self.shared;
         let tables = shared.registry.tables();
         let TableState { keep: retention, volumes, .. } = shared.state.lock().tables.clone();
@@ -140,6 +141,8 @@ impl Flusher {
             .filter(|table| !table.is_dropped())
             .map(|table| TableEntry::of(table))
             .collect();
+        let rows: u64 = entries.iter().map(|entry| entry.rows).sum();
+        let bytes = entries.iter().map(|entry| entry.bytes).sum();
         shared.publish(
             |listing| {
                 listing.parts.extend(entries);
@@ -148,6 +151,7 @@ impl Flusher {
             },
             |tables| tables.frozen = None,
         )?;
+        shared.activity.report(Work::Flush, began, bytes, format_args!("{rows} rows"));
         shared.maintenance.notify_one();
         if let Some((callback, files)) = shipped {
             callback(Packed {

@@ -134,6 +134,7 @@ impl Engine {
             registry: recovered.registry,
             written: AtomicU64::default(),
             damage: Default::default(),
+            activity: Default::default(),
             progress: Condvar::new(),
             evicted_before: AtomicI64::new(i64::MIN),
             late_rows: Mutex::new(LateRows::read(&dir)?),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::shared::Shared;
 use super::state::State;
-use crate::base::{Refusal, StoreError};
+use crate::base::{Refusal, StoreError, Work};
 use crate::recovery::coverage::unacknowledged_marker;
 use crate::samples::{EncodedCut, Sealed};
 
@@ -165,6 +165,7 @@ impl Sealer {
 
     /// Returns the size of the files.
     fn write_and_list(&self, cut: &EncodedCut) -> Result<u64, StoreError> {
+        let began = Instant::now();
         let through = cut.through;
         let volumes = self.shared.state.lock().tables.volumes.clone();
         // No file spans two volumes.
@@ -180,6 +181,7 @@ impl Sealer {
             entries.extend(written.inspect_err(|_| self.shared.discard(&entries))?);
         }
         let bytes = entries.iter().map(|entry| entry.bytes).sum();
+        let samples: u64 = entries.iter().map(|entry| entry.rows).sum();
         self.shared.publish(
             |listing| {
                 listing.parts.extend(entries);
@@ -187,7 +189,7 @@ impl Sealer {
             },
             |_| {},
         )?;
-        tracing::debug!(through, blocks = cut.blocks.len(), bytes, "flushed samples");
+        self.shared.activity.report(Work::Flush, began, bytes, format_args!("{samples} samples"));
         Ok(bytes)
     }
 

@@ -12,7 +12,7 @@ use tidewire_table::{DATABASE, Registry, TableName};
 
 use super::rewrite_lock::RewriteLock;
 use super::state::State;
-use crate::base::{Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
+use crate::base::{Activity, Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
 use crate::index::{Index, LateRows, Rollup};
 use crate::rows::{RowFile, Shipping, Tables};
@@ -58,6 +58,7 @@ pub struct Shared {
     pub registry: Arc<Registry>,
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
+    pub activity: Activity,
     /// Wakes threads that wait for a commit, a flush, or the end of backpressure.
     pub progress: Condvar,
     /// The last seq of the last group commit.

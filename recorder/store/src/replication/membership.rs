@@ -1,5 +1,6 @@
 //! The members of a cluster.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,24 @@ pub struct Member {
     /// Whether it is being drained, so that it can leave.
     #[serde(default)]
     pub leaves: bool,
+}
+
+/// The cluster as a recorder has lately seen it.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ClusterCondition {
+    pub has_leader: bool,
+    pub is_leader: bool,
+    /// The recorders of its group that count for the quorum.
+    pub voters: usize,
+    pub reachable_voters: usize,
+    /// Log entries that it has not applied yet.
+    pub entries_behind: u64,
+    /// By name, whether a majority of each responds.
+    pub other_groups: BTreeMap<String, bool>,
+    /// What needs a person, of other recorders and groups.
+    pub warnings: Vec<String>,
 }
 
 /// Why a change of membership or placement failed.

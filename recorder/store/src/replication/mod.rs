@@ -75,7 +75,7 @@ pub use crate::catalog::tables::Table;
 pub use crate::rows::batch::encode_runs;
 pub use crate::rows::batch::tags_of;
 pub use command::{Captured, Change, IdempotencyKey, Span, WriteOutcome, deletion};
-pub use membership::{Member, MembershipError, OnPeerDown};
+pub use membership::{ClusterCondition, Member, MembershipError, OnPeerDown};
 pub use placement::{Placement, PlacementChange, VolumePlacement};
 pub use samples::Samples;
 pub use seen::SeenSamples;
@@ -238,6 +238,12 @@ pub trait Replicator: Debug + Send + Sync {
     /// The members of the cluster. Each has one second to respond.
     fn members(&self) -> Vec<Member> {
         Vec::new()
+    }
+
+    /// It asks no peer, so it returns at once.
+    #[doc(hidden)]
+    fn condition(&self) -> Option<ClusterCondition> {
+        None
     }
 
     /// The members, each with the number of its damaged files.

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use tidewire_table::TableName;
 
 use super::Store;
-use crate::base::{Problem, StoreError};
+use crate::base::{Activity, Problem, StoreError};
 use crate::catalog::Retention;
 use crate::maintenance::compaction::Compactor;
 use crate::maintenance::verify::scrub::Scrub;
@@ -75,6 +75,18 @@ impl Store {
     /// hard links, so the folder must be on the same file system. Shards of format 1 are left out.
     pub fn copy_to(&self, dir: impl AsRef<Path>) -> Result<(), StoreError> {
         self.shared.copy_to(dir.as_ref())
+    }
+
+    /// What it has done in the background. Tiers and the cluster add their work.
+    #[doc(hidden)]
+    pub fn activity(&self) -> &Activity {
+        &self.shared.activity
+    }
+
+    /// The number of its files of rows and samples.
+    #[doc(hidden)]
+    pub fn data_file_count(&self) -> usize {
+        self.shared.index.lock().listing.parts.len()
     }
 
     /// The damage that scrubs have found, in files that are still part of the recording.

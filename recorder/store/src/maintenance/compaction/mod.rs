@@ -8,12 +8,12 @@ mod split;
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidewire_memory::Charge;
 
 use super::retention::RetentionMemo;
-use crate::base::StoreError;
+use crate::base::{StoreError, Work};
 use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volumes};
 use crate::rows::{RowFile, TableState};
@@ -58,11 +58,14 @@ impl Compactor {
             let work = shared.rewrite.background();
             let step = this.compact_step();
             let has_failed = step.is_err();
+            shared.activity.note_outcome(Work::Compaction, step.as_ref().err());
             let merged = step.unwrap_or_else(|error| {
                 tracing::error!(%error, "compaction failed and will be retried");
                 false
             });
-            if let Err(error) = shared.expire(&mut memo) {
+            let expiry = shared.expire(&mut memo);
+            shared.activity.note_outcome(Work::Expiry, expiry.as_ref().err());
+            if let Err(error) = expiry {
                 tracing::error!(%error, "retention failed and will be retried");
             }
             drop(work);
@@ -105,7 +108,11 @@ impl Compactor {
         let shared = self.shared.clone();
         let interrupted =
             || self.is_stopping() || shared.rewrite.has_waiters() || self.must_yield();
+        let began = Instant::now();
         let compressed = shared.compress_deferred(entry, &interrupted);
+        if matches!(compressed, Ok(true)) {
+            self.report(began, &[entry]);
+        }
         if matches!(compressed, Err(StoreError::Damaged { .. })) {
             shared.state.lock().deferred.remove(entry.number);
         }
@@ -121,6 +128,13 @@ impl Compactor {
     fn must_yield(&self) -> bool {
         let last_deferral = self.shared.state.lock().deferred.last_deferral;
         self.awaits_calm && last_deferral.is_some_and(|at| at.elapsed() < CALM_INTERVAL)
+    }
+
+    fn report(&self, began: Instant, replaced: &[Entry]) {
+        let bytes = replaced.iter().map(|entry| entry.bytes).sum();
+        let files = if replaced.len() == 1 { "file" } else { "files" };
+        let subject = format_args!("{} {files}", replaced.len());
+        self.shared.activity.report(Work::Compaction, began, bytes, subject);
     }
 
     fn is_stopping(&self) -> bool {
@@ -151,8 +165,11 @@ impl Compactor {
     /// Splits a file that spans two volumes, if there is one.
     fn split(&mut self) -> Result<bool, StoreError> {
         let Some((entry, time)) = self.shared.next_split(&self.excluded) else { return Ok(false) };
+        let began = Instant::now();
         let split = self.shared.split_at(entry, time);
-        self.exclude_damaged([entry.number].into_iter(), split).map(|()| true)
+        self.exclude_damaged([entry.number].into_iter(), split)?;
+        self.report(began, &[entry]);
+        Ok(true)
     }
 
     /// Merges one set of row files, if any is worth it.
@@ -180,8 +197,12 @@ impl Compactor {
         }
         let Some(chosen) = pick(&files, u64::MAX, self.threshold) else { return Ok(false) };
         let chosen: Vec<Arc<RowFile>> = chosen.into_iter().map(|at| near[at].clone()).collect();
+        let began = Instant::now();
         let merged = shared
             .rewrite(&chosen, |_| None, &|| self.is_stopping() || shared.rewrite.has_waiters());
+        if matches!(merged, Ok(true)) {
+            self.report(began, &Vec::from_iter(chosen.iter().map(|file| file.entry)));
+        }
         self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)
     }
 
@@ -222,6 +243,7 @@ impl Compactor {
         let grown_limit = shared.state.lock().topics.grown_limit(block_bytes);
         let sizes = MergeSizes { block_bytes, grown_limit, spares_fast_series: self.awaits_calm };
         let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
+        let began = Instant::now();
         let merged = merge_blocks(&chosen, sizes, plan, &interrupted);
         let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;
         let Some(blocks) = merged else { return Ok(false) };
@@ -233,6 +255,7 @@ impl Compactor {
             return Ok(false);
         }
         shared.replace_files(&old, entries)?;
+        self.report(began, &old);
         Ok(true)
     }
 }

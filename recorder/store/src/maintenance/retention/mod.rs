@@ -14,7 +14,7 @@ use tidewire_table::TableName;
 use tidewire_table::part::Without;
 
 use super::compaction::rewrite::Omit;
-use crate::base::{DAY, StoreError, disk_bytes, format_utc};
+use crate::base::{DAY, StoreError, Work, disk_bytes, format_utc};
 use crate::catalog::{Free, Named, Retention, cutoff};
 use crate::engine::Shared;
 use crate::index::lmdb::read::read;
@@ -257,6 +257,8 @@ impl Shared {
     ) -> Result<(), StoreError> {
         let time = |ns: i64| format_utc(ns.div_euclid(1_000_000_000));
         let to = if let Action::Trim(before) = action { *before } else { old.max };
+        let began = Instant::now();
+        let report = || self.activity.report(Work::Expiry, began, old.bytes, why);
         let mut names;
         match (old.what, action) {
             (Target::Folder(path, topics), _) => {
@@ -285,11 +287,13 @@ impl Shared {
                             .is_some()
                     };
                     names.retain(has_age);
+                    report();
                     tracing::warn!("retention has removed expired rows from {}", names.join(", "));
                     return Ok(());
                 }
             }
         }
+        report();
         names.sort();
         let more = names.len().saturating_sub(20);
         names.truncate(20);

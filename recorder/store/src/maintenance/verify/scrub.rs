@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::{VerifyReport, files, metadata, set_aside};
-use crate::base::Problem;
+use crate::base::{Problem, Work};
 use crate::catalog::Catalog;
 use crate::engine::Shared;
 use crate::index::Entry;
@@ -72,7 +72,9 @@ impl Shared {
 
     /// One pass. It calls `proceed` before each file, and stops if that returns `false`.
     pub fn scrub(&self, proceed: &mut dyn FnMut() -> bool) {
+        let began = Instant::now();
         let entries: Vec<Entry> = self.index.lock().listing.parts.clone();
+        let bytes = entries.iter().map(|entry| entry.bytes).sum();
         // After the listing, so that it has the series of all these files.
         let catalog = Catalog::read(&self.dir).ok();
         let mut report = VerifyReport::default();
@@ -94,6 +96,7 @@ impl Shared {
             all.extend(report.problems.into_iter().take(1));
         }
         self.damage.lock().retain(|path, _| all.iter().any(|problem| problem.file == *path));
+        self.activity.report(Work::Scrub, began, bytes, format_args!("{} problems", all.len()));
     }
 
     fn note_damage(&self, problems: &[Problem]) {

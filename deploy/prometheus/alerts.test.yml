@@ -1,0 +1,24 @@
+# promtool test rules deploy/prometheus/alerts.test.yml
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      # One recorder is cut off from the group south, but none reaches west.
+      - {series: 'tidewire_cluster_group_up{instance="a", group="south"}', values: 0+0x20}
+      - {series: 'tidewire_cluster_group_up{instance="b", group="south"}', values: 1+0x20}
+      - {series: 'tidewire_cluster_group_up{instance="a", group="west"}', values: 0+0x20}
+      - {series: 'tidewire_cluster_group_up{instance="b", group="west"}', values: 0+0x20}
+      - {series: 'tidewire_cluster_voters{instance="a"}', values: 3+0x20}
+      - {series: 'tidewire_cluster_reachable_voters{instance="a"}', values: 3+0x5 2+0x14}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: TidewireGroupUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, group: west}
+            exp_annotations: {summary: Group west has no quorum. Writes and queries that need it fail}
+      - {eval_time: 8m, alertname: TidewireReplicaUnreachable, exp_alerts: []}
+      - eval_time: 12m
+        alertname: TidewireReplicaUnreachable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: a cannot reach all recorders of its group. See tidewire cluster status}

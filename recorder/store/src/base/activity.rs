@@ -1,0 +1,137 @@
+//! What a recorder does in the background, as log lines and as metrics.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+use tidewire_text::size::format_size;
+
+/// From the sync of a fast disk to the move of a large volume.
+const BUCKET_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 10.0, 100.0, 1000.0];
+
+/// The scrub of a small recording ends every few seconds, which would flood the log.
+const MIN_LOGGED_SCRUB: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Work {
+    JournalSync,
+    RaftSync,
+    Flush,
+    Compaction,
+    Expiry,
+    TierMove,
+    Scrub,
+    Snapshot,
+    Election,
+}
+
+impl Work {
+    const ALL: [Self; 9] = [
+        Self::JournalSync,
+        Self::RaftSync,
+        Self::Flush,
+        Self::Compaction,
+        Self::Expiry,
+        Self::TierMove,
+        Self::Scrub,
+        Self::Snapshot,
+        Self::Election,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::JournalSync => "journal_sync",
+            Self::RaftSync => "raft_sync",
+            Self::Flush => "flush",
+            Self::Compaction => "compaction",
+            Self::Expiry => "expiry",
+            Self::TierMove => "tier_move",
+            Self::Scrub => "scrub",
+            Self::Snapshot => "snapshot",
+            Self::Election => "election",
+        }
+    }
+
+    fn labels(self) -> Labels {
+        [("work", self.name())]
+    }
+}
+
+type Labels = [(&'static str, &'static str); 1];
+
+/// Its copies count together.
+#[derive(Clone, Debug)]
+pub struct Activity {
+    seconds: Family<Labels, Histogram, fn() -> Histogram>,
+    bytes: Family<Labels, Counter>,
+    /// The error of each kind of work whose last attempt has failed.
+    failures: Arc<Mutex<BTreeMap<Work, String>>>,
+}
+
+impl Default for Activity {
+    fn default() -> Self {
+        Self {
+            seconds: Family::new_with_constructor(|| Histogram::new(BUCKET_SECONDS)),
+            bytes: Family::default(),
+            failures: Arc::default(),
+        }
+    }
+}
+
+impl Activity {
+    /// Counts a piece of work that ends now, without a line in the log.
+    pub fn count(&self, work: Work, began: Instant, bytes: u64) {
+        self.seconds.get_or_create(&work.labels()).observe(began.elapsed().as_secs_f64());
+        self.bytes.get_or_create(&work.labels()).inc_by(bytes);
+    }
+
+    /// Counts and logs a piece of work that ends now.
+    pub fn report(&self, work: Work, began: Instant, bytes: u64, subject: impl Display) {
+        self.count(work, began, bytes);
+        let took = began.elapsed();
+        let line = format!("{}: {subject}, {} in {took:.1?}", work.name(), format_size(bytes));
+        if work == Work::Scrub && took < MIN_LOGGED_SCRUB {
+            tracing::debug!("{line}");
+        } else {
+            tracing::info!("{line}");
+        }
+    }
+
+    /// Remembers whether work that is retried by itself has failed this time.
+    pub fn note_outcome(&self, work: Work, error: Option<impl Display>) {
+        let mut failures = self.failures.lock();
+        match error {
+            Some(error) => failures.insert(work, error.to_string()),
+            None => failures.remove(&work),
+        };
+    }
+
+    /// A sentence for each kind of work whose last attempt has failed.
+    pub fn failures(&self) -> Vec<String> {
+        let failures = self.failures.lock();
+        failures.iter().map(|(work, error)| format!("{} fails: {error}", work.name())).collect()
+    }
+
+    /// Adds the current metrics. Each has every kind of work, since Prometheus sees no increase in a series that has just appeared.
+    pub fn register(&self, registry: &mut Registry) {
+        let failing = Family::<Labels, Gauge>::default();
+        for work in Work::ALL {
+            drop(self.seconds.get_or_create(&work.labels()));
+            drop(self.bytes.get_or_create(&work.labels()));
+            failing
+                .get_or_create(&work.labels())
+                .set(self.failures.lock().contains_key(&work).into());
+        }
+        registry.register("work_seconds", "Duration of background work", self.seconds.clone());
+        registry.register("work_bytes", "Bytes of background work", self.bytes.clone());
+        registry.register("work_failing", "1 while background work fails", failing);
+    }
+}
