@@ -47,6 +47,24 @@ pub(super) fn complete_in_syntax(expr: &mut ast::Expr) {
     {
         *text = complete;
     }
+    // The arguments of a table function are computed before any cast is corrected.
+    if let Some(text) = date_text(expr).filter(|text| text.contains(':'))
+        && let Some(date) = date_of(text)
+    {
+        *text = date;
+    }
+}
+
+fn date_text(expr: &mut ast::Expr) -> Option<&mut String> {
+    match expr {
+        ast::Expr::TypedString(TypedString {
+            data_type: DataType::Date,
+            value: ValueWithSpan { value: Value::SingleQuotedString(text), .. },
+            ..
+        }) => Some(text),
+        ast::Expr::Cast { expr: value, data_type: DataType::Date, .. } => quoted(value),
+        _ => None,
+    }
 }
 
 /// The day that is written in a time, or in a short form of a date. Arrow would take the day in UTC. `None` if the text can stay.

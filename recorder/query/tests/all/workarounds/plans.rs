@@ -657,6 +657,7 @@ fn a_text_beside_a_date_is_the_date_that_is_written() {
         format!("{day} IN ({time}, '2000-01-01')"),
         format!("{day} BETWEEN {time} AND {time}"),
         format!("lag({day}, 1, {time}) OVER () = {day}"),
+        format!("(SELECT count(*) FROM generate_series(DATE {time}, {day}, INTERVAL '1 day')) = 1"),
         format!("greatest({day}, {time}) = {day}"),
         format!("(SELECT max(day) FROM (SELECT {day} AS day UNION ALL SELECT {time})) = {day}"),
     ] {
