@@ -31,6 +31,7 @@ fn the_sharp_needs_no_spaces() {
     assert_values(&[("6 #3", "5"), ("(6)#3", "5"), ("6#3", "5"), ("6 #abs(3)", "5")]);
     let sql = "SELECT n #3 AS a, n #m AS b, #n FROM (SELECT 6 AS n, 2 AS m, 1 AS #n) WHERE #n = 1";
     assert_eq!(Session::new().result(sql), "5,4,1");
+    assert_eq!(Session::new().result("SELECT 'a' LIKE #p FROM (SELECT 'a%' AS #p)"), "true");
 }
 
 #[test]

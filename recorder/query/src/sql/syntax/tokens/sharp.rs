@@ -6,7 +6,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::words::precedes_name;
 
 /// With those that begin a clause, these are followed by an operand, which may be a column such as `#count`.
-const BEFORE_OPERANDS: [Keyword; 11] = [
+const BEFORE_OPERANDS: [Keyword; 18] = [
     Keyword::AND,
     Keyword::OR,
     Keyword::NOT,
@@ -18,6 +18,13 @@ const BEFORE_OPERANDS: [Keyword; 11] = [
     Keyword::WHEN,
     Keyword::THEN,
     Keyword::ELSE,
+    Keyword::XOR,
+    Keyword::LIKE,
+    Keyword::ILIKE,
+    Keyword::RLIKE,
+    Keyword::REGEXP,
+    Keyword::TO,
+    Keyword::ZONE,
 ];
 
 pub(super) fn separate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
