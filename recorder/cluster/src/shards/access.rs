@@ -16,6 +16,7 @@ use tidewire_table::{Column, Kind, TableName};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::lease::LEASE;
 use super::link::{Link, Target};
 use crate::ClusterError;
 use crate::identity::Identity;
@@ -90,6 +91,10 @@ impl Link {
                 }
                 Ok(GroupResponse::Done) => {
                     let _ = self.sync(group).await;
+                    if matches!(change, GroupChange::Remove { is_lost: true, .. }) {
+                        // Until then the group may wake and acknowledge writes without asking.
+                        sleep(LEASE).await;
+                    }
                     return Ok(());
                 }
                 Ok(other) => return Err(impossible(&other.into_error())),

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tidewire_store::replication::shards::{Group, GroupChange, GroupId, ShardMap};
 
-use super::lease::LEASE;
 use super::link::{Link, Target};
 use super::plan;
 use super::standby::OFFER_DELAY;
@@ -192,14 +191,7 @@ impl Proposer {
             }
         }
         let base = || self.link.map().filter(|_| self.is_leader());
-        let removal =
-            |map: &mut ShardMap| remove(map, name, true).err().map(GroupResponse::Refused);
-        let response = self.amend(base, removal).await?;
-        if matches!(response, GroupResponse::Done) {
-            // Until then the group may wake and acknowledge writes without asking.
-            tokio::time::sleep(LEASE).await;
-        }
-        Ok(response)
+        self.amend(base, |map| remove(map, name, true).err().map(GroupResponse::Refused)).await
     }
 }
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidewire_store::StoreError;
-use tidewire_store::replication::shards::GroupId;
+use tidewire_store::replication::shards::{GroupId, ShardMap};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::proposer::Proposer;
-use crate::rpc::{GroupRequest, GroupResponse, Request, Response};
+use crate::rpc::{GroupRequest, GroupResponse, Peer, Request, Response};
 
 /// It outlasts two renewals that each wait for a silent peer, so that such a peer delays no write.
 pub const LEASE: Duration = Duration::from_secs(3);
@@ -56,11 +56,21 @@ impl Proposer {
         Ok(())
     }
 
+    /// A few suffice while the lease lasts. After that all are asked, since the few might be down.
+    fn peers_to_ask(&self, map: &ShardMap) -> Vec<Arc<Peer>> {
+        if self.groups.lease.is_valid() {
+            return self.gossip_partners().into_iter().map(|(_, peer)| peer).collect();
+        }
+        let own = self.share.get().map(|(own, _)| own);
+        let others = map.groups.iter().filter(|group| Some(group.id) != own);
+        others.flat_map(|group| &group.nodes).map(|address| self.link.peer(address)).collect()
+    }
+
     async fn renew_lease(&self) {
         let Some(known) = self.link.map() else { return };
         let began = Instant::now();
         let mut calls = JoinSet::new();
-        for (_, peer) in self.gossip_partners() {
+        for peer in self.peers_to_ask(&known) {
             let request = GroupRequest::Map { version: known.version }.into();
             calls.spawn(async move { peer.probe(Request::Group { group: None, request }).await });
         }
