@@ -288,12 +288,16 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
 
 fn install(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), ClusterError> {
     let Some(ready) = files::read::<Ready>(&incoming.join(READY))? else { return Ok(()) };
-    if ready.purpose == Purpose::CatchUp
-        && let Some(tier) = find_tier(recording)
-    {
+    if let Some(tier) = find_tier(recording) {
         // The tier is no part of a snapshot, and lacks the deletions in the entries that are skipped.
         let own = files::read::<AppliedState>(&cluster.join(AppliedState::FILE)).ok().flatten();
-        if own.is_none_or(|own| own.applied_index() < ready.saved.rollups_changed) {
+        let applied = own.map(|own| own.applied_index());
+        let misses_deletion =
+            ready.purpose == Purpose::CatchUp && applied < Some(ready.saved.rollups_changed);
+        // The entries between the snapshot's and its newest volume are skipped too, and are not known yet.
+        let may_miss_deletion =
+            applied.max(Some(ready.saved.applied_index())) < ready.saved.contained_volume;
+        if misses_deletion || may_miss_deletion {
             tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;
         }
     }

@@ -21,6 +21,8 @@ impl Shared {
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
         // IMPORTANT: the lock keeps other threads from changing the list while it is written.
         let _rewrite = self.rewrite.foreground();
+        // Once the volume is listed, a replica takes all earlier entries to be on disk, whichever thread writes the list.
+        self.sync()?;
         let volumes = {
             let mut state = self.state.lock();
             let volume = Volume { id, seq: state.journal.last_seq(), until, away: None };
