@@ -33,6 +33,7 @@ use crate::replicator::{RaftReplicator, Stopped};
 use crate::rpc::{Handshaker, Peer, Request, Tls, listen};
 use crate::rpc_handler::RpcHandler;
 use crate::shards::{self, GroupTasks, Link, MemberShards};
+use crate::tasks::Tasks;
 use crate::{
     ClusterError, ClusterOptions, Extensions, failure_detector, file_shipping, gossip, heal,
     maintenance, snapshot, volumes, watch,
@@ -326,10 +327,12 @@ async fn begin(
     let last = log.last().map_or(0, |last| last.index).max(ahead);
     let machine = StateMachine::open(store.clone(), &dir, &log, last)?;
     let shared = machine.shared();
+    let tasks = Tasks::new(Handle::current());
     let network = Network {
         handshaker: handshaker.clone(),
         store: store.clone(),
         log: log.clone(),
+        tasks: tasks.clone(),
         peers: HashMap::new(),
     };
     let start = |error: &dyn std::fmt::Display| ClusterError::Start(error.to_string());
@@ -349,7 +352,7 @@ async fn begin(
         return Err(ClusterError::OtherGroup { dir: store.dir().to_owned(), own, wanted });
     }
     handshaker.group.lock().clone_from(&identity.group);
-    let link = Link::new(handshaker.clone(), Handle::current());
+    let link = Link::new(handshaker.clone(), tasks.clone());
     share.as_ref().map(|share| link.learn(share.map.clone().into()));
     let groups = GroupTasks::new(extensions.records, extensions.sharding);
     let proposer = Proposer::new(raft.clone(), link, groups, shared, store);
@@ -357,7 +360,6 @@ async fn begin(
     proposer.unsynced.store(extensions.gossip.len(), Ordering::Release);
     let states = extensions.gossip.clone();
     let handler = RpcHandler::new(proposer.clone(), store.clone(), log.clone(), states);
-    let tasks = proposer.link.tasks.clone();
     tasks.spawn(listen(listener, handshaker, Arc::new(handler), tasks.clone()));
     if !begun && options.join.is_empty() {
         if identity.sharded && share.is_none() {

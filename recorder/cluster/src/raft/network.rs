@@ -19,6 +19,7 @@ use super::{LogId, Types, Vote, entry};
 use crate::chunks::Chunks;
 use crate::rpc::{Handshaker, Peer, Request, Response};
 use crate::snapshot;
+use crate::tasks::Tasks;
 
 type Failed = RPCError<u64, BasicNode, RaftError<u64>>;
 
@@ -27,6 +28,7 @@ pub struct Network {
     pub handshaker: Arc<Handshaker>,
     pub store: Arc<Store>,
     pub log: Log,
+    pub tasks: Tasks,
     /// Connections are reused: an election has no time for handshakes.
     pub peers: HashMap<u64, Arc<Peer>>,
 }
@@ -39,6 +41,7 @@ pub struct RaftClient {
     handshaker: Arc<Handshaker>,
     store: Arc<Store>,
     log: Log,
+    tasks: Tasks,
     pending: Option<Pending>,
 }
 
@@ -62,7 +65,8 @@ impl RaftNetworkFactory<Types> for Network {
         }
         let (peer, member_address) = (peer.clone(), member.addr.clone());
         let (store, log) = (self.store.clone(), self.log.clone());
-        RaftClient { node, member_address, peer, handshaker, store, log, pending: None }
+        let tasks = self.tasks.clone();
+        RaftClient { node, member_address, peer, handshaker, store, log, tasks, pending: None }
     }
 }
 
@@ -155,10 +159,11 @@ impl RaftNetwork<Types> for RaftClient {
         let _pinned = self.log.pin(self.node, from);
         let (saved, purpose) = (*snapshot.snapshot, snapshot::Purpose::CatchUp);
         let sent = snapshot::send(&peer, &self.store, &self.log, vote, saved, purpose);
+        let sent = self.tasks.track(sent);
         let (mut cancel, mut sent) = (pin!(cancel), pin!(sent));
         tokio::select! {
             closed = &mut cancel => Err(closed.into()),
-            sent = &mut sent => match sent {
+            sent = &mut sent => match sent.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())) {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => Err(unreachable(&error).into()),
             },

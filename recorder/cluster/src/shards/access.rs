@@ -24,6 +24,7 @@ use crate::proposer::Proposer;
 use crate::raft::files;
 use crate::rpc::{GroupRequest, GroupResponse, Handshaker, Peer};
 use crate::snapshot::DIR;
+use crate::tasks::Tasks;
 
 /// The other groups from which a recorder pulls gossip in one round.
 const GOSSIP_PARTNERS: usize = 3;
@@ -214,7 +215,7 @@ impl ShardClient {
         let handshaker = Arc::new(Handshaker::client(&identity.unwrap_or_default(), secret));
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(ClusterError::io(recording))?;
-        let link = Link::new(handshaker, runtime.handle().clone());
+        let link = Link::new(handshaker, Tasks::new(runtime.handle().clone()));
         link.learn(map.into());
         Ok(Some(Self { link, group, runtime: Some(runtime) }))
     }

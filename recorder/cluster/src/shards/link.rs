@@ -12,7 +12,6 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use tidewire_store::StoreError;
 use tidewire_store::replication::shards::{GroupId, Service, ShardMap};
-use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
 use crate::command::{Applied, CommandHeader};
@@ -62,9 +61,8 @@ impl std::fmt::Debug for Link {
 }
 
 impl Link {
-    pub fn new(handshaker: Arc<Handshaker>, handle: Handle) -> Arc<Self> {
+    pub fn new(handshaker: Arc<Handshaker>, tasks: Tasks) -> Arc<Self> {
         let (newest, peers, suspects, groups) = Default::default();
-        let tasks = Tasks::new(handle);
         Self { handshaker, session: Session::new(), tasks, newest, peers, suspects, groups }.into()
     }
 
