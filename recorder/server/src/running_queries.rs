@@ -63,18 +63,18 @@ pub struct Rows {
 }
 
 impl Shared {
-    /// Waits for a permit to read rows, and until this recorder has applied the writes that it has acknowledged.
+    /// Waits until this recorder has applied the writes that it has acknowledged, and then for a permit to read rows.
     pub async fn admit_query(&self) -> Result<Permit, ApiError> {
-        let permit = self.queries.acquire().await?;
-        let Some(replicator) = self.store.replicator() else { return Ok(permit) };
-        let acknowledged = replicator.acknowledged();
-        if replicator.reached() >= acknowledged {
-            return Ok(permit);
+        if let Some(replicator) = self.store.replicator()
+            && let acknowledged = replicator.acknowledged()
+            && replicator.reached() < acknowledged
+        {
+            let has_caught_up = spawn_blocking(move || replicator.wait_for(acknowledged)).await;
+            if !has_caught_up.unwrap_or(false) {
+                return Err(ApiError::busy("this recorder is catching up with its cluster"));
+            }
         }
-        match spawn_blocking(move || replicator.wait_for(acknowledged)).await {
-            Ok(true) => Ok(permit),
-            _ => Err(ApiError::busy("this recorder is catching up with its cluster")),
-        }
+        self.queries.acquire().await
     }
 
     /// Starts a SQL query once it is admitted.
