@@ -166,7 +166,8 @@ def open(
     """The recording in a folder or of a server such as `http://plant.example:8080`, or what `read` makes of a file.
 
     A server gets `token`, by default `TIDEWIRE_TOKEN`. `ca_file` has the certificates that may sign its own.
-    A query that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning.
+    A query that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning. So it
+    does if a group of a cluster is unavailable.
     """
     if isinstance(path, str) and re.match(r"[a-z]+://", path) and not os.path.exists(path):
         return _Served(path, os.environ.get("TIDEWIRE_TOKEN") if token is None else token, ca_file, partial)

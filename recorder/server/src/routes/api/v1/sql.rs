@@ -34,7 +34,7 @@ pub struct QueryBody {
     params(
         ("q" = String, Query, description = "One statement, such as `SELECT * FROM cpu LIMIT 10`."),
         ("db" = Option<String>, Query, description = "A database whose tables go by their short names."),
-        ("partial" = Option<bool>, Query, description = "Leave out groups of the cluster that are unavailable, and name them in `Tidewire-Notes`."),
+        ("partial" = Option<bool>, Query, description = "Leave out damaged data and unavailable groups of the cluster, and name them in `Tidewire-Notes`."),
         ("format" = Option<String>, Query, description = "json, jsonl, csv, arrow or parquet. Defaults to `Accept`, then to json."),
     ),
     responses(
