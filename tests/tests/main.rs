@@ -23,6 +23,7 @@ mod differential;
 mod docs;
 mod durable_bridge;
 mod events;
+mod expiry;
 mod faults;
 mod fields;
 mod forecast;

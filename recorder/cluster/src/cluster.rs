@@ -35,8 +35,8 @@ use crate::rpc_handler::RpcHandler;
 use crate::shards::{self, GroupTasks, Link, MemberShards};
 use crate::tasks::Tasks;
 use crate::{
-    ClusterError, ClusterOptions, Extensions, failure_detector, file_shipping, gossip, heal,
-    maintenance, snapshot, volumes, watch,
+    ClusterError, ClusterOptions, Extensions, expiry, failure_detector, file_shipping, gossip,
+    heal, maintenance, snapshot, volumes, watch,
 };
 
 /// Threads for RPCs and log writes.
@@ -325,6 +325,7 @@ async fn begin(
     log.report_to(store.activity().clone());
     let ahead = repair.as_ref().map_or(0, |it| it.ahead);
     let last = log.last().map_or(0, |last| last.index).max(ahead);
+    store.expire_by_log();
     let machine = StateMachine::open(store.clone(), &dir, &log, last)?;
     let shared = machine.shared();
     let tasks = Tasks::new(Handle::current());
@@ -383,6 +384,7 @@ async fn begin(
     tasks.spawn(maintenance::run(proposer.clone(), store.clone(), log, options.keep_log_bytes));
     tasks.spawn(watch::poll_peers(proposer.clone()));
     tasks.spawn(watch::follow_elections(proposer.clone(), store.activity().clone()));
+    tasks.spawn(expiry::run(proposer.clone(), store.clone()));
     tasks.spawn(failure_detector::run(proposer.clone()));
     tasks.spawn(file_shipping::ship(proposer.clone(), store.clone()));
     tasks.spawn(volumes::reconcile::run(proposer.clone(), store.clone()));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::shards::{GroupId, MovedMarks, ShardMap};
-use tidewire_store::replication::{Change, IdempotencyKey, Span, WriteOutcome};
+use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, WriteOutcome};
 
 use crate::chunks::Chunks;
 use crate::volumes::PlacementCommand;
@@ -68,6 +68,8 @@ pub struct CommandHeader {
     /// Like `from`, for samples without a sequence number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<InstanceEnd>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpiryOrder>,
 }
 
 /// The group that a command is for, and the version of the shard map by which it was routed.
@@ -106,8 +108,12 @@ impl CommandHeader {
         let is_captured = self.samples
             || !self.from.is_empty()
             || matches!(self.change, Some(Change::Topic { .. }));
-        let is_upkeep = self.moved || self.basis.is_some() || self.placement_command.is_some();
-        !is_captured && !is_upkeep
+        !is_captured && !self.moved && !self.is_upkeep()
+    }
+
+    /// Whether it is work of one group on its own data, which needs no shard map.
+    pub fn is_upkeep(&self) -> bool {
+        self.basis.is_some() || self.placement_command.is_some() || self.expiry.is_some()
     }
 
     pub fn of_map(map: &ShardMap, group: GroupId) -> Self {

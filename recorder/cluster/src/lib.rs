@@ -35,6 +35,7 @@ mod cluster;
 mod command;
 mod deprecated;
 mod error;
+mod expiry;
 mod failure_detector;
 mod file_shipping;
 mod gossip;

@@ -154,6 +154,14 @@ impl Proposer {
         self.raft.server_metrics().borrow().membership_config.clone()
     }
 
+    /// The addresses of the members that count for the quorum, including this one.
+    pub fn voter_addresses(&self) -> Vec<String> {
+        let known = self.membership();
+        let members = known.membership();
+        let voters = members.voter_ids().filter_map(|id| members.get_node(&id));
+        voters.map(|node| node.addr.clone()).collect()
+    }
+
     pub fn is_leader(&self) -> bool {
         self.leader().is_some_and(|(leader, _)| leader == self.node_id)
     }

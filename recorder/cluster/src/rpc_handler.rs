@@ -201,6 +201,7 @@ impl RpcHandler {
             moving: moving.count() as u64,
             damaged: store.damage().len() as u64,
             records: Some(proposer.groups.records),
+            time: Some(store.steady_now()),
         }
     }
 

@@ -84,8 +84,7 @@ impl AppliedState {
         }
         let fits = match (&self.share, head.fence) {
             (None, fence) => fence.is_none() || head.map.is_some(),
-            // These concern one group alone.
-            (Some(_), None) => head.basis.is_some() || head.placement_command.is_some(),
+            (Some(_), None) => head.is_upkeep(),
             (Some(Share { group, map }), Some(fence)) => {
                 fence.group == *group
                     && fence.version.is_none_or(|version| version == map.version)

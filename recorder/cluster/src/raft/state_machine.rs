@@ -284,6 +284,10 @@ impl StateMachine {
                     Effect::Nothing => {}
                 }
             }
+            // While entries are applied again, the recording has rows that came after this order.
+            if let Some(order) = head.expiry.filter(|_| entry > self.state.ahead) {
+                self.store.apply_expiry(order);
+            }
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);
                 self.state.rollups_changed = entry;

@@ -171,6 +171,9 @@ pub struct NodeStatus {
     /// Whether it records topics. `None` if its release has no groups.
     #[serde(default)]
     pub records: Option<bool>,
+    /// Its clock for retention. `None` if its release expires data by itself.
+    #[serde(default)]
+    pub time: Option<i64>,
 }
 
 impl Response {

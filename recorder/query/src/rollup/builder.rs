@@ -135,7 +135,8 @@ impl Builder {
         for (rollup, spec) in after.iter_mut().zip(self.specs.clone()) {
             let keep = spec.keep.map_or(i64::MAX, saturating_nanos);
             let from = spec.keep.map_or(i64::MIN, |_| {
-                rollup.window(now.saturating_sub(keep)).saturating_add(rollup.every)
+                let expired_before = store.steady_now().saturating_sub(keep);
+                rollup.window(expired_before).saturating_add(rollup.every)
             });
             // Windows built by an earlier release have no sketches.
             let sketched = rollup.sketched.min(rollup.until);

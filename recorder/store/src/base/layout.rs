@@ -8,6 +8,12 @@ pub const JOURNAL: &str = "journal";
 
 pub const INDEX: &str = "index";
 
+/// What retention remembers across restarts.
+pub const EXPIRY: &str = "expiry.json";
+
+/// It exists if the recording is a replica in a cluster.
+pub const CLUSTER_IDENTITY: &str = "cluster/node.json";
+
 /// Folder of the data files.
 pub const PARTS: &str = "parts";
 

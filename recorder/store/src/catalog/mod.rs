@@ -26,7 +26,7 @@ use crate::base::StoreError;
 use crate::journal::record::{self, Record};
 use crate::journal::segment::{self, CATALOG_MAGIC, Damage, HEADER, Head};
 
-pub(crate) use retention::{Free, Retention, cutoff, selects};
+pub(crate) use retention::{Free, Retention, Rule, cutoff, selects};
 pub(crate) use series::Named;
 pub(crate) use tables::{Database, Policy, Table, put_database};
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tidewire_qos::names::{matches, ros_topic};
 
 /// Limits by age and size. Retention removes whole files, the oldest first. The default keeps everything.
@@ -16,7 +17,7 @@ pub struct Retention {
 }
 
 /// The retention of some tables and topics.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
     /// Names of topics and tables, as a shell pattern.
     pub tables: String,

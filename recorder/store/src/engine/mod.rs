@@ -10,6 +10,7 @@ mod commit;
 mod create;
 mod databases;
 mod encoder;
+mod expiry_time;
 pub mod feed;
 mod flush;
 mod output;
@@ -44,6 +45,7 @@ use crate::v1::period_ns;
 use commit::Committer;
 use create::create;
 use encoder::run_encoder;
+use expiry_time::ExpiryTime;
 use flush::Flusher;
 use seal::Sealer;
 use state::State;
@@ -51,6 +53,7 @@ use state::State;
 pub use append::AppendedSamples;
 pub(crate) use create::prepare;
 pub(crate) use encoder::encoder_count;
+pub use expiry_time::ExpiryOrder;
 pub(crate) use output::NewFile;
 pub(crate) use sample_writer::SampleFileWriter;
 pub(crate) use shared::Shared;
@@ -131,6 +134,7 @@ impl Engine {
             deletions: AtomicU64::new(0),
             is_replica: AtomicBool::new(false),
             clock,
+            expiry: ExpiryTime::read(&dir),
             registry: recovered.registry,
             written: AtomicU64::default(),
             damage: Default::default(),

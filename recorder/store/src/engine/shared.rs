@@ -10,6 +10,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tidewire_table::part::Cache;
 use tidewire_table::{DATABASE, Registry, TableName};
 
+use super::expiry_time::ExpiryTime;
 use super::rewrite_lock::RewriteLock;
 use super::state::State;
 use crate::base::{Activity, Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
@@ -55,6 +56,7 @@ pub struct Shared {
     pub is_replica: AtomicBool,
     /// The clock of a simulation.
     pub clock: Option<Arc<AtomicI64>>,
+    pub expiry: ExpiryTime,
     pub registry: Arc<Registry>,
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
@@ -142,7 +144,7 @@ impl Shared {
         }
     }
 
-    /// The oldest time that is retained.
+    /// Data before this time may have expired, on any replica. [`Self::expiry_time`] decides what is removed.
     pub fn cutoff(&self, age: Option<Duration>) -> i64 {
         cutoff(age, self.now())
     }

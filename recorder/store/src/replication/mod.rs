@@ -72,6 +72,8 @@ use crate::rows::to_bytes;
 
 pub use crate::catalog::tables::Table;
 #[doc(hidden)]
+pub use crate::engine::ExpiryOrder;
+#[doc(hidden)]
 pub use crate::rows::batch::encode_runs;
 pub use crate::rows::batch::tags_of;
 pub use command::{Captured, Change, IdempotencyKey, Span, WriteOutcome, deletion};

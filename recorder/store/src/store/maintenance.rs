@@ -4,12 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use tidewire_table::TableName;
 
 use super::Store;
 use crate::base::{Activity, Problem, StoreError};
-use crate::catalog::Retention;
+use crate::catalog::{Retention, cutoff};
 use crate::maintenance::compaction::Compactor;
 use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;
@@ -44,31 +45,45 @@ impl Store {
 
     /// Retention may have removed rows of a topic or table before this time. In ns since the Unix epoch.
     pub fn kept_since(&self, name: &str) -> i64 {
-        self.expired_before(name).max(self.shared.evicted_before.load(Ordering::Acquire))
+        let evicted_before = self.shared.evicted_before.load(Ordering::Acquire);
+        self.shared.cutoff(self.age_of(name)).max(evicted_before)
     }
 
     /// Data of a topic or table before this time is past its retention. In ns since the Unix epoch.
     pub fn expired_before(&self, name: &str) -> i64 {
+        let now = self.shared.expiry_time();
+        cutoff(self.age_of(name), now)
+    }
+
+    /// The retention of a topic or table.
+    fn age_of(&self, name: &str) -> Option<Duration> {
         let shared = &self.shared;
         let (retention, catalog) = {
             let state = shared.state.lock();
             (state.tables.keep.clone(), state.tables.catalog.clone())
         };
         let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
-        let age = table.map_or_else(|| retention.age(name), |table| shared.age(&retention, table));
-        shared.cutoff(age)
+        table.map_or_else(|| retention.age(name), |table| shared.age(&retention, table))
     }
 
     /// Rows of a table before this time are past their retention. In ns since the Unix epoch.
     pub fn table_expired_before(&self, table: &TableName) -> i64 {
+        let now = self.shared.expiry_time();
         let retention = self.shared.state.lock().tables.keep.clone();
-        self.shared.cutoff(self.shared.age(&retention, table))
+        cutoff(self.shared.age(&retention, table), now)
+    }
+
+    /// As [`Self::now`], but it follows a jump ahead only once that has lasted.
+    #[doc(hidden)]
+    pub fn steady_now(&self) -> i64 {
+        self.shared.steady_now()
     }
 
     /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, they may
     /// have overwritten rows that still exist, or they were received within their retention.
     pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
-        Ok(!self.shared.must_stay(rows, self.now()) && self.shared.release(rows, false)?)
+        let must_stay = self.shared.must_stay(rows, self.shared.expiry_time());
+        Ok(!must_stay && self.shared.release(rows, false)?)
     }
 
     /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are

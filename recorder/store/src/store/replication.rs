@@ -10,7 +10,7 @@ use tidewire_table::{Batch, TableName};
 use super::Store;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
-use crate::engine::Origin;
+use crate::engine::{ExpiryOrder, Origin};
 use crate::index::RemoteVolumes;
 use crate::replication::Replicator;
 use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
@@ -69,6 +69,27 @@ impl Store {
     /// Applies a committed sample.
     pub fn apply_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
         self.shared.append(topic, sample, Origin::Replicated)
+    }
+
+    /// From now on, data expires by age only as far as [`Self::apply_expiry`] allows.
+    #[doc(hidden)]
+    pub fn expire_by_log(&self) {
+        self.shared.expiry.follow_log();
+    }
+
+    /// The order that this replica would give as the leader. `None` if nothing expires by age.
+    #[doc(hidden)]
+    pub fn expiry_order(&self) -> Option<ExpiryOrder> {
+        self.shared.shortest_age()?;
+        let rules = self.shared.state.lock().tables.keep.rules.clone();
+        Some(ExpiryOrder { time: self.steady_now(), rules })
+    }
+
+    /// Applies a committed order. The data is removed in the background.
+    #[doc(hidden)]
+    pub fn apply_expiry(&self, order: ExpiryOrder) {
+        self.shared.expiry.apply(order);
+        self.shared.maintenance.notify_all();
     }
 
     /// Applies a committed change.

@@ -55,6 +55,7 @@ impl Compactor {
         let mut memo = RetentionMemo::default();
         while !this.is_stopping() && shared.clock.is_none() {
             shared.save_late_rows();
+            shared.save_steady_clock(false);
             let work = shared.rewrite.background();
             let step = this.compact_step();
             let has_failed = step.is_err();
@@ -80,6 +81,7 @@ impl Compactor {
         }
         if !shared.is_abandoned() {
             shared.save_late_rows();
+            shared.save_steady_clock(true);
         }
     }
 

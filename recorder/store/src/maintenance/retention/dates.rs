@@ -108,10 +108,11 @@ impl Shared {
         if !std::mem::take(&mut self.late_rows.lock().is_unsaved) {
             return;
         }
+        let now = self.expiry_time();
         let retention = self.state.lock().tables.keep.clone();
         let tables = self.late_rows.lock().tables();
         for table in tables {
-            let expired_before = self.cutoff(self.age(&retention, &table));
+            let expired_before = cutoff(self.age(&retention, &table), now);
             self.late_rows.lock().forget_before(&table, expired_before);
         }
         let bytes = self.late_rows.lock().encode();

@@ -101,8 +101,9 @@ enum Action {
 impl Shared {
     /// Applies the retention limits and logs what is removed.
     pub fn expire(&self, memo: &mut RetentionMemo) -> Result<(), StoreError> {
+        let expiry_time = self.expiry_time();
         let retention = self.state.lock().tables.keep.clone();
-        let all = self.old(&retention, memo)?;
+        let all = self.old(&retention, expiry_time, memo)?;
         let pending = &mut memo.pending;
         let bytes: u64 = all.iter().map(|old| old.bytes).sum();
         let free = self.options.files.free_bytes(&self.dir).ok();
@@ -116,7 +117,7 @@ impl Shared {
         let mut gone = 0;
         self.mark_expired_offloaded()?;
         let now = self.now();
-        let mut actions = plan_removals(all, now, excess);
+        let mut actions = plan_removals(all, now, expiry_time, excess);
         // Remove in write order, so that no overwritten row reappears.
         actions.sort_by_key(|(old, ..)| old.seq());
         memo.latched.retain(|_, until| now < *until);
@@ -134,9 +135,9 @@ impl Shared {
                 memo.latched.insert(entry.number, now.saturating_add(LATCHED_INTERVAL));
                 continue;
             }
-            let rows = self.expiring(&retention, &old, &action, now);
+            let rows = self.expiring(&retention, &old, &action, expiry_time);
             let must = why == NO_SPACE;
-            if !must && self.must_stay(&rows, now) || !self.release(&rows, must)? {
+            if !must && self.must_stay(&rows, expiry_time) || !self.release(&rows, must)? {
                 continue;
             }
             if why == NO_SPACE && !old.is_rollup && old.min <= now {
@@ -147,7 +148,7 @@ impl Shared {
                 };
                 self.evicted_before.fetch_max(to.min(now), Ordering::AcqRel);
             }
-            match self.remove(old, (&action, &latched), why, now) {
+            match self.remove(old, (&action, &latched), why, expiry_time) {
                 Ok(()) => gone += if matches!(action, Action::Remove) { bytes } else { 0 },
                 // Continue with the other files.
                 Err(error) => {
@@ -366,20 +367,17 @@ impl Shared {
     fn old(
         &self,
         retention: &Retention,
+        now: i64,
         memo: &mut RetentionMemo,
     ) -> Result<Vec<Candidate>, StoreError> {
         let (catalog, parts) = {
             let state = self.state.lock();
             (state.tables.catalog.clone(), state.tables.parts.clone())
         };
-        let policies = catalog.databases.values().flat_map(|database| database.policies.values());
-        let policies = policies.filter(|policy| policy.duration > 0);
-        let ages = policies.map(|policy| Duration::from_nanos(policy.duration as u64));
-        let shortest = ages.chain(retention.rules.iter().map(|rule| rule.age)).min();
+        let shortest = self.shortest_age();
         if shortest.is_none() && retention.max_bytes.is_none() && retention.min_free.is_none() {
             return Ok(Vec::new());
         }
-        let now = i128::from(self.now());
         let has_rollups = (retention.max_bytes.is_some() || retention.min_free.is_some())
             && catalog.tables.iter().any(Rollup::is_one);
         let mut all = Vec::new();
@@ -390,16 +388,16 @@ impl Shared {
             let dates = dates.unwrap_or(FileDates::between(entry.min, entry.max));
             // Open a file only if some of its data may have expired.
             let oldest = dates.first.min(dates.whole);
-            let young = |age: Duration| now - i128::from(oldest) <= age.as_nanos() as i128;
+            let young = |age: Duration| oldest >= cutoff(Some(age), now);
             let known = match entry.kind {
                 _ if shortest.is_none_or(young) => Ok((None, false)),
                 Kind::Samples => SampleFile::open(&self.dir, entry, false).map(|file| {
-                    (self.age_of_samples(&file), self.is_due_of_samples(retention, &file))
+                    (self.age_of_samples(&file), is_due_of_samples(retention, &file, now))
                 }),
                 Kind::Tables => match parts.files.iter().find(|file| file.entry == entry) {
-                    Some(file) => {
-                        self.age_of(file).and_then(|age| Ok((age, self.is_due(retention, file)?)))
-                    }
+                    Some(file) => self
+                        .age_of(file)
+                        .and_then(|age| Ok((age, self.is_due(retention, file, now)?))),
                     None => Ok((None, false)),
                 },
             };
@@ -467,28 +465,12 @@ impl Shared {
     }
 
     /// Whether a table in a file has rows so far past their retention that rewriting the file pays.
-    fn is_due(&self, retention: &Retention, file: &RowFile) -> Result<bool, StoreError> {
+    fn is_due(&self, retention: &Retention, file: &RowFile, now: i64) -> Result<bool, StoreError> {
         let part = file.open(&self.registry, &self.cache)?;
         Ok(part.tables().iter().any(|own| {
             let age = self.age(retention, &own.table().name);
-            own.times().is_some_and(|(first, _)| self.is_far_beyond(age, first))
+            own.times().is_some_and(|(first, _)| is_far_beyond(age, first, now))
         }))
-    }
-
-    /// As [`Self::is_due`], for whole blocks of samples.
-    fn is_due_of_samples(&self, retention: &Retention, file: &SampleFile) -> bool {
-        let series = file.directory.series.iter();
-        let ages = series.map(|own| (own.id, retention.age(&own.name)));
-        let ages: HashMap<u32, Option<Duration>> = ages.collect();
-        file.directory.blocks.iter().any(|block| {
-            let age = ages.get(&block.series).copied().flatten();
-            block.last_date() < self.cutoff(age) && self.is_far_beyond(age, block.first_date())
-        })
-    }
-
-    fn is_far_beyond(&self, age: Option<Duration>, time: i64) -> bool {
-        let least = age.map_or(0, |age| i64::try_from(age.as_nanos() / 8).unwrap_or(i64::MAX));
-        self.cutoff(age).saturating_sub(time) > DAY.max(least)
     }
 
     /// How many of `bytes` have to be removed.
@@ -536,4 +518,20 @@ impl Shared {
         let first = ages.next().flatten();
         Ok(ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b))))
     }
+}
+
+/// As [`Shared::is_due`], for whole blocks of samples.
+fn is_due_of_samples(retention: &Retention, file: &SampleFile, now: i64) -> bool {
+    let series = file.directory.series.iter();
+    let ages = series.map(|own| (own.id, retention.age(&own.name)));
+    let ages: HashMap<u32, Option<Duration>> = ages.collect();
+    file.directory.blocks.iter().any(|block| {
+        let age = ages.get(&block.series).copied().flatten();
+        block.last_date() < cutoff(age, now) && is_far_beyond(age, block.first_date(), now)
+    })
+}
+
+fn is_far_beyond(age: Option<Duration>, time: i64, now: i64) -> bool {
+    let least = age.map_or(0, |age| i64::try_from(age.as_nanos() / 8).unwrap_or(i64::MAX));
+    cutoff(age, now).saturating_sub(time) > DAY.max(least)
 }

@@ -24,6 +24,7 @@ fn sort_oldest_first(all: &mut Vec<Candidate>, now: i64) {
 pub(super) fn plan_removals(
     mut all: Vec<Candidate>,
     now: i64,
+    expiry_time: i64,
     mut excess: u64,
 ) -> Vec<(Candidate, Action, &'static str)> {
     sort_oldest_first(&mut all, now);
@@ -40,7 +41,7 @@ pub(super) fn plan_removals(
     let (mut actions, count) = (Vec::new(), all.len());
     for (at, old) in all.into_iter().enumerate() {
         let aged = "older than the retention period";
-        if old.dates.whole < cutoff(old.age, now) {
+        if old.dates.whole < cutoff(old.age, expiry_time) {
             excess = excess.saturating_sub(old.bytes);
             actions.push((old, Action::Remove, aged));
         } else if excess > 0 {
@@ -98,7 +99,8 @@ mod tests {
         age: Option<u64>,
         excess: u64,
     ) -> Vec<(i64, Option<i64>)> {
-        let actions = plan_removals(files.iter().map(old(age)).collect(), 100 * DAY, excess);
+        let actions =
+            plan_removals(files.iter().map(old(age)).collect(), 100 * DAY, 100 * DAY, excess);
         let cut =
             |action: &Action| if let Action::Trim(at) = action { Some(at / DAY) } else { None };
         actions.iter().map(|(old, action, _)| (old.min / DAY, cut(action))).collect()
@@ -119,7 +121,10 @@ mod tests {
             entry.seq = 2;
         }
         let gone = |old| -> Vec<i64> {
-            plan_removals(old, 100 * DAY, 15).iter().map(|(old, ..)| old.min / DAY).collect()
+            plan_removals(old, 100 * DAY, 100 * DAY, 15)
+                .iter()
+                .map(|(old, ..)| old.min / DAY)
+                .collect()
         };
         assert_eq!(gone(old), [0, 9000]);
         // The same where one flush has written both.
@@ -135,7 +140,7 @@ mod tests {
                 entry.seq = seq;
             }
         }
-        let actions = plan_removals(files, 100 * DAY, 15);
+        let actions = plan_removals(files, 100 * DAY, 100 * DAY, 15);
         assert!(actions.iter().map(|(file, ..)| file.min / DAY).eq([10, 9000]));
     }
 }

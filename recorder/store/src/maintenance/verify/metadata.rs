@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::IgnoredAny;
 
-use crate::base::{MANIFEST, Problem, json};
+use crate::base::{EXPIRY, MANIFEST, Problem, json};
 use crate::index::{late_rows, volumes};
 
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
@@ -24,6 +24,7 @@ pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
             late_rows::FILE => {
                 ("remove it: rows that arrived late then expire by their own times", true)
             }
+            EXPIRY => ("remove it: retention then believes the system's clock", true),
             "tokens.json" => {
                 ("restore it from a backup, or remove it and add the tokens again", true)
             }

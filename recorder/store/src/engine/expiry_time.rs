@@ -1,0 +1,156 @@
+//! The time from which retention counts ages.
+//!
+//! A single recorder takes it from a [`SteadyClock`]. A replica takes it from the log, so that it applies a retention policy only at
+//! times at which that policy held. See `docs/decisions/0039-replicas-follow-the-log.md`.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tidewire_text::duration::saturating_nanos;
+
+use super::shared::Shared;
+use crate::base::{CLUSTER_IDENTITY, DAY, EXPIRY, SteadyClock, json, now_ns};
+use crate::catalog::Rule;
+use crate::files::replace;
+
+/// Bounds of the time for which a jump of the clock is doubted. Within them it is the shortest retention, since new data cannot
+/// expire meanwhile.
+const MIN_PATIENCE_NS: i64 = DAY / 24;
+const MAX_PATIENCE_NS: i64 = DAY;
+
+/// It is well below the difference that the clock believes at once, so that a restart after a crash is no jump.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// An entry of the log that lets the replicas expire data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiryOrder {
+    /// In ns since the Unix epoch.
+    pub time: i64,
+    /// The leader's rules. They are not in the log, so a replica may have outdated ones.
+    pub rules: Vec<Rule>,
+}
+
+#[derive(Debug)]
+pub struct ExpiryTime {
+    state: Mutex<ExpiryState>,
+    /// When `expiry.json` was last written. It is held meanwhile, and locked before `state`.
+    saved_at: Mutex<Option<Instant>>,
+}
+
+#[derive(Debug)]
+struct ExpiryState {
+    stored: Stored,
+    advanced_at: Instant,
+    is_delayed: bool,
+    follows_log: bool,
+    /// The latest one that was applied since the start.
+    order: Option<ExpiryOrder>,
+}
+
+/// The content of `expiry.json`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Stored {
+    clock: SteadyClock,
+}
+
+impl ExpiryTime {
+    /// A damaged file counts as none. The scrub reports it.
+    pub fn read(dir: &Path) -> Self {
+        let bytes = std::fs::read(dir.join(EXPIRY)).unwrap_or_default();
+        let stored = json::decode(&bytes);
+        let state = ExpiryState {
+            stored: stored.unwrap_or_else(|_| Stored { clock: SteadyClock::at(now_ns()) }),
+            advanced_at: Instant::now(),
+            is_delayed: false,
+            // The maintenance thread starts before the cluster does.
+            follows_log: dir.join(CLUSTER_IDENTITY).exists(),
+            order: None,
+        };
+        Self { state: Mutex::new(state), saved_at: Mutex::default() }
+    }
+
+    pub fn follow_log(&self) {
+        self.state.lock().follows_log = true;
+    }
+
+    pub fn apply(&self, order: ExpiryOrder) {
+        self.state.lock().order = Some(order);
+    }
+}
+
+impl Shared {
+    /// The shortest retention by age. `None` if nothing expires by age.
+    pub fn shortest_age(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        let databases = state.tables.catalog.databases.values();
+        let policies = databases.flat_map(|database| database.policies.values());
+        let limited = policies.filter(|policy| policy.duration > 0);
+        let ages = limited.map(|policy| Duration::from_nanos(policy.duration as u64));
+        ages.chain(state.tables.keep.rules.iter().map(|rule| rule.age)).min()
+    }
+
+    /// The system's time, without the jumps ahead that have not lasted yet.
+    pub fn steady_now(&self) -> i64 {
+        if self.clock.is_some() {
+            return self.now();
+        }
+        let shortest = self.shortest_age();
+        let patience = shortest.map_or(MAX_PATIENCE_NS, saturating_nanos);
+        let patience = patience.clamp(MIN_PATIENCE_NS, MAX_PATIENCE_NS);
+
+        let mut state = self.expiry.state.lock();
+        let before = std::mem::replace(&mut state.advanced_at, Instant::now());
+        let elapsed = saturating_nanos(state.advanced_at - before);
+        let system_time = now_ns();
+        let time = state.stored.clock.advance(elapsed, system_time, patience);
+
+        let is_delayed = time < system_time && shortest.is_some();
+        if is_delayed && !state.is_delayed {
+            tracing::warn!(
+                "the clock has jumped ahead by {} minutes, or the recorder was stopped that long: retention believes it after {} hours",
+                (system_time - time) / 60_000_000_000,
+                patience / MIN_PATIENCE_NS
+            );
+        }
+        state.is_delayed = is_delayed;
+        time
+    }
+
+    /// The time from which ages are counted. It is `i64::MIN` while nothing may expire.
+    ///
+    /// IMPORTANT: read it before the ages. A later time may be one at which a retention policy had become longer.
+    pub fn expiry_time(&self) -> i64 {
+        let state = self.expiry.state.lock();
+        if !state.follows_log || self.clock.is_some() {
+            drop(state);
+            return self.steady_now();
+        }
+        let order = state.order.clone();
+        drop(state);
+        let retention = self.state.lock().tables.keep.clone();
+        order.filter(|order| order.rules == retention.rules).map_or(i64::MIN, |order| order.time)
+    }
+
+    /// Saves the clock now and then, or at once if the store is closing. Without a retention by age it is not needed.
+    pub fn save_steady_clock(&self, is_closing: bool) {
+        let saved_at = *self.expiry.saved_at.lock();
+        let is_due = is_closing || saved_at.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        if is_due && self.shortest_age().is_some() {
+            self.steady_now();
+            self.save_expiry();
+        }
+    }
+
+    /// A failure is only logged, since retention has to work on a full disk.
+    fn save_expiry(&self) {
+        let mut saved_at = self.expiry.saved_at.lock();
+        *saved_at = Some(Instant::now());
+        let bytes = json::encode(&self.expiry.state.lock().stored);
+        let path = self.dir.join(EXPIRY);
+        if let Err(error) = replace(&*self.options.files, &path, &bytes) {
+            tracing::warn!(%error, "{} cannot be written", path.display());
+        }
+    }
+}
