@@ -71,6 +71,36 @@ fn a_damaged_file_is_replaced_from_a_replica() {
 }
 
 #[test]
+fn a_delete_that_meets_a_damaged_file_does_not_stop_its_recorder() {
+    let (_dirs, mut nodes) = start(&[]);
+    write(&nodes[0], 0..5000);
+    await_rows(&nodes, 5000);
+    nodes[2].server.take().unwrap().stop();
+    files(&nodes[2].dir.join("parts")).iter().for_each(|file| flip(file));
+    nodes[0].influxql(&format!("DELETE FROM pump WHERE time < {}", EPOCH + 2000));
+    nodes[2].start();
+    await_rows(&nodes, 3000);
+}
+
+#[test]
+fn the_only_recorder_of_a_cluster_reports_a_delete_that_meets_damage_and_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(None, &[&dir], &[]);
+    write(&nodes[0], 0..5000);
+    nodes[0].server.take().unwrap().stop();
+    files(&nodes[0].dir.join("parts")).iter().for_each(|file| flip(file));
+    nodes[0].start();
+    write(&nodes[0], 5000..5001);
+
+    let delete = format!("POST /query?q=DELETE+FROM+pump+WHERE+time+%3C+{}", EPOCH + 2000);
+    let (_, response) = nodes[0].web().call(&delete, &[], "");
+    assert!(response.contains("error") && response.contains(".twp"), "{response}");
+    nodes[0].kill();
+    nodes[0].start();
+    write(&nodes[0], 5001..5002);
+}
+
+#[test]
 fn tokens_and_retention_reach_every_member_and_a_new_disk() {
     let (_dirs, mut nodes) = start(&[]);
     let add = ["token", "add", "plc", "--write", "*", "-d", text(&nodes[1].dir), "--json"];

@@ -24,6 +24,7 @@ use crate::file_shipping::FileShipping;
 use crate::raft::repair::Repair;
 use crate::raft::share::OwnShare;
 use crate::raft::state_machine::Shared;
+use crate::raft::unapplied::Unapplied;
 use crate::raft::writers::SeenWriters;
 use crate::raft::{ELECTION_TIMEOUT_MS, Raft};
 use crate::rpc::{Handshaker, NodeStatus, Peer, Request, Response};
@@ -85,6 +86,7 @@ pub struct Proposer {
     /// What it has last seen of the other recorders.
     pub condition: Mutex<ClusterCondition>,
     pub share: Arc<OwnShare>,
+    pub unapplied: Arc<Unapplied>,
     pub link: Arc<Link>,
     pub groups: GroupTasks,
     peers: Mutex<HashMap<String, Arc<Peer>>>,
@@ -104,7 +106,7 @@ impl Proposer {
         shared: Shared,
         store: &Arc<Store>,
     ) -> Arc<Self> {
-        let Shared { applied_index, writers, volumes, seq_index, share } = shared;
+        let Shared { applied_index, writers, volumes, seq_index, share, unapplied } = shared;
         let handshaker = link.handshaker.clone();
         Arc::new(Self {
             node_id: handshaker.node,
@@ -130,6 +132,7 @@ impl Proposer {
             unsynced: AtomicUsize::default(),
             condition: Mutex::default(),
             share,
+            unapplied,
             link,
             groups,
             peers: Mutex::default(),

@@ -41,11 +41,15 @@ impl Replicator for RaftReplicator {
     }
 
     fn change(&self, change: Change) -> Result<(), StoreError> {
-        self.0.change(change)
+        let before = Replicator::reached(self);
+        self.0.change(change)?;
+        self.0.unapplied.check_after(before)
     }
 
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
-        self.0.delete(deletion, resolved)
+        let before = Replicator::reached(self);
+        self.0.delete(deletion, resolved)?;
+        self.0.unapplied.check_after(before)
     }
 
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {

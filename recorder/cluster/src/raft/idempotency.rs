@@ -5,7 +5,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use tidewire_store::replication::IdempotencyKey;
 use tidewire_store::store::now_ns;
-use tidewire_store::{Batch, Kind, POLICY, Store, StoreError, TableName, Value, Want};
+use tidewire_store::{Batch, Kind, POLICY, Piece, Store, StoreError, TableName, Value, Want};
 
 /// The table in which a standalone server keeps its keys, too.
 const DATABASE: &str = "_internal";
@@ -118,12 +118,14 @@ impl IdempotencyKeys {
 /// The local rows of a time range, and maybe some before, the oldest first.
 fn rows(store: &Store, times: RangeInclusive<i64>) -> Result<Vec<(String, KeyRecord)>, StoreError> {
     let (name, mut rows) = (TableName::of(DATABASE, POLICY, TABLE), Vec::new());
-    let Some(view) = store.tables().own().view(&name, &times)? else { return Ok(rows) };
+    // Damage must not keep the recorder from starting, or it could not be healed. The scrub reports it.
+    let view = store.tables().own().view_past_damage(&name, &times, &mut |_| {})?;
+    let Some(view) = view else { return Ok(rows) };
     let field = |name: &str| view.fields().iter().position(|field| &*field.name == name);
     let fields: Vec<Option<usize>> = ["key", "body", "entry"].map(field).to_vec();
     let wanted: Vec<usize> = fields.iter().flatten().copied().collect();
     let series = view.series_in(&times);
-    let read = view.read(&Want::new(&series, &wanted), &mut |_, piece| {
+    let mut take = |_: u32, piece: &Piece<'_>| {
         for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
             let mut cells = piece.cells.iter();
             let [key, body, entry] = [0, 1, 2].map(|at| {
@@ -137,8 +139,8 @@ fn rows(store: &Store, times: RangeInclusive<i64>) -> Result<Vec<(String, KeyRec
             }
         }
         ControlFlow::Continue(())
-    });
-    read.map_err(|error| StoreError::Option { option: "keys", what: error.to_string() })?;
+    };
+    view.read_past_damage(&Want::new(&series, &wanted), &mut take, &mut |_| {});
     rows.sort_by_key(|(_, known)| known.time);
     Ok(rows)
 }

@@ -41,10 +41,10 @@ impl Replicator for LocalOnly {
     }
 }
 
-/// `None` if the data is on other recorders or in a tier.
-fn if_local<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+/// `None` if the data is on other recorders or in a tier, or if it is damaged. The scrub reports that.
+fn if_readable<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match read {
-        Err(StoreError::Unlent { .. }) => Ok(None),
+        Err(StoreError::Unlent { .. } | StoreError::Damaged { .. }) => Ok(None),
         read => read.map(Some),
     }
 }
@@ -97,7 +97,7 @@ impl ReplayFilter {
             let scan = Scan { start: Some(from), ..Scan::topic(topic) };
             for chunk in self.reader.scan(&scan)? {
                 // Offloaded volumes predate every entry that is applied again.
-                let Some(samples) = if_local(chunk.and_then(|chunk| chunk.samples()))? else {
+                let Some(samples) = if_readable(chunk.and_then(|chunk| chunk.samples()))? else {
                     continue;
                 };
                 ids.extend(samples.iter().map(|sample| sample_id(&sample.info)));

@@ -28,6 +28,7 @@ use super::idempotency::{IdempotencyKeys, Verdict};
 use super::log::Log;
 use super::replay::ReplayFilter;
 use super::share::OwnShare;
+use super::unapplied::Unapplied;
 use super::writers::SeenWriters;
 use super::{Entry, LogId, StorageError, Types, contained, files};
 use crate::ClusterError;
@@ -45,6 +46,7 @@ pub struct Shared {
     pub volumes: Arc<SharedPlacement>,
     pub seq_index: Arc<Mutex<SeqIndex>>,
     pub share: Arc<OwnShare>,
+    pub unapplied: Arc<Unapplied>,
 }
 
 pub struct StateMachine {
@@ -57,6 +59,7 @@ pub struct StateMachine {
     volumes: Arc<SharedPlacement>,
     seq_index: Arc<Mutex<SeqIndex>>,
     share: Arc<OwnShare>,
+    unapplied: Arc<Unapplied>,
     replay: Option<ReplayFilter>,
     checkpointer: Checkpointer,
     applied: watch::Sender<u64>,
@@ -97,6 +100,7 @@ impl StateMachine {
             volumes,
             seq_index,
             share,
+            unapplied: Arc::default(),
             replay,
             checkpointer,
             applied,
@@ -110,6 +114,7 @@ impl StateMachine {
             volumes: self.volumes.clone(),
             seq_index: self.seq_index.clone(),
             share: self.share.clone(),
+            unapplied: self.unapplied.clone(),
         }
     }
 
@@ -162,6 +167,16 @@ impl StateMachine {
             return Ok(());
         }
         persist(|| change(&self.store)).map(drop)
+    }
+
+    /// As [`Self::change_store`], for a change that rewrites files, which may be damaged.
+    fn rewrite_store(
+        &self,
+        entry: u64,
+        change: impl Fn(&Store) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let changed = self.change_store(entry, change);
+        changed.or_else(|error| self.unapplied.note(&self.store, entry, error))
     }
 
     /// Applies the samples that no recorder has proposed before. Also returns the number of duplicates.
@@ -224,7 +239,7 @@ impl StateMachine {
             let Some(old) = old else { return Ok(()) };
             self.volumes.changed.store(entry, Ordering::Release);
             self.state.rollups_changed = entry;
-            self.change_store(entry, |store| store.apply_map(&old.map, &new.map, new.group))?;
+            self.rewrite_store(entry, |store| store.apply_map(&old.map, &new.map, new.group))?;
             self.replay.as_mut().map_or(Ok(()), |replay| replay.refresh(&self.store))
         })
     }
@@ -291,7 +306,7 @@ impl StateMachine {
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);
                 self.state.rollups_changed = entry;
-                self.change_store(entry, |store| store.apply_deletion(&deletion))?;
+                self.rewrite_store(entry, |store| store.apply_deletion(&deletion))?;
                 if let Some(replay) = &mut self.replay {
                     replay.refresh(&self.store)?;
                 }
@@ -302,7 +317,7 @@ impl StateMachine {
                     self.volumes.changed.store(entry, Ordering::Release);
                     self.state.rollups_changed = entry;
                 }
-                self.change_store(entry, |store| store.apply_change(change.clone()))?;
+                self.rewrite_store(entry, |store| store.apply_change(change.clone()))?;
             }
         }
         Ok((WriteOutcome::Written, known))

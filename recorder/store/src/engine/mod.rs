@@ -138,6 +138,7 @@ impl Engine {
             registry: recovered.registry,
             written: AtomicU64::default(),
             damage: Default::default(),
+            divergence: Default::default(),
             activity: Default::default(),
             progress: Condvar::new(),
             evicted_before: AtomicI64::new(i64::MIN),

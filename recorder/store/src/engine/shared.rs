@@ -60,6 +60,8 @@ pub struct Shared {
     pub registry: Arc<Registry>,
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
+    /// Why this replica is known to have other rows than its log says.
+    pub divergence: Mutex<Option<Problem>>,
     pub activity: Activity,
     /// Wakes threads that wait for a commit, a flush, or the end of backpressure.
     pub progress: Condvar,

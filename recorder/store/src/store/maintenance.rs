@@ -1,7 +1,7 @@
 //! Retention, compaction, scrubbing and copying of an open store.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -104,11 +104,23 @@ impl Store {
         self.shared.index.lock().listing.parts.len()
     }
 
-    /// The damage that scrubs have found, in files that are still part of the recording.
+    /// The damage that scrubs have found, in files that are still part of the recording, and any that its cluster has found.
     pub fn damage(&self) -> Vec<Problem> {
-        let found = self.shared.damage.lock().clone();
-        let is_current = |path: &PathBuf| path.exists() || self.shared.lists(path);
-        found.into_iter().filter(|(path, _)| is_current(path)).map(|(_, problem)| problem).collect()
+        let mut found = self.shared.damage.lock().clone();
+        found.retain(|path, _| path.exists() || self.shared.lists(path));
+        if let Some(problem) = self.shared.divergence.lock().clone() {
+            found.insert(problem.file.clone(), problem);
+        }
+        found.into_values().collect()
+    }
+
+    /// Makes it part of the [damage](Self::damage) that this replica has other rows than its log says. `None` takes that back.
+    #[doc(hidden)]
+    pub fn set_divergence(&self, problem: Option<Problem>) {
+        let before = std::mem::replace(&mut *self.shared.divergence.lock(), problem.clone());
+        if let Some(problem) = problem.filter(|problem| Some(problem) != before.as_ref()) {
+            tracing::error!("{problem}");
+        }
     }
 
     /// Scrubs the whole recording now, at full speed, and returns the [damage](Self::damage).
