@@ -7,7 +7,8 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidewire_tests::{
-    EPOCH, Node, Server, SmallDisk, TIMEOUT, cli, cluster, files, text, until, with_secret,
+    CommandOutput, EPOCH, Groups, Node, Server, SmallDisk, TIMEOUT, cli, cluster, files, text,
+    until, with_secret,
 };
 
 use crate::damage::flip;
@@ -98,6 +99,82 @@ fn the_only_recorder_of_a_cluster_reports_a_delete_that_meets_damage_and_goes_on
     nodes[0].kill();
     nodes[0].start();
     write(&nodes[0], 5001..5002);
+}
+
+fn verify(node: &Node<'_>) -> CommandOutput {
+    cli(&["cluster", "verify", "--json", "--server", &format!("http://{}", node.http)])
+}
+
+/// Restarts a recorder without its first 1,000 rows, which its log does not explain.
+fn lose_rows(node: &mut Node<'_>) {
+    // It must not apply the entry with these rows again. The first position that it saves may have been taken before them.
+    for _ in 0..2 {
+        let applied = || std::fs::read_to_string(node.dir.join("cluster/applied.json")).ok();
+        let before = applied();
+        write(node, 0..1);
+        until("the recorder has saved its position", || applied() != before);
+    }
+    node.server.take().unwrap().stop();
+
+    let store = tidewire_store::Store::open(&node.dir, Default::default()).unwrap();
+    let table = tidewire_store::TableName::new("pump");
+    store.delete(&table, &[0], &(EPOCH + 1..=EPOCH + 1000)).unwrap();
+    store.close().unwrap();
+    node.start();
+}
+
+#[test]
+fn a_replica_that_differs_is_found_and_healed_by_the_majority() {
+    let (_dirs, mut nodes) = start(&[]);
+    write(&nodes[0], 0..5000);
+    await_rows(&nodes, 5000);
+    assert_eq!(verify(&nodes[1]).succeeds().json()["groups"][0]["rows"], 5000);
+
+    lose_rows(&mut nodes[2]);
+    let address = nodes[2].option("--cluster").to_owned();
+    let report = verify(&nodes[1]).fails(1).json();
+    let difference = &report["groups"][0]["differences"][0];
+    assert_eq!(difference["outvoted"], serde_json::json!([address]), "{report}");
+    assert_eq!(difference["rows"][&address], 4000, "{report}");
+    await_rows(&nodes, 5000);
+}
+
+#[test]
+fn two_replicas_that_differ_say_so_and_keep_their_rows() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let mut nodes = cluster(None, &dirs, &[]);
+    await_members(&nodes[0], 2);
+    write(&nodes[0], 0..5000);
+    await_rows(&nodes, 5000);
+    lose_rows(&mut nodes[1]);
+    write(&nodes[1], 0..1);
+
+    let report = verify(&nodes[0]).fails(1).json();
+    assert_eq!(report["groups"][0]["differences"][0]["table"], "pump", "{report}");
+    for node in &nodes {
+        let (_, health) = node.web().call("GET /health", &[], "");
+        assert!(health.contains("no majority decides"), "{health}");
+    }
+    let url = format!("http://{}", nodes[0].http);
+    cli(&["cluster", "status", "--server", &url]).fails_with(1, &["differs"]);
+    await_rows(&nodes[..1], 5000);
+    await_rows(&nodes[1..], 4000);
+}
+
+#[test]
+fn every_group_is_compared_and_a_missing_replica_is_named() {
+    let mut groups = Groups::start(&[("east", 1), ("west", 3)], &[]);
+    let lines: String =
+        (0..100).map(|point| format!("pump,point=p{point} v=1 {EPOCH}\n")).collect();
+    until("the write is acknowledged", || groups.nodes[0].endpoint().write("rows", &lines));
+    let report = verify(&groups.nodes[0]).succeeds().json();
+    let rows = [0, 1].map(|group| report["groups"][group]["rows"].as_u64().unwrap());
+    assert_eq!(rows[0] + rows[1], 100, "{report}");
+
+    groups.nodes[3].kill();
+    let report = verify(&groups.nodes[0]).fails(1).json();
+    let problems = report["groups"][1]["problems"].to_string();
+    assert!(problems.contains(groups.nodes[3].option("--cluster")), "{report}");
 }
 
 #[test]

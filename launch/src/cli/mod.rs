@@ -188,7 +188,9 @@ impl Command {
             | Self::Backup(_)
             | Self::Restore(_)
             | Self::Doctor(_) => true,
-            Self::Cluster(command) => matches!(command, cluster::Command::Status(_)),
+            Self::Cluster(command) => {
+                matches!(command, cluster::Command::Status(_) | cluster::Command::Verify(_))
+            }
             Self::Alert(args) => args.once,
             Self::Qos(command) => matches!(command, qos::Command::Check(_)),
             Self::Idl(command) => matches!(command, idl::Command::Check { .. }),

@@ -35,8 +35,8 @@ use crate::rpc_handler::RpcHandler;
 use crate::shards::{self, GroupTasks, Link, MemberShards};
 use crate::tasks::Tasks;
 use crate::{
-    ClusterError, ClusterOptions, Extensions, expiry, failure_detector, file_shipping, gossip,
-    heal, maintenance, snapshot, volumes, watch,
+    ClusterError, ClusterOptions, Extensions, checksums, expiry, failure_detector, file_shipping,
+    gossip, heal, maintenance, snapshot, volumes, watch,
 };
 
 /// Threads for RPCs and log writes.
@@ -229,6 +229,7 @@ impl Drop for Cluster {
             let _ = runtime.block_on(async { timeout(SHUTDOWN_TIMEOUT, tasks.stop()).await });
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
+        self.proposer.checksums.stop();
     }
 }
 
@@ -385,6 +386,7 @@ async fn begin(
     tasks.spawn(watch::poll_peers(proposer.clone()));
     tasks.spawn(watch::follow_elections(proposer.clone(), store.activity().clone()));
     tasks.spawn(expiry::run(proposer.clone(), store.clone()));
+    tasks.spawn(checksums::leader::run(proposer.clone()));
     tasks.spawn(failure_detector::run(proposer.clone()));
     tasks.spawn(file_shipping::ship(proposer.clone(), store.clone()));
     tasks.spawn(volumes::reconcile::run(proposer.clone(), store.clone()));

@@ -7,6 +7,7 @@ use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::shards::{GroupId, MovedMarks, ShardMap};
 use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, WriteOutcome};
 
+use crate::checksums::ChecksumOrder;
 use crate::chunks::Chunks;
 use crate::volumes::PlacementCommand;
 
@@ -70,6 +71,8 @@ pub struct CommandHeader {
     pub ends: Vec<InstanceEnd>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<ExpiryOrder>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<Box<ChecksumOrder>>,
 }
 
 /// The group that a command is for, and the version of the shard map by which it was routed.
@@ -113,7 +116,10 @@ impl CommandHeader {
 
     /// Whether it is work of one group on its own data, which needs no shard map.
     pub fn is_upkeep(&self) -> bool {
-        self.basis.is_some() || self.placement_command.is_some() || self.expiry.is_some()
+        self.basis.is_some()
+            || self.placement_command.is_some()
+            || self.expiry.is_some()
+            || self.checksum.is_some()
     }
 
     pub fn of_map(map: &ShardMap, group: GroupId) -> Self {

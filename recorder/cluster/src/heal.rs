@@ -62,7 +62,10 @@ pub async fn watch(proposer: Arc<Proposer>, store: Arc<Store>, log: Log) {
 
 /// Snapshots being sent to damaged recorders.
 #[derive(Default)]
-pub struct Transfers(Mutex<HashMap<u64, JoinHandle<Option<Result<(), String>>>>>);
+pub struct Transfers(Mutex<HashMap<u64, Transfer>>);
+
+/// The task that sends them, and its result.
+type Transfer = JoinHandle<Option<Result<(), String>>>;
 
 impl Transfers {
     /// Starts a transfer unless one is running. A finished one is an error: a recorder that still polls was not healed by it.

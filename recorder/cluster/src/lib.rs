@@ -5,7 +5,7 @@
 //! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A [`Cluster`] turns each write into a
 //! `command`. The `proposer` forwards it to the leader, whose `batcher` appends it to the `raft` log. The write returns once a
 //! quorum has committed it. `rpc` connects the recorders, `snapshot` catches up followers that lag too far, and `volumes` places
-//! old data on some recorders only. `shards` divides the series among several such Raft groups.
+//! old data on some recorders only. `checksums` proves that the replicas agree. `shards` divides the series among several such Raft groups.
 //! `docs/concepts/replication.md` has the guarantees and the files on disk.
 //!
 //! ```
@@ -30,6 +30,7 @@
 
 mod backup_client;
 mod batcher;
+mod checksums;
 mod chunks;
 mod cluster;
 mod command;

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batcher::Batcher;
+use crate::checksums::{Replica, Requests};
 use crate::command::{Applied, CommandHeader};
 use crate::file_shipping::FileShipping;
 use crate::raft::repair::Repair;
@@ -87,6 +88,8 @@ pub struct Proposer {
     pub condition: Mutex<ClusterCondition>,
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
+    pub checksums: Arc<Replica>,
+    pub comparison_requests: Requests,
     pub link: Arc<Link>,
     pub groups: GroupTasks,
     peers: Mutex<HashMap<String, Arc<Peer>>>,
@@ -106,7 +109,8 @@ impl Proposer {
         shared: Shared,
         store: &Arc<Store>,
     ) -> Arc<Self> {
-        let Shared { applied_index, writers, volumes, seq_index, share, unapplied } = shared;
+        let Shared { applied_index, writers, volumes, seq_index, share, unapplied, checksums } =
+            shared;
         let handshaker = link.handshaker.clone();
         Arc::new(Self {
             node_id: handshaker.node,
@@ -133,6 +137,8 @@ impl Proposer {
             condition: Mutex::default(),
             share,
             unapplied,
+            checksums,
+            comparison_requests: Requests::default(),
             link,
             groups,
             peers: Mutex::default(),

@@ -8,6 +8,7 @@ use std::{fs, io};
 use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
 use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::checksum::Comparison;
 use tidewire_store::replication::shards::{Service, Shards};
 use tidewire_store::replication::{
     Captured, Change, ClusterCondition, ConnectionHandler, IdempotencyKey, Member, MembershipError,
@@ -174,6 +175,10 @@ impl Replicator for RaftReplicator {
         condition.has_leader = self.0.leader().is_some();
         condition.is_leader = self.0.is_leader();
         Some(condition)
+    }
+
+    fn compare_replicas(&self, request: u64) -> Option<Vec<Comparison>> {
+        self.0.wait(|own| async move { own.poll_comparisons(request).await }).flatten()
     }
 
     fn members_with_damage(&self) -> Vec<(Member, u64)> {

@@ -120,6 +120,10 @@ impl RpcHandler {
                 self.transfers.poll(proposer, store, &self.log, node, address).await?;
                 Ok(Response::Bytes)
             }
+            Request::Checksum { round, step } => {
+                block_in_place(|| proposer.checksums.respond(store, round, step))
+                    .map(Response::Checksum)
+            }
             Request::Flush => {
                 let last = proposer.leader_last_index().await.ok_or("the cluster has no leader")?;
                 let there = self.proposer.wait_applied(last, CATCH_UP_TIMEOUT).await.is_some();

@@ -32,7 +32,9 @@ impl Trouble {
                 "{address} is unreachable; if it is permanently lost: tidewire cluster remove {address}"
             ),
             Self::DiskFull { address } => format!("the disk of {address} is full"),
-            Self::Damaged { address } => format!("{address} has damaged files"),
+            Self::Damaged { address } => {
+                format!("{address} has damaged files, or differs from the other replicas")
+            }
             Self::GroupDown { name } => {
                 format!("group {name} is unavailable: writes and queries that need it fail")
             }

@@ -2,6 +2,7 @@
 
 mod batches;
 mod budget;
+mod checksums;
 mod common;
 mod concurrent;
 mod crash;

@@ -14,7 +14,7 @@ use tidewire_cluster::{ClusterError, is_group_name};
 use tidewire_server::groups::{GroupState, Groups, Recorder, voters};
 use tidewire_store::replication::{Member, Placement, VolumePlacement};
 
-use super::groups;
+use super::{groups, replicas};
 use crate::base::output::{self, shell_word};
 use crate::base::{Activity, AlreadyReported, Progress, Remedy, Usage};
 use crate::kinds::ingress::upstream::{Sending, Upstream};
@@ -37,6 +37,12 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum Command {
     /// Show the recorders, and the groups with their load and skew; the exit code is 1 if a recorder is missing
     Status(Server),
+    /// Compare the rows of all replicas now; the exit code is 1 unless all of them agree
+    #[command(
+        after_help = "Example:\n  tidewire cluster verify --server http://127.0.0.1:8081\n\n\
+                            A replica that differs from the majority of its group gets their files."
+    )]
+    Verify(Server),
     /// Print the command with which another recorder joins, on this machine or another
     Add {
         /// Folder for its recording, on its machine
@@ -220,6 +226,7 @@ impl Server {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Status(server) => status(server, json),
+        Command::Verify(server) => replicas::verify(&server.client()?, json),
         Command::Add { dir, old_dir, group, server } => {
             add(old_dir.as_ref().unwrap_or(dir), group.as_deref(), server, json)
         }
@@ -434,7 +441,7 @@ fn advise(group: &[Recorder], at: &str) -> bool {
     let damaged: Vec<&Recorder> = group.iter().filter(|it| it.damaged_files > 0).collect();
     for Recorder { member, damaged_files } in &damaged {
         output::note(&format!(
-            "{} has {}: its log names them. Data files are replaced from a replica",
+            "{} has {}, or differs from the other replicas: its /health and its log say more",
             output::plain(&member.address),
             output::number(*damaged_files, "damaged file")
         ));

@@ -2,6 +2,7 @@
 
 pub mod cluster;
 mod groups;
+mod replicas;
 pub mod rules;
 pub mod serve;
 pub mod token;

@@ -32,6 +32,7 @@ use super::unapplied::Unapplied;
 use super::writers::SeenWriters;
 use super::{Entry, LogId, StorageError, Types, contained, files};
 use crate::ClusterError;
+use crate::checksums::Replica;
 use crate::command::{Applied, Command, CommandHeader};
 use crate::file_shipping::SeqIndex;
 use crate::volumes::{Effect, SharedPlacement};
@@ -47,6 +48,7 @@ pub struct Shared {
     pub seq_index: Arc<Mutex<SeqIndex>>,
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
+    pub checksums: Arc<Replica>,
 }
 
 pub struct StateMachine {
@@ -60,6 +62,7 @@ pub struct StateMachine {
     seq_index: Arc<Mutex<SeqIndex>>,
     share: Arc<OwnShare>,
     unapplied: Arc<Unapplied>,
+    checksums: Arc<Replica>,
     replay: Option<ReplayFilter>,
     checkpointer: Checkpointer,
     applied: watch::Sender<u64>,
@@ -101,6 +104,7 @@ impl StateMachine {
             seq_index,
             share,
             unapplied: Arc::default(),
+            checksums: Arc::default(),
             replay,
             checkpointer,
             applied,
@@ -115,6 +119,7 @@ impl StateMachine {
             seq_index: self.seq_index.clone(),
             share: self.share.clone(),
             unapplied: self.unapplied.clone(),
+            checksums: self.checksums.clone(),
         }
     }
 
@@ -299,9 +304,14 @@ impl StateMachine {
                     Effect::Nothing => {}
                 }
             }
-            // While entries are applied again, the recording has rows that came after this order.
-            if let Some(order) = head.expiry.filter(|_| entry > self.state.ahead) {
-                self.store.apply_expiry(order);
+            // While entries are applied again, the recording has rows that came after these orders.
+            if entry > self.state.ahead {
+                if let Some(order) = head.expiry {
+                    self.store.apply_expiry(order);
+                }
+                if let Some(order) = &head.checksum {
+                    self.checksums.apply(&self.store, order);
+                }
             }
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);

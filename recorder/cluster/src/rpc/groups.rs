@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::deletion::Deletion;
+use tidewire_store::replication::checksum::Comparison;
 use tidewire_store::replication::shards::{Epochs, GroupChange, GroupId, GroupStatus, ShardMap};
 use tidewire_store::replication::{Span, Table};
 use tidewire_store::tables::Database;
@@ -43,6 +44,10 @@ pub enum GroupRequest {
     /// To a leader: the payload has samples that its recorders have missed, or the rows made `from` them.
     Offer {
         from: Option<Vec<Span>>,
+    },
+    /// To a leader: starts or polls a comparison of its replicas.
+    Compare {
+        request: u64,
     },
     /// To the coordinator: creates a group.
     Add(Newcomer),
@@ -85,6 +90,7 @@ pub enum GroupResponse {
     /// It is not done yet: ask again.
     Pending,
     Seen(Vec<bool>),
+    Compared(Comparison),
     /// An error that no other recorder of the group would change.
     Refused(String),
 }

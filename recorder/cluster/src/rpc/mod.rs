@@ -20,6 +20,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::checksums::{ChecksumRequest, ChecksumResponse};
 use crate::chunks::Chunks;
 use crate::command::{Applied, take};
 use crate::file_shipping::Shipment;
@@ -99,6 +100,8 @@ pub enum Request {
     /// The payload has files of rows that the follower has in memory.
     #[serde(rename = "Packed")]
     ShipFiles(Box<Shipment>),
+    /// A step in the comparison of the replicas.
+    Checksum { round: u64, step: ChecksumRequest },
     /// `group` is the one that the recorder must be in.
     Group { group: Option<GroupId>, request: Box<GroupRequest> },
 }
@@ -144,6 +147,7 @@ pub enum Response {
     Shipped {
         taken: bool,
     },
+    Checksum(ChecksumResponse),
     Group(Box<GroupResponse>),
     Failed {
         what: String,

@@ -82,6 +82,10 @@ pub async fn respond(
             block_in_place(|| proposer.capture_share(offer, false))
                 .map_or_else(refused, |_| GroupResponse::Done)
         }
+        GroupRequest::Compare { request } => {
+            let comparison = proposer.comparison_requests.poll(request);
+            comparison.map_or(GroupResponse::Pending, GroupResponse::Compared)
+        }
         GroupRequest::Add(newcomer) => proposer.add_group(newcomer).await?,
         GroupRequest::Report { group, nodes, records } => {
             proposer.take_report(group, nodes, records).await?

@@ -8,6 +8,7 @@
 mod access;
 mod admin;
 mod capture;
+mod compare;
 mod coordinator;
 mod copy;
 mod fan_out;

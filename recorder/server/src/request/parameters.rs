@@ -32,6 +32,13 @@ impl Parameters {
         value.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 
+    /// Status 400 if it is given and is not an integer of 0 or more.
+    pub fn integer(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        let Some(value) = self.get(name) else { return Ok(None) };
+        let invalid = |_| ApiError::new(400, format!("{name}={value} is not an integer"));
+        value.parse().map(Some).map_err(invalid)
+    }
+
     pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

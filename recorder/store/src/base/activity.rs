@@ -16,8 +16,8 @@ use tidewire_text::size::format_size;
 /// From the sync of a fast disk to the move of a large volume.
 const BUCKET_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 10.0, 100.0, 1000.0];
 
-/// The scrub of a small recording ends every few seconds, which would flood the log.
-const MIN_LOGGED_SCRUB: Duration = Duration::from_secs(60);
+/// The checks of a small recording end so often that they would flood the log.
+const MIN_LOGGED_CHECK: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -31,10 +31,11 @@ pub enum Work {
     Scrub,
     Snapshot,
     Election,
+    Checksum,
 }
 
 impl Work {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::JournalSync,
         Self::RaftSync,
         Self::Flush,
@@ -44,6 +45,7 @@ impl Work {
         Self::Scrub,
         Self::Snapshot,
         Self::Election,
+        Self::Checksum,
     ];
 
     fn name(self) -> &'static str {
@@ -57,6 +59,7 @@ impl Work {
             Self::Scrub => "scrub",
             Self::Snapshot => "snapshot",
             Self::Election => "election",
+            Self::Checksum => "checksum",
         }
     }
 
@@ -98,7 +101,7 @@ impl Activity {
         self.count(work, began, bytes);
         let took = began.elapsed();
         let line = format!("{}: {subject}, {} in {took:.1?}", work.name(), format_size(bytes));
-        if work == Work::Scrub && took < MIN_LOGGED_SCRUB {
+        if matches!(work, Work::Scrub | Work::Checksum) && took < MIN_LOGGED_CHECK {
             tracing::debug!("{line}");
         } else {
             tracing::info!("{line}");

@@ -14,6 +14,7 @@ use super::shared::Shared;
 use crate::base::{CLUSTER_IDENTITY, DAY, EXPIRY, SteadyClock, json, now_ns};
 use crate::catalog::Rule;
 use crate::files::replace;
+use crate::index::Floors;
 
 /// Bounds of the time for which a jump of the clock is doubted. Within them it is the shortest retention, since new data cannot
 /// expire meanwhile.
@@ -44,6 +45,8 @@ struct ExpiryState {
     stored: Stored,
     advanced_at: Instant,
     is_delayed: bool,
+    /// The last attempt to write the file has failed.
+    is_unsaved: bool,
     follows_log: bool,
     /// The latest one that was applied since the start.
     order: Option<ExpiryOrder>,
@@ -53,6 +56,9 @@ struct ExpiryState {
 #[derive(Debug, Serialize, Deserialize)]
 struct Stored {
     clock: SteadyClock,
+    /// Only a replica has any.
+    #[serde(default)]
+    floors: Floors,
 }
 
 impl ExpiryTime {
@@ -61,9 +67,13 @@ impl ExpiryTime {
         let bytes = std::fs::read(dir.join(EXPIRY)).unwrap_or_default();
         let stored = json::decode(&bytes);
         let state = ExpiryState {
-            stored: stored.unwrap_or_else(|_| Stored { clock: SteadyClock::at(now_ns()) }),
+            stored: stored.unwrap_or_else(|_| Stored {
+                clock: SteadyClock::at(now_ns()),
+                floors: Floors::default(),
+            }),
             advanced_at: Instant::now(),
             is_delayed: false,
+            is_unsaved: false,
             // The maintenance thread starts before the cluster does.
             follows_log: dir.join(CLUSTER_IDENTITY).exists(),
             order: None,
@@ -73,6 +83,10 @@ impl ExpiryTime {
 
     pub fn follow_log(&self) {
         self.state.lock().follows_log = true;
+    }
+
+    pub fn floors(&self) -> Floors {
+        self.state.lock().stored.floors.clone()
     }
 
     pub fn apply(&self, order: ExpiryOrder) {
@@ -137,8 +151,18 @@ impl Shared {
     pub fn save_steady_clock(&self, is_closing: bool) {
         let saved_at = *self.expiry.saved_at.lock();
         let is_due = is_closing || saved_at.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
-        if is_due && self.shortest_age().is_some() {
+        let is_unsaved = self.expiry.state.lock().is_unsaved;
+        if is_due && (is_unsaved || self.shortest_age().is_some()) {
             self.steady_now();
+            self.save_expiry();
+        }
+    }
+
+    /// Notes that this replica may lack data. It has to precede the removal.
+    pub fn raise_floors(&self, floors: &Floors) {
+        let mut state = self.expiry.state.lock();
+        if state.follows_log && state.stored.floors.raise_to(floors) {
+            drop(state);
             self.save_expiry();
         }
     }
@@ -149,8 +173,10 @@ impl Shared {
         *saved_at = Some(Instant::now());
         let bytes = json::encode(&self.expiry.state.lock().stored);
         let path = self.dir.join(EXPIRY);
-        if let Err(error) = replace(&*self.options.files, &path, &bytes) {
-            tracing::warn!(%error, "{} cannot be written", path.display());
+        let written = replace(&*self.options.files, &path, &bytes);
+        self.expiry.state.lock().is_unsaved = written.is_err();
+        if let Err(error) = written {
+            tracing::warn!(%error, "{} cannot be written and will be retried", path.display());
         }
     }
 }

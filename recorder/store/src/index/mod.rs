@@ -3,6 +3,7 @@
 //! A file is written before it is listed and removed after it is unlisted, so one transaction replaces files atomically. The list
 //! can be rebuilt from the files. `volumes.json` and `rollups.json` complement it.
 
+pub mod floors;
 pub mod late_rows;
 pub mod lmdb;
 pub mod marks;
@@ -31,6 +32,7 @@ use lmdb::read::{check, read};
 use lmdb::write::EnvWriter;
 use marks::named_source;
 
+pub(crate) use floors::{Floors, Source};
 pub(crate) use late_rows::LateRows;
 pub(crate) use marks::{AllMarks, Marks, Rolled, rollup_table, source_of};
 pub(crate) use ranges::{Ranges, floor};

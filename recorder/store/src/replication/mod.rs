@@ -44,6 +44,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+#[doc(hidden)]
+pub mod checksum;
 pub(crate) mod command;
 mod membership;
 mod placement;
@@ -246,6 +248,15 @@ pub trait Replicator: Debug + Send + Sync {
     #[doc(hidden)]
     fn condition(&self) -> Option<ClusterCondition> {
         None
+    }
+
+    /// Has the replicas of each group compare their rows. It returns `None` until they have: repeat it with the same `request`, which is
+    /// a random number.
+    #[doc(hidden)]
+    fn compare_replicas(&self, request: u64) -> Option<Vec<checksum::Comparison>> {
+        let _ = request;
+        let problems = vec!["this recorder is not running in a cluster".to_owned()];
+        Some(vec![checksum::Comparison { problems, ..Default::default() }])
     }
 
     /// The members, each with the number of its damaged files.

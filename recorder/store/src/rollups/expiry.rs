@@ -9,7 +9,7 @@ use super::coverage::{configured, spans};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
-use crate::index::{Kind, Ranges, Rollup, source_of};
+use crate::index::{Floors, Kind, Ranges, Rollup, Source, source_of};
 use crate::rows::Tables;
 
 /// Rows of a table, or samples of a topic, that are about to expire.
@@ -66,6 +66,9 @@ impl Shared {
             }
             rolled_up.push(rollups);
         }
+        self.raise_floors(&Floors::new(all.iter().map(|rows| {
+            (Source { name: rows.table.clone(), is_topic: rows.is_topic }, rows.times.end)
+        })));
         let is_marked = |rows: &Expiring| {
             tables.marks.contains_key(&rows.table)
                 || source_of(&tables.marks, &rows.table).is_some()

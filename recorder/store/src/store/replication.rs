@@ -13,6 +13,7 @@ use crate::catalog::{TopicId, TopicMeta};
 use crate::engine::{ExpiryOrder, Origin};
 use crate::index::RemoteVolumes;
 use crate::replication::Replicator;
+use crate::replication::checksum::{ReplicaSnapshot, Scope};
 use crate::replication::command::{Change, IdempotencyKey, WriteOutcome};
 use crate::replication::samples::Samples;
 use crate::rows::{OnPacked, ShippedFile, to_bytes};
@@ -90,6 +91,18 @@ impl Store {
     pub fn apply_expiry(&self, order: ExpiryOrder) {
         self.shared.expiry.apply(order);
         self.shared.maintenance.notify_all();
+    }
+
+    /// The data of which this replica should have exactly what the log says.
+    #[doc(hidden)]
+    pub fn checksum_scope(&self, now: i64) -> Result<Scope, StoreError> {
+        self.shared.checksum_scope(now)
+    }
+
+    /// Its data in a scope as of now. It is called between two entries of the log.
+    #[doc(hidden)]
+    pub fn replica_snapshot(&self, scope: &Scope) -> Result<ReplicaSnapshot, StoreError> {
+        self.shared.replica_snapshot(scope)
     }
 
     /// Applies a committed change.

@@ -26,6 +26,7 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::recording::get))
         .routes(routes!(v1::cluster::get, v1::cluster::post, v1::cluster::delete))
         .routes(routes!(v1::cluster::delete_group))
+        .routes(routes!(v1::cluster::verify))
         .routes(routes!(v2::query::post))
         .routes(routes!(v2::write::post))
         .routes(routes!(v3::write_lp::post))

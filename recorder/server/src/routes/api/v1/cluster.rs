@@ -1,8 +1,10 @@
 //! `/api/v1/cluster`: membership, groups, and the placement of volumes.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
+use hyper::StatusCode;
 use serde_json::json;
 use tidewire_store::replication::shards::GroupChange;
 use tidewire_store::replication::{MembershipError, Placement, PlacementChange, Replicator};
@@ -12,6 +14,10 @@ use crate::groups::{Groups, Recorder};
 use crate::request::Parameters;
 use crate::response::{self, ApiError, done};
 use crate::routes::Shared;
+
+/// How long one request waits for a comparison of the replicas, and how often it asks.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
+const VERIFY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Lists the members of the cluster and their state.
 #[utoipa::path(
@@ -83,28 +89,34 @@ pub async fn post(
             return change_groups(&shared, GroupChange::Drain { name, stays }).await;
         }
     }
-    let change = arrange(&parameters).map_err(|what| ApiError::new(400, what))?;
+    let change = arrange(&parameters)?;
     settle(call_cluster(peers, move |peers| peers.arrange(change)).await?)
 }
 
-fn arrange(parameters: &Parameters) -> Result<PlacementChange, String> {
+fn arrange(parameters: &Parameters) -> Result<PlacementChange, ApiError> {
     let text = |name: &str| parameters.get(name).map(str::to_owned);
-    let number = |name: &str| {
-        let invalid = |value: &str| format!("{name}={value} is not an integer");
-        text(name).map(|value| value.parse::<u64>().map_err(|_| invalid(&value))).transpose()
-    };
-    let (copies, after_s) = (number("copies")?.map(|copies| copies as usize), number("after")?);
-    if let Some(volume) = number("lost")? {
+    let copies = parameters.integer("copies")?.map(|copies| copies as usize);
+    let after_s = parameters.integer("after")?;
+    if let Some(volume) = parameters.integer("lost")? {
         return Ok(PlacementChange::GiveUp { volume });
     }
-    match (text("drain"), text("stay"), number("volume")?, text("from"), text("to")) {
+    match (text("drain"), text("stay"), parameters.integer("volume")?, text("from"), text("to")) {
         (None, None, None, None, None) if copies.is_some() || after_s.is_some() => {
             Ok(PlacementChange::All { copies, after_s })
         }
-        (Some(address), None, None, None, None) => Ok(PlacementChange::Drain { address, stays: false }),
-        (None, Some(address), None, None, None) => Ok(PlacementChange::Drain { address, stays: true }),
-        (None, None, Some(volume), Some(from), Some(to)) => Ok(PlacementChange::Move { volume, from, to }),
-        _ => Err("specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?drain_group=NAME, ?stay_group=NAME, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS".into()),
+        (Some(address), None, None, None, None) => {
+            Ok(PlacementChange::Drain { address, stays: false })
+        }
+        (None, Some(address), None, None, None) => {
+            Ok(PlacementChange::Drain { address, stays: true })
+        }
+        (None, None, Some(volume), Some(from), Some(to)) => {
+            Ok(PlacementChange::Move { volume, from, to })
+        }
+        _ => Err(ApiError::new(
+            400,
+            "specify exactly one of: ?copies=2&after=604800, ?drain=ADDRESS, ?stay=ADDRESS, ?drain_group=NAME, ?stay_group=NAME, ?lost=12, or ?volume=12&from=ADDRESS&to=ADDRESS",
+        )),
     }
 }
 
@@ -149,6 +161,35 @@ pub async fn delete_group(
     let name = parameters.get("name").map(str::to_owned);
     let name = name.ok_or_else(|| ApiError::new(400, "specify the group: ?name=b"))?;
     change_groups(&shared, GroupChange::Remove { name, is_lost: parameters.is_on("lost") }).await
+}
+
+/// Has the replicas of each group compare checksums of their rows.
+#[utoipa::path(
+    post, path = "/api/v1/cluster/verify", tag = "server", operation_id = "verify_cluster",
+    params(("id" = Option<u64>, Query, description = "The comparison to wait for, from a response with status 202.")),
+    responses(
+        (status = 200, description = "`ok`, and the result of each of the `groups`.", content_type = "application/json"),
+        (status = 202, description = "It is still running: repeat the request with this `id`.", content_type = "application/json"),
+        ApiError,
+    )
+)]
+pub async fn verify(
+    Authorized { shared, .. }: Authorized<ClusterAdmin>,
+    parameters: Parameters,
+) -> Result<Response, ApiError> {
+    let peers = cluster(&shared)?;
+    // It has 53 bits, which every JSON parser keeps exact.
+    let id = parameters.integer("id")?.unwrap_or_else(|| rand::random::<u64>() >> 11);
+    let began = Instant::now();
+    while began.elapsed() < VERIFY_TIMEOUT {
+        let polled = call_cluster(peers.clone(), move |peers| peers.compare_replicas(id)).await?;
+        if let Some(groups) = polled {
+            let is_ok = groups.iter().all(|group| group.is_ok());
+            return Ok(response::value(&json!({ "ok": is_ok, "groups": groups })));
+        }
+        tokio::time::sleep(VERIFY_POLL_INTERVAL).await;
+    }
+    Ok((StatusCode::ACCEPTED, response::value(&json!({ "id": id }))).into_response())
 }
 
 async fn change_groups(shared: &Shared, change: GroupChange) -> Result<Response, ApiError> {

@@ -1,0 +1,92 @@
+//! `tidewire cluster verify`: has the replicas compare their rows, and prints the result.
+
+use std::time::Instant;
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use tidewire_client::Client;
+use tidewire_store::replication::checksum::{Comparison, Difference};
+
+use crate::base::output::{self, plain};
+use crate::base::{AlreadyReported, Progress};
+
+/// The response of `/api/v1/cluster/verify`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Response {
+    Done(Report),
+    Running { id: u64 },
+}
+
+#[derive(Deserialize, Serialize)]
+struct Report {
+    ok: bool,
+    groups: Vec<Comparison>,
+}
+
+pub fn verify(client: &Client, json: bool) -> anyhow::Result<()> {
+    let mut progress = Progress::new(json);
+    let report = await_report(client, &mut progress);
+    progress.clear();
+    let report = report?;
+    if json {
+        output::json(&report)?;
+    } else {
+        report.groups.iter().for_each(describe);
+    }
+    if report.ok { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<Report> {
+    let began = Instant::now();
+    let mut text = client.post("/api/v1/cluster/verify", &[])?;
+    loop {
+        match serde_json::from_str(&text)
+            .context("the response is not that of a Tidewire server")?
+        {
+            Response::Done(report) => return Ok(report),
+            Response::Running { id } => {
+                progress.show(|| {
+                    format!("the replicas read their rows: {} s", began.elapsed().as_secs())
+                });
+                text = client.post("/api/v1/cluster/verify", &[("id", &id.to_string())])?;
+            }
+        }
+    }
+}
+
+fn describe(comparison: &Comparison) {
+    let group = plain(&comparison.group);
+    let replicas = output::number(comparison.compared.len() as u64, "replica");
+    let rows = output::number(comparison.rows, "row");
+    match comparison.compared.len() {
+        0 => {}
+        1 => output::say(&format!("group {group}: its {rows} were read on 1 replica alone")),
+        _ => output::say(&format!("group {group}: {replicas} agree on {rows}")),
+    }
+    for difference in &comparison.differences {
+        output::say(&format!("group {group}: {}", describe_difference(difference)));
+    }
+    for table in &comparison.skipped {
+        output::note(&format!(
+            "group {group}: {} was not compared: a replica has removed rows of it that are recent, or has another --keep",
+            plain(table)
+        ));
+    }
+    for problem in &comparison.problems {
+        output::note(&format!("group {group}: {}", plain(problem)));
+    }
+}
+
+fn describe_difference(difference: &Difference) -> String {
+    let counts = difference
+        .rows
+        .iter()
+        .map(|(address, rows)| format!("{} on {}", output::number(*rows, "row"), plain(address)));
+    let counts = Vec::from_iter(counts).join(", ");
+    let remedy = match &difference.outvoted[..] {
+        [] => "no majority decides: give the wrong recorder an empty folder".to_owned(),
+        outvoted => format!("the majority replaces the files of {}", plain(&outvoted.join(", "))),
+    };
+    format!("the replicas differ in {}: {counts}; {remedy}", plain(&difference.table))
+}

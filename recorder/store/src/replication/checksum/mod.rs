@@ -1,0 +1,243 @@
+//! Checksums of a replica's rows and samples, which depend neither on its files nor on the order of its series and columns.
+//!
+//! See `docs/decisions/0040-replica-checksums.md`.
+
+mod hash;
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::{Table, TableName, TableView, Want};
+
+use super::shards::INTERNAL_DATABASE;
+use crate::base::StoreError;
+use crate::catalog::cutoff;
+use crate::engine::Shared;
+use crate::index::{Rollup, Source};
+use crate::reader::{Scan, StoreReader};
+use crate::rows::{Tables, table_error};
+use crate::v1::path;
+
+pub use crate::index::floors::Floors;
+
+/// The data that replicas compare.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Scope {
+    /// Data that is past its retention at this time is left out. In ns since the Unix epoch.
+    pub now: i64,
+    /// All data before this time is left out.
+    pub start: i64,
+    /// So is what retention has removed.
+    pub floors: Floors,
+    /// Some replica has a size limit. Its floors may not tell all that it has removed, as after an upgrade.
+    pub has_size_limit: bool,
+}
+
+impl Scope {
+    /// Leaves out what the other one leaves out, too.
+    pub fn narrow_to(&mut self, other: &Self) {
+        self.now = self.now.max(other.now);
+        self.start = self.start.max(other.start);
+        self.floors.raise_to(&other.floors);
+        self.has_size_limit |= other.has_size_limit;
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checksum {
+    /// The full name of a table, or the name of a topic.
+    pub name: String,
+    pub is_topic: bool,
+    /// It covers the data from this time on. It is `i64::MAX` if the table was dropped before it was read.
+    pub start: i64,
+    pub rows: u64,
+    pub sum: u64,
+}
+
+impl Checksum {
+    fn add(&mut self, hash: u64) {
+        self.rows += 1;
+        self.sum = self.sum.wrapping_add(hash);
+    }
+}
+
+/// What the replicas of one group have found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Comparison {
+    pub group: String,
+    /// The addresses of the replicas that took part.
+    pub compared: Vec<String>,
+    /// Why others did not, or why there was no comparison.
+    pub problems: Vec<String>,
+    /// The rows and samples that they agree on.
+    pub rows: u64,
+    pub differences: Vec<Difference>,
+    /// The tables that were not compared, since some replica has removed data that the others have.
+    pub skipped: Vec<String>,
+}
+
+impl Comparison {
+    pub fn is_ok(&self) -> bool {
+        self.problems.is_empty() && self.differences.is_empty()
+    }
+}
+
+/// A table or topic on which replicas disagree.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Difference {
+    pub table: String,
+    /// How many rows each has, by its address.
+    pub rows: BTreeMap<String, u64>,
+    /// Those that differ from the majority. It is empty if no majority decides.
+    pub outvoted: Vec<String>,
+}
+
+/// The rows and samples of a replica at one position of its log.
+#[derive(Debug)]
+pub struct ReplicaSnapshot {
+    tables: Tables,
+    /// `None` if there are no topics.
+    samples: Option<StoreReader>,
+    /// The time from which on each table and topic counts.
+    starts: Vec<(Source, i64)>,
+    /// A name may come to mean another table while the snapshot is read.
+    registered: HashMap<TableName, Arc<Table>>,
+    file_bytes: u64,
+}
+
+impl Shared {
+    /// The data of which this replica should have exactly what the log says.
+    pub(crate) fn checksum_scope(&self, now: i64) -> Result<Scope, StoreError> {
+        let volumes = self.state.lock().tables.volumes.clone();
+        let offloaded = volumes.away().map(|(volume, _)| volume.until);
+        // Shards of format 1 are not replicated.
+        let shards = path::list(&self.dir, self.period_ns, false)?;
+        let unreplicated = shards.iter().map(|it| (it.period + 1).saturating_mul(self.period_ns));
+        let start = offloaded.chain(unreplicated).max().unwrap_or(i64::MIN);
+        let retention = self.state.lock().tables.keep.clone();
+        let has_size_limit = retention.max_bytes.is_some() || retention.min_free.is_some();
+        Ok(Scope { now, start, floors: self.expiry.floors(), has_size_limit })
+    }
+
+    /// No entry may be applied meanwhile.
+    pub(crate) fn replica_snapshot(&self, agreed: &Scope) -> Result<ReplicaSnapshot, StoreError> {
+        let tables = self.tables().own();
+        let topics = self.topic_names();
+        let mut samples = None;
+        if !topics.is_empty() {
+            self.sync()?;
+            samples = Some(StoreReader::open(&self.dir)?);
+        }
+        // This replica may have received its files from one that has removed more, and should know that when the other is gone.
+        self.raise_floors(&agreed.floors);
+        // IMPORTANT: after the snapshots, since retention may have removed more until then.
+        let mut scope = self.checksum_scope(agreed.now)?;
+        scope.narrow_to(agreed);
+
+        let retention = self.state.lock().tables.keep.clone();
+        let mut starts = Vec::new();
+        let mut registered = HashMap::new();
+        let mut add = |source: Source, age| {
+            let start = cutoff(age, scope.now).max(scope.start).max(scope.floors.of(&source));
+            starts.push((source, start));
+        };
+        for name in tables.catalog().tables.iter().filter(|name| is_compared(name)) {
+            registered.extend(tables.table(name).map(|table| (name.clone(), table)));
+            add(Source { name: name.clone(), is_topic: false }, self.age(&retention, name));
+        }
+        for topic in &topics {
+            add(Source { name: TableName::new(topic), is_topic: true }, retention.age(topic));
+        }
+        let file_bytes = self.index.lock().listing.parts.iter().map(|file| file.bytes).sum();
+        Ok(ReplicaSnapshot { tables, samples, starts, registered, file_bytes })
+    }
+}
+
+/// Each replica maintains its internal tables and parts of its rollups by itself.
+fn is_compared(table: &TableName) -> bool {
+    table.database != INTERNAL_DATABASE && !Rollup::is_one(table)
+}
+
+impl ReplicaSnapshot {
+    /// The size of its local data files.
+    pub fn bytes(&self) -> u64 {
+        self.file_bytes
+    }
+
+    /// Reads all data, unless `is_cancelled` returns `true` first.
+    ///
+    /// # Errors
+    /// Some of it is damaged, or [`StoreError::Closed`] if it was cancelled.
+    pub fn checksums(&self, is_cancelled: &dyn Fn() -> bool) -> Result<Vec<Checksum>, StoreError> {
+        let mut all = Vec::with_capacity(self.starts.len());
+        for (Source { name, is_topic }, start) in &self.starts {
+            let mut checksum = Checksum {
+                name: name.to_string(),
+                is_topic: *is_topic,
+                start: *start,
+                rows: 0,
+                sum: 0,
+            };
+            if *is_topic {
+                self.add_samples(&name.name, &mut checksum, is_cancelled)?;
+            } else {
+                self.add_rows(name, &mut checksum, is_cancelled)?;
+            }
+            if is_cancelled() {
+                return Err(StoreError::Closed);
+            }
+            all.push(checksum);
+        }
+        Ok(all)
+    }
+
+    fn add_rows(
+        &self,
+        name: &TableName,
+        checksum: &mut Checksum,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<(), StoreError> {
+        let times = checksum.start..=i64::MAX;
+        let view = self.tables.view(name, &times)?;
+        if self.registered.get(name).is_some_and(|table| table.is_dropped()) {
+            checksum.start = i64::MAX;
+            return Ok(());
+        }
+        let Some(view) = view else { return Ok(()) };
+        let view = TableView::columns(view.table().clone(), view.layers().to_vec());
+        let columns: Vec<u64> = view.fields().iter().map(hash::of_column).collect();
+        let fields: Vec<usize> = (0..columns.len()).collect();
+        let mut series = view.series_in(&times);
+        view.all_series().sort(&mut series);
+
+        let want = Want { times, ..Want::new(&series, &fields) };
+        let read = view.read(&want, &mut |series, piece| {
+            if is_cancelled() {
+                return ControlFlow::Break(());
+            }
+            let tags = hash::of_series(view.all_series(), series);
+            hash::of_rows(tags, &columns, piece).for_each(|row| checksum.add(row));
+            ControlFlow::Continue(())
+        });
+        read.map_err(table_error)
+    }
+
+    fn add_samples(
+        &self,
+        topic: &str,
+        checksum: &mut Checksum,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<(), StoreError> {
+        let Some(reader) = &self.samples else { return Ok(()) };
+        let scan = Scan { start: Some(checksum.start), ..Scan::topic(topic) };
+        for chunk in reader.scan(&scan)?.take_while(|_| !is_cancelled()) {
+            for sample in chunk?.samples()? {
+                checksum.add(hash::of_sample(&sample));
+            }
+        }
+        Ok(())
+    }
+}
