@@ -133,6 +133,13 @@ fn the_scrub_shows_damage_and_every_language_reports_it() {
     assert!(status == 500 && refusal.contains("damage"), "{status} {refusal}");
     let url = format!("http://{}", server.http);
     cli(&["query", "--server", &url, sum]).fails_with(1, &["damage"]);
+    let influxql = |partial: bool| {
+        let request = format!("GET /query?q=SELECT+median(v)+FROM+pump&partial={partial}");
+        let response: Value = serde_json::from_str(&server.call(&request, &[], "").1).unwrap();
+        response["results"][0].clone()
+    };
+    assert!(influxql(false)["error"].to_string().contains("damage"));
+    assert!(influxql(true)["messages"].to_string().contains("damage"));
     // On request SQL returns the undamaged rows, and reports the damage in a header.
     let mut curl = Command::new("curl");
     curl.args(["-sif", &format!("{url}/api/v1/sql?partial=true"), "-d", sum]);

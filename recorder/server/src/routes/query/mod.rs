@@ -14,7 +14,8 @@ use serde::Deserialize;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Effect;
 use tidewire_influxql::{QueryError, Statement, parse_with};
-use tidewire_query::influxql::Stopped;
+use tidewire_query::ReadScope;
+use tidewire_query::influxql::{DAMAGE, Stopped};
 
 use super::Shared;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};
@@ -46,7 +47,7 @@ pub struct QueryBody {
         ("epoch" = Option<String>, Query, description = "Times as numbers in ns, u, ms, s, m or h; by default RFC 3339 strings."),
         ("chunked" = Option<bool>, Query, description = "Stream the result as several JSON documents."),
         ("chunk_size" = Option<u32>, Query, description = "Rows per document."),
-        ("partial" = Option<bool>, Query, description = "Leave out groups of the cluster that are unavailable, and name them in `messages`."),
+        ("partial" = Option<bool>, Query, description = "Leave out damaged data and unavailable groups of the cluster, and name them in `messages`."),
         ("pretty" = Option<bool>, Query, description = "Indent the JSON."),
     ),
     responses(
@@ -153,6 +154,7 @@ async fn result(
                     &stop,
                 ),
             };
+            let result = result.and_then(|result| require_whole(result, &scope));
             if !take(result.and_then(|result| budget.spend(result))) {
                 break;
             }
@@ -170,6 +172,14 @@ async fn result(
     let reply = permit.work(move || output.whole(ask)).await?;
     drop(cancel_on_drop);
     reply
+}
+
+/// Most clients ignore the warnings of a result, so missing data is an error unless the client has allowed it.
+fn require_whole(result: QueryResult, scope: &ReadScope) -> Result<QueryResult, QueryError> {
+    match result.warnings.iter().find(|warning| warning.starts_with(DAMAGE)) {
+        Some(damage) if !scope.is_partial() => Err(QueryError::Read(damage.as_str().into())),
+        _ => Ok(result),
+    }
 }
 
 /// Status 403 unless the caller may run the statement. Otherwise returns whether there is anything to do.
