@@ -48,6 +48,7 @@ mod live;
 mod metrics;
 mod options;
 mod peers;
+mod query_registry;
 mod request;
 mod response;
 mod routes;

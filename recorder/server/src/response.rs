@@ -15,7 +15,7 @@ use tidewire_store::StoreError;
 use tokio::sync::mpsc::Receiver;
 
 use crate::grpc;
-use crate::running_queries::CancelOnDrop;
+use crate::query_registry::CancelOnDrop;
 
 /// Smaller results are buffered, so that an error during the query still gets its own status.
 pub const MAX_BUFFERED_BYTES: usize = 1 << 20;

@@ -1,8 +1,4 @@
-//! Running queries: deadlines and cancellation.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+//! Admits queries, and runs those in SQL.
 
 use serde_json::Value;
 use tidewire_query::arrow::array::RecordBatch;
@@ -11,54 +7,18 @@ use tidewire_query::influxql::DAMAGE;
 use tidewire_query::{Encoder, Encoding, QueryError, ReadScope, Running};
 use tidewire_store::StoreError;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout_at;
+use tokio::time::timeout;
 
 use crate::admission::Permit;
+use crate::query_registry::CancelOnDrop;
 use crate::response::ApiError;
 use crate::routes::Shared;
-
-/// Cancels a query at its deadline, or when dropped because the client has disconnected.
-#[derive(Debug)]
-pub struct CancelOnDrop {
-    deadline: Instant,
-    cancelled: Arc<AtomicBool>,
-}
-
-/// Lets a running query check whether it was cancelled.
-#[derive(Clone, Debug)]
-pub struct Cancellation {
-    deadline: Instant,
-    cancelled: Arc<AtomicBool>,
-}
-
-impl CancelOnDrop {
-    pub fn new(timeout: Duration) -> Self {
-        Self { deadline: Instant::now() + timeout, cancelled: Arc::default() }
-    }
-
-    pub fn cancellation(&self) -> Cancellation {
-        Cancellation { deadline: self.deadline, cancelled: self.cancelled.clone() }
-    }
-}
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.cancelled.store(true, Ordering::Relaxed);
-    }
-}
-
-impl Cancellation {
-    /// Whether the deadline has passed or the client has disconnected.
-    pub fn is_cancelled(&self) -> bool {
-        self.cancelled.load(Ordering::Relaxed) || Instant::now() >= self.deadline
-    }
-}
 
 /// The result stream of a SQL query, with a deadline. Dropping it cancels the query.
 #[derive(Debug)]
 pub struct Rows {
     running: Running,
-    deadline: Instant,
+    query: CancelOnDrop,
     _permit: Permit,
 }
 
@@ -77,13 +37,18 @@ impl Shared {
         self.queries.acquire().await
     }
 
+    /// Lists a query as running, and starts its time limit.
+    pub fn register_query(&self, language: &'static str, text: &str) -> CancelOnDrop {
+        self.running.add(language, text, self.options.max_query_time)
+    }
+
     /// Starts a SQL query once it is admitted.
     pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Rows, ApiError> {
         let permit = self.admit_query().await?;
-        let deadline = Instant::now() + self.options.max_query_time;
+        let query = self.register_query("sql", sql);
         self.publish_writes().await?;
-        let running = with_deadline(deadline, self.engine.start(sql, scope)).await?;
-        Ok(Rows { running, deadline, _permit: permit })
+        let running = unless_stopped(&query, self.engine.start(sql, scope)).await?;
+        Ok(Rows { running, query, _permit: permit })
     }
 
     /// The rows of a query with a small result, as JSON objects.
@@ -101,9 +66,9 @@ impl Shared {
     /// The names and types of a SQL query's parameters.
     pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, ApiError> {
         let _permit = self.admit_query().await?;
-        let deadline = Instant::now() + self.options.max_query_time;
+        let query = self.register_query("sql", sql);
         self.publish_writes().await?;
-        with_deadline(deadline, self.engine.parameters(sql, scope)).await
+        unless_stopped(&query, self.engine.parameters(sql, scope)).await
     }
 
     /// SQL reads the recording's files. A cluster acknowledges rows before they are visible there.
@@ -131,7 +96,7 @@ impl Rows {
     }
 
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, ApiError> {
-        with_deadline(self.deadline, self.running.next()).await
+        unless_stopped(&self.query, self.running.next()).await
     }
 
     /// Fails if the result misses rows because of damaged files. Call it after the last batch.
@@ -151,11 +116,17 @@ pub fn quote_text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-async fn with_deadline<T>(
-    deadline: Instant,
+async fn unless_stopped<T>(
+    query: &CancelOnDrop,
     work: impl Future<Output = Result<T, QueryError>>,
 ) -> Result<T, ApiError> {
-    match timeout_at(deadline.into(), work).await {
+    let cancellation = query.cancellation();
+    let in_time = tokio::select! {
+        biased;
+        () = cancellation.cancelled() => return Err(ApiError::new(409, "an admin has cancelled the query")),
+        in_time = timeout(cancellation.time_left(), work) => in_time,
+    };
+    match in_time {
         Ok(done) => done.map_err(ApiError::from),
         Err(_) => Err(ApiError::new(
             408,

@@ -12,7 +12,9 @@ pub type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 
 /// The query was cancelled.
 #[derive(Debug, thiserror::Error)]
-#[error("the query was stopped since it took too long; select a shorter time or fewer series")]
+#[error(
+    "the query was stopped since it took too long, or by an admin; select a shorter time or fewer series"
+)]
 pub struct Stopped;
 
 pub(crate) struct Cancellable<'s> {

@@ -80,6 +80,7 @@ pub struct Read;
 pub struct Write;
 pub struct ClusterAdmin;
 pub struct BoardAdmin;
+pub struct QueryAdmin;
 /// It depends on the request: the handler calls [`Caller::authorize`].
 pub struct PerRequest;
 
@@ -97,6 +98,11 @@ impl Requirement for ClusterAdmin {
 
 impl Requirement for BoardAdmin {
     const PERMISSION: Option<Permission<'static>> = Some(Permission::Admin("change boards"));
+}
+
+impl Requirement for QueryAdmin {
+    const PERMISSION: Option<Permission<'static>> =
+        Some(Permission::Admin("list or cancel queries"));
 }
 
 impl Requirement for PerRequest {

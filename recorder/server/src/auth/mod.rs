@@ -7,5 +7,5 @@ pub mod tokens;
 
 pub use authentication::{Authenticator, Caller};
 pub use authorization::{
-    Authorized, BoardAdmin, ClusterAdmin, PerRequest, Permission, Read, Write,
+    Authorized, BoardAdmin, ClusterAdmin, PerRequest, Permission, QueryAdmin, Read, Write,
 };

@@ -134,6 +134,12 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
             "Files in which the scrub has found damage",
             shared.store.damage().len() as f64,
         ),
+        one("queries_running", "Queries that are running", shared.running.running_count() as f64),
+        one(
+            "slow_queries_total",
+            "Queries that were logged as slow",
+            shared.running.slow_count() as f64,
+        ),
         one("data_files", "Files of rows and samples", shared.store.data_file_count() as f64),
         one("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
         one(

@@ -42,6 +42,7 @@ use crate::idempotency::IdempotencyKeys;
 use crate::live::Hub;
 use crate::metrics::{HttpMetrics, route_label};
 use crate::peers::with_peers;
+use crate::query_registry::QueryRegistry;
 use crate::request::{Parameters, RequestBody};
 use crate::response::{self, ApiError, VERSION};
 use crate::shutdown::Shutdown;
@@ -64,6 +65,7 @@ pub struct Shared {
     pub counts: HttpMetrics,
     pub writes: Limiter,
     pub queries: Limiter,
+    pub running: Arc<QueryRegistry>,
     pub streams: Limiter,
     pub uploads: Limiter,
     /// Held during an import, which must see the rows of all earlier ones.
@@ -180,6 +182,7 @@ impl App {
             heads: Heads::default(),
             writes: Limiter::new(options.max_writes),
             queries: Limiter::new(options.max_queries),
+            running: Arc::default(),
             streams: Limiter::new(options.max_streams),
             uploads: Limiter::new(MAX_UPLOADS),
             importing: Default::default(),

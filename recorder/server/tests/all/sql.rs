@@ -116,3 +116,20 @@ fn large_results_are_streamed() {
     assert_eq!(text.lines().count(), 3_000_001);
     assert!(text.ends_with("\n3000000\n"));
 }
+
+#[test]
+fn a_running_query_is_listed_and_can_be_cancelled() {
+    let db = TestServer::open();
+    let running = || db.get("/api/v1/queries").json()["queries"].take();
+    std::thread::scope(|scope| {
+        let client = scope.spawn(|| db.post("/api/v1/sql", ENDLESS));
+        tidewire_skip::until("the query is listed", || running()[0]["query"] == ENDLESS);
+        let id = running()[0]["id"].take();
+        db.delete("/api/v1/queries?id=first").assert_error(400, "not an integer");
+        db.delete(&format!("/api/v1/queries?id={id}0")).assert_error(404, "not running");
+
+        assert_eq!(db.delete(&format!("/api/v1/queries?id={id}")).status, 204);
+        client.join().unwrap().assert_error(409, "cancelled");
+    });
+    assert_eq!(running(), serde_json::json!([]));
+}

@@ -41,7 +41,7 @@ use crate::auth::{Caller, credential};
 use crate::request::Parameters;
 use crate::response::ApiError;
 use crate::routes::Shared;
-use crate::running_queries::{CancelOnDrop, Rows};
+use crate::running_queries::Rows;
 use metadata::{SQL_INFO, TYPE_INFO};
 pub use prepared::Bindings;
 use prepared::Handle;
@@ -159,7 +159,7 @@ impl Sql {
     async fn influxql(&self, text: String, scope: ReadScope) -> DataResult {
         let here = self.shared.clone();
         let permit = self.shared.admit_query().await?;
-        let cancel = CancelOnDrop::new(self.shared.options.max_query_time);
+        let cancel = self.shared.register_query("influxql", &text);
         let wanted = cancel.cancellation();
         let ask = move || {
             here.store.sync_for_readers()?;

@@ -11,6 +11,7 @@ pub use v1::foxglove;
 pub fn router() -> OpenApiRouter {
     OpenApiRouter::new()
         .routes(routes!(v1::sql::get, v1::sql::post))
+        .routes(routes!(v1::queries::get, v1::queries::delete))
         .routes(routes!(v1::collectd::post))
         .routes(routes!(v1::prom::write::post))
         .routes(routes!(v1::prom::read::post))

@@ -21,7 +21,6 @@ use super::Shared;
 use crate::auth::{Authorized, Caller, PerRequest, Permission};
 use crate::request::Parameters;
 use crate::response::ApiError;
-use crate::running_queries::CancelOnDrop;
 use budget::Budget;
 use output::{Output, ResultSink};
 
@@ -134,7 +133,7 @@ async fn result(
     }
     let output = Output::new(&parameters, compressed)?;
     let permit = shared.admit_query().await?;
-    let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
+    let cancel_on_drop = shared.register_query("influxql", parameters.get("q").unwrap_or_default());
     let (here, cancellation, scope) =
         (shared.clone(), cancel_on_drop.cancellation(), caller.read_scope());
     let scope = scope.deleting_in(parameters.get("rp")).partial(parameters.is_on("partial"));

@@ -10,9 +10,9 @@ use tidewire_influxql::QueryError;
 use tidewire_influxql::result::{Epoch, QueryResult, chunks, json};
 use tokio::sync::mpsc::{Sender, channel};
 
+use crate::query_registry::CancelOnDrop;
 use crate::request::Parameters;
 use crate::response::{self, ApiError, Body, MIN_COMPRESSED_BYTES};
-use crate::running_queries::CancelOnDrop;
 
 /// Longer documents are not indented: that takes ten times their memory.
 const MAX_PRETTY_BYTES: usize = 16 << 20;

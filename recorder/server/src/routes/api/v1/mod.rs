@@ -8,6 +8,7 @@ pub mod graph;
 pub mod import;
 pub mod incidents;
 pub mod prom;
+pub mod queries;
 pub mod recording;
 pub mod schema;
 pub mod sql;

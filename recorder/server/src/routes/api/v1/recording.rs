@@ -5,7 +5,6 @@ use axum::response::Response;
 use crate::auth::{Authorized, Read};
 use crate::request::Parameters;
 use crate::response::{ApiError, Body, typed};
-use crate::running_queries::CancelOnDrop;
 
 /// Memory per point during the export.
 const POINT_BYTES: usize = 50;
@@ -42,7 +41,7 @@ pub async fn get(
     if times.is_empty() {
         return Err(ApiError::new(400, "`to` comes before `from`"));
     }
-    let cancel = CancelOnDrop::new(shared.options.max_query_time);
+    let cancel = shared.register_query("rerun", &format!("{times:?}"));
     let (here, wanted) = (shared.clone(), cancel.cancellation());
     let draw = move || {
         let memory = here.options.max_answer_bytes / POINT_BYTES;

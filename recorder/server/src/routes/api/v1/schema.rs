@@ -10,7 +10,6 @@ use crate::auth::{Authorized, Read};
 use crate::embedding::Units;
 use crate::request::Parameters;
 use crate::response::{self, ApiError};
-use crate::running_queries::CancelOnDrop;
 
 const DEFAULT_VALUES: usize = 100;
 const MAX_VALUES: usize = 10_000;
@@ -114,7 +113,7 @@ pub async fn tags(
     let limit = parameters.limit(DEFAULT_VALUES, MAX_VALUES)?;
     let (permit, here) = (shared.admit_query().await?, shared.clone());
     shared.publish_writes().await?;
-    let cancel = CancelOnDrop::new(shared.options.max_query_time);
+    let cancel = shared.register_query("tags", parameters.get("search").unwrap_or_default());
     let query = cancel.cancellation();
     let find = move || {
         let search = TagSearch {

@@ -22,7 +22,6 @@ use crate::request::Parameters;
 use crate::response::{ApiError, Body, MAX_BUFFERED_BYTES, MIN_COMPRESSED_BYTES, add_notes, typed};
 use crate::routes::Shared;
 use crate::routes::query::{accepts_gzip, content_type};
-use crate::running_queries::CancelOnDrop;
 
 /// Maximum number of distinct notes in the response header.
 const MAX_NOTES: usize = 16;
@@ -68,7 +67,7 @@ async fn execute(
         _ => FluxRequest::read(&body)?,
     };
     let permit = shared.admit_query().await?;
-    let cancel_on_drop = CancelOnDrop::new(shared.options.max_query_time);
+    let cancel_on_drop = shared.register_query("flux", &String::from_utf8_lossy(&body));
     let cancellation = cancel_on_drop.cancellation();
     let (chunks, body) = mpsc::channel(4);
     let (long, is_long) = oneshot::channel();

@@ -11,14 +11,14 @@ use tidewire_points::prometheus::{
     Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
 };
 use tidewire_query::ReadScope;
-use tidewire_query::influxql::Influx;
+use tidewire_query::influxql::{Influx, Stopped};
 use tidewire_store::DATABASE;
 
 use super::compressed;
 use crate::auth::{Authorized, Read};
+use crate::query_registry::Cancellation;
 use crate::request::Parameters;
 use crate::response::{ApiError, Body, typed};
-use crate::running_queries::{CancelOnDrop, Cancellation};
 
 const NAME_LABEL: &str = "__name__";
 
@@ -58,7 +58,7 @@ pub async fn post(
     }
     let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
     let permit = shared.admit_query().await?;
-    let cancel = CancelOnDrop::new(shared.options.max_query_time);
+    let cancel = shared.register_query("prometheus", "remote read");
     let (here, cancellation) = (shared.clone(), cancel.cancellation());
     let job = move || {
         let database = parameters.get("db").unwrap_or(DATABASE);
@@ -139,7 +139,7 @@ impl RemoteRead<'_> {
             ));
         }
         if self.cancellation.is_cancelled() {
-            return Err(ApiError::new(408, "the query was stopped since it took too long"));
+            return Err(ApiError::new(408, Stopped.to_string()));
         }
         let tests = query.matchers.iter().map(LabelMatcher::new).collect::<Result<Vec<_>, _>>()?;
         let (names, labels): (Vec<_>, Vec<_>) =
@@ -240,7 +240,7 @@ impl RemoteRead<'_> {
                     over =
                         Some(ApiError::new(413, "too many samples: select a shorter time range"));
                 } else if cancellation.is_cancelled() {
-                    over = Some(ApiError::new(408, "the query was stopped since it took too long"));
+                    over = Some(ApiError::new(408, Stopped.to_string()));
                 }
                 ControlFlow::Continue(())
             })

@@ -1,0 +1,41 @@
+//! `/api/v1/queries`: the queries that this server is running.
+
+use axum::response::Response;
+use serde_json::json;
+
+use crate::auth::{Authorized, QueryAdmin};
+use crate::request::Parameters;
+use crate::response::{self, ApiError, done};
+
+/// Lists the running queries, the oldest first.
+#[utoipa::path(
+    get, path = "/api/v1/queries", tag = "server", operation_id = "list_queries",
+    responses(
+        (status = 200, description = "`queries`, each with `id`, `language`, `query` and `seconds`.", content_type = "application/json"),
+        ApiError,
+    )
+)]
+pub async fn get(Authorized { shared, .. }: Authorized<QueryAdmin>) -> Response {
+    response::value(&json!({ "queries": shared.running.list() }))
+}
+
+/// Cancels a running query. Its client gets an error.
+#[utoipa::path(
+    delete, path = "/api/v1/queries", tag = "server", operation_id = "cancel_query",
+    params(("id" = u64, Query, description = "Its number, as listed by `GET`.")),
+    responses((status = 204, description = "The query is cancelled."), ApiError)
+)]
+pub async fn delete(
+    Authorized { shared, .. }: Authorized<QueryAdmin>,
+    parameters: Parameters,
+) -> Result<Response, ApiError> {
+    let Some(id) = parameters.integer("id")? else {
+        return Err(ApiError::new(400, "specify the query: ?id=12"));
+    };
+    if !shared.running.cancel(id) {
+        let text =
+            format!("query {id} is not running here; GET /api/v1/queries lists those that are");
+        return Err(ApiError::new(404, text));
+    }
+    Ok(done())
+}
