@@ -148,6 +148,9 @@ struct Cluster {
     group: Option<String>,
     /// Why the server has no map, or why the map does not change.
     problem: Option<String>,
+    /// The background work that fails on the server.
+    #[serde(default)]
+    warnings: Vec<String>,
     #[serde(flatten)]
     sharded: Option<Groups>,
 }
@@ -359,12 +362,13 @@ fn await_drain(name: &str, server: &Server, json: bool) -> anyhow::Result<()> {
 }
 
 fn status(server: &Server, json: bool) -> anyhow::Result<()> {
-    let Cluster { recorders, shares, group, problem, mut sharded } = server.fetch()?;
+    let Cluster { recorders, shares, group, problem, warnings, mut sharded } = server.fetch()?;
     sharded.iter_mut().for_each(|all| all.problem.clone_from(&problem));
     let has_volumes = shares.is_some_and(|shares| !shares.volumes.is_empty());
     if json {
         let mut all = sharded.as_ref().map_or_else(|| json!({}), |all| json!(all));
         all["recorders"] = json!(recorders);
+        all["warnings"] = json!(warnings);
         group.iter().for_each(|name| all["group"] = json!(name));
         output::json(&all)?;
     } else if recorders.is_empty() {
@@ -377,6 +381,9 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
     } else {
         let nodes: Vec<_> = recorders.iter().map(|it| ("", it)).collect();
         output::print(&table(&nodes, has_volumes));
+    }
+    for warning in &warnings {
+        output::note(&format!("warning: {}", output::plain(warning)));
     }
     let at = server.option();
     let is_healthy = match &sharded {
@@ -428,6 +435,12 @@ fn advise(group: &[Recorder], at: &str) -> bool {
         let address = output::plain(&member.address);
         output::note(&format!(
             "if {address} is permanently lost: tidewire cluster remove {address}{at}"
+        ));
+    }
+    for member in recorders.iter().filter(|member| member.full) {
+        let address = output::plain(&member.address);
+        output::note(&format!(
+            "warning: {address} accepts no writes until its disk has free space"
         ));
     }
     let is_free = |it: &&Member| it.leaves && it.answers && it.moving == 0 && it.volumes == Some(0);

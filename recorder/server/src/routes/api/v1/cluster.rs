@@ -50,6 +50,7 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
             }
         }
         all["group"] = group.into();
+        all["warnings"] = shared.store.activity().failures().into();
         all["recorders"] = json!(recorders);
         (all["copies"], all["after_s"]) = (copies.into(), after_s.into());
         all["volumes"] = json!(volumes);
