@@ -112,6 +112,10 @@ fn back_up_to_bucket(kind_of_store: &str) {
         run(&["restore", "--from", target, "--list"])["backups"].as_array().unwrap().len(),
         2
     );
+    assert_eq!(
+        run(&["prune", "--repository", target, "--keep-last", "1"])["removed"][0],
+        first["id"]
+    );
     assert_eq!(run(&["restore", "--from", target, "-d", text(&restored)])["id"], second["id"]);
     let sql = "SELECT count(*), min(v), max(v) FROM load";
     assert_eq!(query_csv(&restored, sql), query_csv(&live, sql));
@@ -142,6 +146,72 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     }
     cli(&["restore", "--from", text(&target), "-d", text(&restored)]).succeeds();
     assert_eq!(query_csv(&restored, "SELECT count(*) FROM load"), "5000");
+}
+
+fn prune(target: &Path, options: &[&str]) -> CommandOutput {
+    CommandOutput::of(tidewire(&["prune", "--json", "--repository", text(target)]).args(options))
+}
+
+/// Adds a backup of a recording that shares no data file with the one before.
+fn back_up_anew(live: &Path, target: &Path) -> Value {
+    let _ = std::fs::remove_dir_all(live);
+    record(live);
+    backup(live, target)["id"].take()
+}
+
+#[test]
+fn a_prune_frees_what_only_old_backups_of_the_same_recording_have() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, other, target] = ["live", "other", "backups"].map(|it| scratch.path().join(it));
+    prune(&target, &["--keep-last", "1"]).fails_with(1, &["has no backup"]);
+    assert!(!target.exists());
+    let ids = [&other, &live, &live, &live].map(|dir| back_up_anew(dir, &target));
+    prune(&target, &[]).fails_with(2, &["--keep-last"]);
+    prune(&target, &["--keep-daily", "0"]).fails(2);
+
+    let size = || files(&target).iter().map(|file| file.metadata().unwrap().len()).sum::<u64>();
+    let before = size();
+    let planned = prune(&target, &["--keep-last", "2", "--dry-run"]).succeeds().json();
+    assert_eq!(size(), before);
+    let pruned = prune(&target, &["--keep-last", "2"]).succeeds().json();
+    assert_eq!(pruned["removed"], serde_json::json!([ids[1]]));
+    assert_eq!(pruned["freed_bytes"], planned["freed_bytes"]);
+    assert!(before - size() > 20_000, "{pruned}");
+    for id in [0, 2, 3].map(|at| ids[at].as_str().unwrap()) {
+        cli(&["restore", "--repository", text(&target), "--id", id, "--dry-run"]).succeeds();
+    }
+}
+
+#[test]
+fn a_damaged_manifest_keeps_a_prune_from_removing_anything() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, target] = ["live", "backups"].map(|it| scratch.path().join(it));
+    let ids = [(); 3].map(|()| back_up_anew(&live, &target));
+    let manifest = format!("backups/{}.json", ids[2].as_str().unwrap());
+    crate::damage::flip(&target.join(&manifest));
+    let before = files(&target);
+    prune(&target, &["--keep-last", "1"]).fails_with(1, &["damaged"]);
+    assert_eq!(files(&target), before);
+}
+
+#[test]
+fn backups_stay_whole_beside_prunes() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, target] = ["live", "backups"].map(|it| scratch.path().join(it));
+    back_up_anew(&live, &target);
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _stop = StopOnDrop(&stop);
+        scope.spawn(|| {
+            while !stop.load(Ordering::Relaxed) {
+                prune(&target, &["--keep-last", "1"]).succeeds();
+            }
+        });
+        for _ in 0..12 {
+            back_up_anew(&live, &target);
+            cli(&["restore", "--repository", text(&target), "--dry-run"]).succeeds();
+        }
+    });
 }
 
 #[test]

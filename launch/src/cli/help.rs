@@ -21,7 +21,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Detect and forecast", &["detect", "incident", "alert", "forecast", "train", "model"]),
     (
         "Maintain a recording",
-        &["verify", "repair", "compact", "delete", "backup", "restore", "tier"],
+        &["verify", "repair", "compact", "delete", "backup", "restore", "prune", "tier"],
     ),
     ("Tools", &["bench", "completion", "man"]),
 ];

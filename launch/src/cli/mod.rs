@@ -20,7 +20,7 @@ use self::bus::{bridge, idl, ingress, node, qos, sim, topic, why};
 use self::launch::{agent, check, demo, graph, init, latency, up};
 use self::query::{sql, stream};
 use self::recording::{
-    backup, compact, delete, export, import, info, record, repair, replay, tier, verify,
+    backup, compact, delete, export, import, info, prune, record, repair, replay, tier, verify,
 };
 use self::server::{cluster, rules, serve, token, write};
 use self::tools::{bench, completion, doctor, man};
@@ -106,6 +106,8 @@ pub enum Command {
     Backup(backup::BackupArgs),
     /// Restore a recording from a backup
     Restore(backup::RestoreArgs),
+    /// Remove old backups
+    Prune(prune::Args),
     /// Run a full compaction of a recording
     Compact(compact::Args),
     /// Delete rows of a table or samples of a topic from a recording
@@ -230,6 +232,7 @@ impl Cli {
             Command::Info(args) => info::run(&args, json),
             Command::Verify(args) => verify::run(&args, json),
             Command::Backup(args) => backup::backup(&args, json),
+            Command::Prune(args) => prune::run(&args, json),
             Command::Restore(args) => backup::restore(&args, json),
             Command::Repair(args) => repair::run(&args, json),
             Command::Compact(args) => compact::run(&args, json),

@@ -60,6 +60,19 @@ impl Repository {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
         let source = self.prepare(dir)?;
+        self.between_prunes(progress, |progress| {
+            self.copy_recording(dir, &source, remote_volumes, progress)
+        })
+    }
+
+    /// `source` is the absolute path of `dir`.
+    fn copy_recording(
+        &self,
+        dir: &Path,
+        source: &Path,
+        remote_volumes: Option<&dyn RemoteVolumes>,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<BackupReport, BackupError> {
         let id = self.next_id()?;
         let mut upload = Upload::begin(self, dir, progress)?;
         for _ in 0..MAX_ROUNDS {

@@ -41,6 +41,9 @@ pub enum BackupError {
         "rows are moving between groups: retry when `tidewire cluster status` shows that the drain is done"
     )]
     Moving,
+    /// A backup or a prune has hung for so long that the other may have run meanwhile.
+    #[error("it has hung for so long that a backup and a prune may have overlapped; run it again")]
+    Stalled,
     /// The backup has no such group.
     #[error("it has no group `{group}`; its groups: {known}")]
     NoGroup { group: String, known: String },

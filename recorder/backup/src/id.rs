@@ -18,7 +18,7 @@ pub fn after(earlier: &[String], now: Timestamp) -> String {
     begun.strftime("%Y%m%dT%H%M%S%.3fZ").to_string()
 }
 
-fn time_of(id: &str) -> Option<Timestamp> {
+pub fn time_of(id: &str) -> Option<Timestamp> {
     let clock: DateTime = id.strip_suffix('Z')?.parse().ok()?;
     Offset::UTC.to_timestamp(clock).ok()
 }

@@ -30,7 +30,10 @@ mod deprecated;
 mod error;
 mod groups;
 mod id;
+mod lock;
 mod manifest;
+mod policy;
+mod prune;
 mod repository;
 mod restore;
 
@@ -40,4 +43,6 @@ pub use deprecated::*;
 pub use error::BackupError;
 pub use groups::serve_checkpoints;
 pub use manifest::Backup;
+pub use policy::PrunePolicy;
+pub use prune::{PruneReport, PruneStage};
 pub use repository::{Progress, Repository};

@@ -21,6 +21,9 @@ pub struct Backup {
     pub(crate) format: u32,
     /// When it began, in UTC: `20261226T183000.123Z`. It is later if the clock was behind the backup before.
     pub id: String,
+    /// What the clock said then, in seconds since the Unix epoch. Earlier releases do not note it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) clock: Option<i64>,
     /// The folder of the recording.
     pub source: String,
     /// The damage that the recording had. Those files are backed up as they were.
@@ -53,7 +56,8 @@ pub struct File {
 impl Backup {
     pub(crate) fn empty(format: u32, id: String, source: String) -> Self {
         let (damage, files, volumes, groups) = Default::default();
-        Self { format, id, source, damage, files, volumes, groups }
+        let clock = Some(jiff::Timestamp::now().as_second());
+        Self { format, id, clock, source, damage, files, volumes, groups }
     }
 
     /// The names of its groups. Only the backup of a sharded cluster has any.

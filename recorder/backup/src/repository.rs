@@ -1,9 +1,12 @@
 //! The repository that holds backups.
 
+use std::collections::HashSet;
+
 use sha2::{Digest, Sha256};
 use tidewire_store::json;
 use tidewire_tiers::ObjectStorage;
 
+use crate::lock::Holder;
 use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS};
 use crate::{Backup, BackupError, id};
 
@@ -27,6 +30,10 @@ pub struct Progress {
 
 pub fn digest(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
+}
+
+pub fn manifest_name(id: &str) -> String {
+    format!("{BACKUPS}/{id}.json")
 }
 
 impl Repository {
@@ -80,7 +87,7 @@ impl Repository {
     /// # Errors
     /// Its manifest is damaged.
     pub fn read(&self, id: &str) -> Result<Backup, BackupError> {
-        let name = format!("{BACKUPS}/{id}.json");
+        let name = manifest_name(id);
         let damaged = |what| BackupError::Damaged { object: self.place.of(&name), what };
         match json::decode::<Backup>(&self.place.get(&name)?).map_err(damaged)? {
             backup if [FORMAT, FORMAT_WITH_GROUPS].contains(&backup.format) => Ok(backup),
@@ -91,10 +98,38 @@ impl Repository {
         }
     }
 
+    /// Runs a backup while no prune does.
+    pub(crate) fn between_prunes<T>(
+        &self,
+        progress: &mut dyn FnMut(Progress),
+        back_up: impl FnOnce(&mut dyn FnMut(Progress)) -> Result<T, BackupError>,
+    ) -> Result<T, BackupError> {
+        self.locked(Holder::Backup, |_| {
+            self.await_unlocked(Holder::Prune, &mut || progress(Progress::default()))?;
+            back_up(progress)
+        })
+    }
+
     /// Writes the manifest, and reads it back.
     pub(crate) fn commit(&self, backup: &Backup) -> Result<(), BackupError> {
-        self.place.put(&format!("{BACKUPS}/{}.json", backup.id), json::encode(backup).into())?;
+        self.require_chunks(backup)?;
+        let name = manifest_name(&backup.id);
+        self.place.put(&name, json::encode(backup).into())?;
+        // A prune that begins from now on sees the manifest, but one may have run since the first check.
+        if let Err(error) = self.require_chunks(backup) {
+            self.place.remove(&name)?;
+            return Err(error);
+        }
         self.read(&backup.id).map(drop)
+    }
+
+    /// A prune takes a backup that hangs for one that has died, and removes its chunks.
+    fn require_chunks(&self, backup: &Backup) -> Result<(), BackupError> {
+        self.await_unlocked(Holder::Prune, &mut || {})?;
+        let stored = self.place.list(CHUNKS)?;
+        let stored: HashSet<&String> = stored.iter().map(|(name, _)| name).collect();
+        let mut chunks = backup.all_files().flat_map(|file| &file.chunks);
+        if chunks.all(|chunk| stored.contains(chunk)) { Ok(()) } else { Err(BackupError::Stalled) }
     }
 
     /// Writes a chunk, and reads it back.

@@ -11,6 +11,7 @@ pub mod info;
 mod interrupt;
 mod keyboard;
 mod period;
+pub mod prune;
 pub mod record;
 pub mod repair;
 pub mod replay;

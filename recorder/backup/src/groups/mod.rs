@@ -44,6 +44,20 @@ impl Repository {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<BackupReport, BackupError> {
         let source = self.prepare(dir)?;
+        self.between_prunes(progress, |progress| {
+            self.copy_groups(dir, &source, shards, max_wait, progress)
+        })
+    }
+
+    /// `source` is the absolute path of `dir`.
+    fn copy_groups(
+        &self,
+        dir: &Path,
+        source: &Path,
+        shards: &dyn Shards,
+        max_wait: Duration,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<BackupReport, BackupError> {
         let id = self.next_id()?;
         let began = Instant::now();
         let mut upload = Upload::begin(self, dir, progress)?;

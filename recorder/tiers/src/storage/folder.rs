@@ -36,11 +36,17 @@ impl Folder {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             files => files.map_err(text)?,
         };
-        let object = |file: std::io::Result<fs::DirEntry>| {
-            let file = file?;
-            Ok((file.file_name().to_string_lossy().into_owned(), file.metadata()?.len()))
-        };
-        files.map(object).collect::<Result<_, _>>().map_err(text)
+        let mut objects = Vec::new();
+        for file in files {
+            let file = file.map_err(text)?;
+            let bytes = match file.metadata() {
+                // Another process has removed or renamed it meanwhile.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                metadata => metadata.map_err(text)?.len(),
+            };
+            objects.push((file.file_name().to_string_lossy().into_owned(), bytes));
+        }
+        Ok(objects)
     }
 
     /// Also removes folders that become empty.

@@ -1,0 +1,144 @@
+//! Removes old backups, and the chunks that no other backup has.
+
+use std::collections::{BTreeMap, HashSet};
+
+use jiff::Timestamp;
+
+use crate::lock::{Holder, Lock};
+use crate::policy::{Candidate, PrunePolicy};
+use crate::repository::{CHUNKS, manifest_name};
+use crate::{Backup, BackupError, Progress, Repository, id};
+
+/// The digits of a SHA-256.
+const CHUNK_NAME_BYTES: usize = 64;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PruneReport {
+    /// The names of backups, the oldest first.
+    pub kept: Vec<String>,
+    pub removed: Vec<String>,
+    /// The size of the chunks that no kept backup has.
+    pub freed_bytes: u64,
+}
+
+/// What a prune is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PruneStage {
+    AwaitingBackup,
+    Removing(Progress),
+}
+
+struct Plan {
+    report: PruneReport,
+    /// Their names and lengths.
+    unused_chunks: Vec<(String, u64)>,
+}
+
+impl Repository {
+    /// What [`Self::prune`] would do now.
+    ///
+    /// # Errors
+    /// The repository or a manifest cannot be read.
+    pub fn plan_prune(&self, policy: &PrunePolicy) -> Result<PruneReport, BackupError> {
+        Ok(self.plan(policy)?.report)
+    }
+
+    /// Removes the backups that a policy does not keep. It waits for backups that are running.
+    ///
+    /// # Errors
+    /// As [`Self::plan_prune`], or an object cannot be removed. Every backup that is still listed is whole.
+    pub fn prune(
+        &self,
+        policy: &PrunePolicy,
+        progress: &mut dyn FnMut(PruneStage),
+    ) -> Result<PruneReport, BackupError> {
+        // A wrong address is reported before anything is written there.
+        self.plan(policy)?;
+        loop {
+            self.await_unlocked(Holder::Backup, &mut || progress(PruneStage::AwaitingBackup))?;
+            let pruned = self.locked(Holder::Prune, |lock| {
+                // A backup that has begun meanwhile comes first.
+                if !self.locks(Holder::Backup)?.is_empty() {
+                    return Ok(None);
+                }
+                self.carry_out(self.plan(policy)?, lock, progress).map(Some)
+            })?;
+            if let Some(report) = pruned {
+                return Ok(report);
+            }
+        }
+    }
+
+    fn plan(&self, policy: &PrunePolicy) -> Result<Plan, BackupError> {
+        let ids = self.ids()?;
+        if ids.is_empty() {
+            return Err(BackupError::NotFound { place: self.address().to_owned(), id: None });
+        }
+        let mut by_source: BTreeMap<String, Vec<(&String, Candidate)>> = BTreeMap::new();
+        for id in ids.iter().rev() {
+            let backup = self.read(id)?;
+            let candidate = candidate(&backup);
+            by_source.entry(backup.source).or_default().push((id, candidate));
+        }
+
+        let mut report = PruneReport::default();
+        for backups in by_source.into_values() {
+            let (ids, candidates): (Vec<&String>, Vec<Candidate>) = backups.into_iter().unzip();
+            for (id, stays) in ids.into_iter().zip(policy.keeps(&candidates)) {
+                let list = if stays { &mut report.kept } else { &mut report.removed };
+                list.push(id.clone());
+            }
+        }
+        report.kept.sort();
+        report.removed.sort();
+
+        let unused_chunks = self.chunks_outside(&report.kept)?;
+        report.freed_bytes = unused_chunks.iter().map(|(_, bytes)| bytes).sum();
+        Ok(Plan { report, unused_chunks })
+    }
+
+    /// The chunks that none of these backups has, including what interrupted ones have left.
+    fn chunks_outside(&self, ids: &[String]) -> Result<Vec<(String, u64)>, BackupError> {
+        let mut used = HashSet::new();
+        for id in ids {
+            used.extend(self.read(id)?.all_files().flat_map(|file| file.chunks.iter().cloned()));
+        }
+        let mut chunks = self.place.list(CHUNKS)?;
+        chunks.retain(|(name, _)| is_chunk(name) && !used.contains(name));
+        Ok(chunks)
+    }
+
+    fn carry_out(
+        &self,
+        plan: Plan,
+        lock: &Lock<'_>,
+        progress: &mut dyn FnMut(PruneStage),
+    ) -> Result<PruneReport, BackupError> {
+        // IMPORTANT: manifests first, so that no listed backup lacks a chunk after an interruption.
+        for id in &plan.report.removed {
+            self.place.remove(&manifest_name(id))?;
+        }
+        let mut removed = Progress { done: 0, total: plan.report.freed_bytes };
+        for (name, bytes) in &plan.unused_chunks {
+            lock.check()?;
+            self.place.remove(&format!("{CHUNKS}/{name}"))?;
+            removed.done += bytes;
+            progress(PruneStage::Removing(removed));
+        }
+        Ok(plan.report)
+    }
+}
+
+fn candidate(backup: &Backup) -> Candidate {
+    // After a backup with a wrong clock, the names of all later ones are wrong too.
+    let clock = backup.clock.and_then(|seconds| Timestamp::from_second(seconds).ok());
+    let time = clock.or_else(|| id::time_of(&backup.id)).unwrap_or_default();
+    Candidate { time, is_intact: backup.damage.is_empty() }
+}
+
+/// Whether an object is a chunk, or the temporary file of one. Anything else is not ours to remove.
+fn is_chunk(name: &str) -> bool {
+    let digest = name.strip_suffix(".tmp").unwrap_or(name);
+    digest.len() == CHUNK_NAME_BYTES && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
