@@ -34,7 +34,7 @@ pub(super) struct Execution {
     pub notes: Vec<String>,
     pub diagnostics: Arc<Diagnostics>,
     tables: Vec<Arc<dyn TableSource>>,
-    known: Vec<String>,
+    known: Arc<[String]>,
     memory: usize,
 }
 

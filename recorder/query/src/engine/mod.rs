@@ -103,6 +103,7 @@ impl Engine {
             is_local: OnceLock::new(),
             disabled: OnceLock::new(),
             sessions: OnceLock::new(),
+            names: Default::default(),
         };
         shared.own_catalog(&ReadScope::all())?;
         Ok(Self {

@@ -1,5 +1,6 @@
 //! From SQL text to a logical plan.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::FieldRef;
@@ -38,7 +39,7 @@ pub(super) struct Plan {
     pub tables: Vec<Arc<dyn TableSource>>,
     pub used: Vec<String>,
     /// The names of all visible tables, for error messages.
-    pub known: Vec<String>,
+    pub known: Arc<[String]>,
     pub notes: Vec<String>,
     /// Whether the plan needs [`lists::plan`].
     pub has_lists: bool,
@@ -74,8 +75,8 @@ impl Shared {
         scope: &ReadScope,
     ) -> Result<Planned, QueryError> {
         let require_all = || catalog.require_all().map_err(|error| self.failed(error));
-        let mut tables = catalog.tables();
-        let known: Vec<String> = tables.iter().map(|table| table.name().to_owned()).collect();
+        let all = self.names.of(&catalog);
+        let known = all.names.clone();
         let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
 
         let sessions = self.sessions().map_err(failed)?;
@@ -87,7 +88,8 @@ impl Shared {
             Statement::Statement(ast) => match **ast {
                 SqlStatement::ShowTables { .. } => {
                     require_all()?;
-                    let table = show_tables(&tables).map_err(|error| self.failed(error))?;
+                    let table =
+                        show_tables(&catalog.tables()).map_err(|error| self.failed(error))?;
                     return Ok(Planned::Table(table.with_damaged(catalog.diagnostics.damaged())));
                 }
                 SqlStatement::ExplainTable { .. } | SqlStatement::ShowColumns { .. } => {
@@ -109,14 +111,19 @@ impl Shared {
             temporal::prepare(sql)?;
             wants_lists = lists::wants_lists(sql, &mut notes)?;
         }
+        let mentioned = names::mentioned(&mut statement, &known);
+        let mut tables =
+            all.open(&catalog, |name| mentioned.as_ref().is_none_or(|it| it.contains(name)));
         let mut patterns = Vec::new();
         for pattern in names::patterns(&mut statement, &known) {
             // Any group may have a topic that matches.
             require_all()?;
             patterns.push(PatternTable::new(pattern, &tables, &catalog)?);
         }
-        let mut table_names = known.clone();
-        table_names.extend(patterns.iter().map(|table| table.pattern.clone()));
+        let mut table_names = Cow::Borrowed(&known[..]);
+        for table in &patterns {
+            table_names.to_mut().push(table.pattern.clone());
+        }
         let columns_of = |name: &str| {
             if let Some(table) = patterns.iter().find(|table| table.pattern == name) {
                 return Some(table.columns());
@@ -167,7 +174,7 @@ impl Shared {
             let is_in_schema = reference.schema() == Some(listed_schema.as_str());
             let name = if is_in_schema { reference.table() } else { written.as_str() };
             if is_table && !table_names.iter().any(|table| table == name) {
-                return Err(QueryError::unknown_table(&written, known));
+                return Err(QueryError::unknown_table(&written, known.to_vec()));
             }
         }
 

@@ -10,7 +10,7 @@ use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::rollup;
 use crate::source::shards::{Attempt, Groups, Session};
-use crate::source::{Catalog, ReadScope, ReaderPool};
+use crate::source::{Catalog, ReadScope, ReaderPool, SqlNameCache};
 use crate::sql::{MemoryBudget, Sessions, Shortcut};
 
 pub(super) struct Shared {
@@ -25,6 +25,7 @@ pub(super) struct Shared {
     pub disabled: OnceLock<Vec<Shortcut>>,
     /// Built for the first SQL statement.
     pub sessions: OnceLock<Sessions>,
+    pub names: SqlNameCache,
 }
 
 impl Shared {

@@ -204,18 +204,48 @@ impl Catalog {
 
     /// All visible tables under their SQL names, topics first.
     pub fn tables(&self) -> Vec<Arc<dyn TableSource>> {
+        let all = self.sql_names().into_iter();
+        all.filter_map(|(name, id)| self.open_as(name, &id)).collect()
+    }
+
+    /// The name and the identity of each of [`Self::tables`].
+    pub fn sql_names(&self) -> Vec<(String, TableId)> {
         let (mut topics, mut named) = (self.topics().to_vec(), self.named().to_vec());
-        let scope = self.snapshot.as_ref().map(|it| &it.scope);
-        if let Some(scope) = scope.or(self.sharded.as_ref().map(|it| &it.scope)) {
+        if let Some(scope) = self.scope() {
             scope.rename(&mut topics, &mut named);
         }
-        let topics = topics.into_iter().filter_map(|topic| self.topic(topic));
-        topics.chain(named.into_iter().map(|named| self.row_table(named))).collect()
+        let topics = topics.into_iter().map(|topic| topic.meta.name.clone());
+        let topics = topics.map(|name| (name.clone(), TableId::Topic(name)));
+        topics.chain(named.into_iter().map(|it| (it.title, TableId::Rows(it.name)))).collect()
+    }
+
+    /// The table of one of [`Self::sql_names`].
+    pub fn open_as(&self, sql_name: String, id: &TableId) -> Option<Arc<dyn TableSource>> {
+        match id {
+            TableId::Topic(_) => self.open(id),
+            TableId::Rows(name) => {
+                Some(self.row_table(Named { title: sql_name, name: name.clone() }))
+            }
+        }
+    }
+
+    /// The database whose tables have short names.
+    pub(super) fn current_database(&self) -> Option<&str> {
+        self.scope()?.database()
+    }
+
+    pub(super) fn shared_databases(&self) -> &Arc<tidewire_store::tables::Catalog> {
+        self.visible.shared_catalog()
+    }
+
+    fn scope(&self) -> Option<&ReadScope> {
+        let own = self.snapshot.as_ref().map(|it| &it.scope);
+        own.or(self.sharded.as_ref().map(|it| &it.scope))
     }
 
     /// The SQL names of [`Self::tables`].
     pub fn names(&self) -> Vec<String> {
-        self.tables().iter().map(|table| table.name().to_owned()).collect()
+        self.sql_names().into_iter().map(|(name, _)| name).collect()
     }
 
     /// The visible table with this identity.

@@ -57,6 +57,12 @@ impl Tables {
         &self.catalog
     }
 
+    /// [`Self::catalog`], whose address stays the same until a table or database changes.
+    #[doc(hidden)]
+    pub fn shared_catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
     /// Hides the tables for which `sees` is false.
     pub fn seen_by(mut self, sees: impl Fn(&Catalog, &TableName) -> bool) -> Self {
         let catalog = self.catalog.clone();

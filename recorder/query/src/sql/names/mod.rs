@@ -13,6 +13,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::catalog::information_schema::INFORMATION_SCHEMA;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
     Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, Statement as SqlStatement,
@@ -106,6 +107,26 @@ pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<Stri
     patterns
 }
 
+/// The tables that a statement may read. `None` if it may need all, for a listing or a pattern.
+pub(crate) fn mentioned(statement: &mut Statement, tables: &[String]) -> Option<Vec<String>> {
+    let sql = inner(statement).filter(|sql| matches!(sql, SqlStatement::Query(_)))?;
+    let mut mentioned = Vec::new();
+    let visited = visit_relations_mut(sql, |name| {
+        let parts = idents(name);
+        let table = find_table(&parts, tables, &mut Vec::new());
+        let needs_all =
+            |part: &Ident| has_wildcard(&part.value) || alike(&part.value, INFORMATION_SCHEMA);
+        if table.is_none() && parts.iter().any(needs_all) {
+            return ControlFlow::Break(());
+        }
+        mentioned.extend(table.cloned());
+        // The name of a common table expression is not resolved, but outside of its query the planner takes it for a table's.
+        mentioned.push(joined(&parts).to_lowercase());
+        ControlFlow::Continue(())
+    });
+    visited.is_continue().then_some(mentioned)
+}
+
 /// The tables that a statement reads.
 struct Tables<'a> {
     columns: Vec<(String, TableColumns)>,
@@ -187,7 +208,10 @@ impl Scope {
 
 /// Whether two names differ in case alone, in any script.
 fn alike(a: &str, b: &str) -> bool {
-    a.eq_ignore_ascii_case(b) || a.to_lowercase() == b.to_lowercase()
+    if a.is_ascii() && b.is_ascii() {
+        return a.eq_ignore_ascii_case(b);
+    }
+    a.to_lowercase() == b.to_lowercase()
 }
 
 /// Whether a name given in the statement is meant, with SQL's folding of case.
