@@ -98,6 +98,7 @@ fn write(shared: &Shared, caller: &Caller) -> Result<String, ApiError> {
 /// Metrics of the store and of this process.
 fn server_metrics(shared: &Shared) -> Vec<Metric> {
     let stats = shared.store.stats();
+    let cache = shared.store.cache_lookups();
     let one = |name, help, value: f64| Metric { name, help, labels: Vec::new(), value };
     let mut figures = vec![
         one(
@@ -140,6 +141,8 @@ fn server_metrics(shared: &Shared) -> Vec<Metric> {
             "Queries that were logged as slow",
             shared.running.slow_count() as f64,
         ),
+        one("cache_hits_total", "Columns that were read from the cache", cache.hits as f64),
+        one("cache_misses_total", "Columns that had to be decoded", cache.misses as f64),
         one("data_files", "Files of rows and samples", shared.store.data_file_count() as f64),
         one("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
         one(

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidewire_table::TableName;
+use tidewire_table::part::CacheLookups;
 
 use super::Store;
 use crate::base::{Activity, Problem, StoreError};
@@ -96,6 +97,12 @@ impl Store {
     #[doc(hidden)]
     pub fn activity(&self) -> &Activity {
         &self.shared.activity
+    }
+
+    /// The lookups in the cache of decoded columns, which the stores and readers of a process share.
+    #[doc(hidden)]
+    pub fn cache_lookups(&self) -> CacheLookups {
+        self.shared.cache.lookups()
     }
 
     /// The number of its files of rows and samples.

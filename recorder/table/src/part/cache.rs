@@ -52,6 +52,14 @@ struct Inner {
     young: Generation,
     old: Generation,
     bytes: usize,
+    lookups: CacheLookups,
+}
+
+/// How often a column was in the cache, and how often it had to be decoded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CacheLookups {
+    pub hits: u64,
+    pub misses: u64,
 }
 
 impl Cache {
@@ -74,14 +82,19 @@ impl Cache {
         *SHARED.lock() = Inner { capacity: bytes, ..Inner::default() };
     }
 
+    /// The lookups of all caches that share its memory.
+    pub fn lookups(&self) -> CacheLookups {
+        self.inner.lock().lookups
+    }
+
     pub(super) fn get(&self, key: Key) -> Option<Decoded> {
-        let (mut inner, key) = (self.inner.lock(), (self.id, key));
-        if let Some(found) = inner.young.get(&key) {
-            return Some(found.clone());
+        let mut inner = self.inner.lock();
+        let found = inner.get((self.id, key));
+        match found {
+            Some(_) => inner.lookups.hits += 1,
+            None => inner.lookups.misses += 1,
         }
-        let found = inner.old.remove(&key)?;
-        inner.put(key, found.clone());
-        Some(found)
+        found
     }
 
     pub(super) fn put(&self, key: Key, decoded: Decoded) {
@@ -114,6 +127,15 @@ impl Drop for Cache {
 impl Inner {
     fn new(capacity: usize) -> Arc<Mutex<Self>> {
         Arc::new(Mutex::new(Self { capacity, ..Self::default() }))
+    }
+
+    fn get(&mut self, key: (u64, Key)) -> Option<Decoded> {
+        if let Some(found) = self.young.get(&key) {
+            return Some(found.clone());
+        }
+        let found = self.old.remove(&key)?;
+        self.put(key, found.clone());
+        Some(found)
     }
 
     fn put(&mut self, key: (u64, Key), decoded: Decoded) {

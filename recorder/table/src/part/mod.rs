@@ -38,7 +38,7 @@ mod repair;
 mod salvage;
 mod write;
 
-pub use cache::Cache;
+pub use cache::{Cache, CacheLookups};
 pub use directory::ColumnStats;
 pub use merge::{Without, merge, merge_runs};
 pub use read::{BlockRows, Part, PartTable};
