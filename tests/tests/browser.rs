@@ -36,3 +36,8 @@ fn incidents() {
 fn query() {
     run("query");
 }
+
+#[test]
+fn server() {
+    run("server");
+}

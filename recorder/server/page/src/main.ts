@@ -11,6 +11,7 @@ import { openMatch, searchBox } from "./explore/search.js";
 import { incidentsPage } from "./incidents/page.js";
 import { overviewPage } from "./overview/page.js";
 import { queryPage } from "./query/page.js";
+import { serverPage } from "./server/page.js";
 
 /** Each shows itself in `root` until `signal` aborts. The keys are part of users' links. */
 const PAGES = new Map<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void>([
@@ -18,6 +19,7 @@ const PAGES = new Map<string, (root: HTMLElement, parameters: URLSearchParams, s
   ["look", explorePage],
   ["incidents", incidentsPage],
   ["ask", queryPage],
+  ["server", serverPage],
 ]);
 const ZONE_STORAGE_KEY = "tidewire-zone";
 

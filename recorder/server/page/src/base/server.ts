@@ -126,7 +126,9 @@ export async function getJson<T>(path: string, parameters: Record<string, string
 
 export function parseError(text: string): string | undefined {
   try {
-    return (JSON.parse(text) as InfluxResponse).error;
+    // The response of `/health` has a message instead.
+    const { error, message } = JSON.parse(text) as { error?: string; message?: string };
+    return error ?? message;
   } catch {
     return undefined;
   }

@@ -9,8 +9,8 @@ import { formatRate, historyRange } from "./counters.js";
 import { type Metrics, seriesKey } from "./metrics.js";
 import type { Status } from "./status.js";
 
-const tile = (title: string, text: string, more: Child = ""): HTMLElement => el("div", {}, el("dt", {}, title), el("dd", {}, el("strong", {}, text || "…"), more));
-const note = (text: string): HTMLElement => el("small", {}, text);
+export const tile = (title: string, text: string, more: Child = ""): HTMLElement => el("div", {}, el("dt", {}, title), el("dd", {}, el("strong", {}, text || "…"), more));
+export const note = (text: string): HTMLElement => el("small", {}, text);
 
 export function tiles(status: Status, metrics: Metrics, tables: Table[]): HTMLElement[] {
   const { counters, recentRows, listed, isLive, graph } = status;
