@@ -13,20 +13,31 @@ const MAX_CAPTOR_EPOCHS: usize = 16;
 /// The first time, the last time and the row count of a file.
 pub type Extent = (i64, i64, u64);
 
-/// The times at which owners may change: multiples of the period that cut no window of a rollup.
+/// A change of owners waits at most this long for the end of a rollup's window.
+const MAX_WINDOW_WAIT_NS: i64 = 24 * 3_600_000_000_000;
+
+/// The times at which owners may change: the multiples of a length.
 #[derive(Clone, Copy, Debug)]
 pub struct Boundaries(i64);
 
 impl Boundaries {
-    pub fn new(period: i64, windows: impl IntoIterator<Item = i64>) -> Self {
-        let lcm = |one: i64, other: i64| {
-            let (mut a, mut b) = (one, other.max(1));
-            while b > 0 {
-                (a, b) = (b, a % b);
+    /// For new rows: multiples of the period that keep the short windows whole. Longer ones are stored in two parts.
+    pub fn for_new_rows(period: i64, windows: &[i64]) -> Self {
+        let mut windows = windows.to_vec();
+        windows.sort_unstable();
+        let mut length = period.max(1);
+        for window in windows {
+            let longer = common_multiple(length, window);
+            if longer <= MAX_WINDOW_WAIT_NS {
+                length = longer;
             }
-            (one / a).checked_mul(other.max(1)).unwrap_or(one)
-        };
-        Self(windows.into_iter().fold(period.max(1), lcm))
+        }
+        Self(length)
+    }
+
+    /// For stored rows: multiples of the period that cut no window. One whose rows have expired cannot be divided any more.
+    pub fn for_stored_rows(period: i64, windows: &[i64]) -> Self {
+        Self(windows.iter().copied().fold(period.max(1), common_multiple))
     }
 
     fn floor(self, time: i64) -> i64 {
@@ -36,6 +47,16 @@ impl Boundaries {
     fn after(self, time: i64) -> i64 {
         self.floor(time).saturating_add(self.0)
     }
+}
+
+/// The least common multiple, or `i64::MAX` if that is less.
+fn common_multiple(one: i64, other: i64) -> i64 {
+    let other = other.max(1);
+    let (mut divisor, mut rest) = (one, other);
+    while rest > 0 {
+        (divisor, rest) = (rest, divisor % rest);
+    }
+    (one / divisor).saturating_mul(other)
 }
 
 /// The groups that take new rows.
@@ -55,19 +76,6 @@ pub fn wanted(map: &ShardMap, sharding: Option<Sharding>) -> Option<Assignment> 
 pub fn move_future(to: Assignment, extents: &[Extent], now: i64, boundaries: Boundaries) -> Move {
     let newest = extents.iter().map(|(_, last, _)| *last).max();
     Move { times: newest.map_or(i64::MIN, |it| boundaries.after(it.min(now)))..=i64::MAX, to }
-}
-
-/// Moves the last change of owners that cuts a window of a newer rollup back to a boundary.
-pub fn align(map: &ShardMap, windows: Boundaries) -> Option<Move> {
-    let change = map.owners.changes().rfind(|time| windows.floor(*time) != *time)?;
-    Some(Move { times: windows.floor(change)..=change - 1, to: map.owners.at(change).clone() })
-}
-
-/// Refuses a move that would hold up current writes for long. The error is the time for which it waits.
-pub fn unless_open(step: Move, extents: &[Extent], now: i64) -> Result<Move, i64> {
-    let (start, end) = (*step.times.start(), *step.times.end());
-    let rows: u64 = extents.iter().filter(|it| it.0 <= end && it.1 >= start).map(|it| it.2).sum();
-    if step.times.contains(&now) && rows > MAX_OPEN_ROWS { Err(end + 1) } else { Ok(step) }
 }
 
 /// The draining groups that still own something.
@@ -99,7 +107,10 @@ pub fn drain_step(
     let open = boundaries.floor(now);
     let open_rows: u64 = files.iter().filter(|it| it.1 >= open).map(|(.., rows)| rows).sum();
     if (start..=end).contains(&now) && open_rows > MAX_OPEN_ROWS {
-        end = Some(open - 1).filter(|end| *end >= start).ok_or(boundaries.after(now))?;
+        if open <= start {
+            return Err(boundaries.after(now).min(end.saturating_add(1)));
+        }
+        end = open - 1;
     }
     let owners =
         from.owners.map(|slot, old| if draining.contains(&old) { heirs.of(slot) } else { old });
@@ -135,7 +146,7 @@ mod tests {
     const NOW: i64 = 100 * HOUR + 7;
 
     fn hourly() -> Boundaries {
-        Boundaries::new(HOUR, [])
+        Boundaries::for_new_rows(HOUR, &[])
     }
 
     /// Group 1 has owned half of the slots from the start.
@@ -154,7 +165,8 @@ mod tests {
         assert_eq!(start(&[], hourly()), i64::MIN);
         assert_eq!(start(&[(0, 5 * HOUR, 1)], hourly()), 6 * HOUR);
         assert_eq!(start(&[(0, i64::MAX, 1)], hourly()), 101 * HOUR);
-        assert_eq!(start(&[(0, 5 * HOUR, 1)], Boundaries::new(HOUR, [60, 24 * HOUR])), 24 * HOUR);
+        let with_daily_rollups = Boundaries::for_new_rows(HOUR, &[60, 24 * HOUR]);
+        assert_eq!(start(&[(0, 5 * HOUR, 1)], with_daily_rollups), 24 * HOUR);
         assert!(wanted(&two_groups(), None).is_none());
     }
 
@@ -180,17 +192,26 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_owners_moves_to_the_start_of_a_new_rollup_window() {
-        let mut map = ShardMap::new(Group::default(), Sharding::default());
-        map.owners.set(&(101 * HOUR..=i64::MAX), two_groups().owners.at(0).clone());
-        assert!(align(&map, Boundaries::new(1, [HOUR])).is_none());
-        let days = Boundaries::new(1, [HOUR, 24 * HOUR]);
-        let (step, large) = (align(&map, days).unwrap(), [(0, NOW, 2_000_000)]);
-        assert_eq!(unless_open(step.clone(), &large, NOW), Err(101 * HOUR));
-        map.moving = unless_open(step, &large, 101 * HOUR).ok();
+    fn long_windows_postpone_neither_new_owners_nor_a_drain() {
+        let windows = [7, 30, 365].map(|days| days * 24 * HOUR);
+        let files = [(90 * HOUR, 95 * HOUR, 5_000_000), (96 * HOUR, NOW, 2_000_000)];
+        let mut map = two_groups();
+        map.groups[1].draining = true;
+        let for_new_rows = Boundaries::for_new_rows(HOUR, &windows);
+        map.moving = Some(move_future(wanted(&map, None).unwrap(), &files, NOW, for_new_rows));
         map.finish_move();
-        assert_eq!(map.owners.changes().collect::<Vec<_>>(), [96 * HOUR]);
-        assert!(align(&map, days).is_none());
+        assert_eq!(map.cuts(), [101 * HOUR].into());
+
+        let step = |map: &ShardMap, now| {
+            drain_step(map, &files, now, Boundaries::for_stored_rows(HOUR, &windows))
+        };
+        map.moving = step(&map, NOW).ok();
+        assert_eq!(map.cuts(), [0, 101 * HOUR].into(), "no stored window is cut");
+        map.finish_move();
+        assert_eq!(step(&map, NOW), Err(101 * HOUR));
+        map.moving = step(&map, 101 * HOUR).ok();
+        map.finish_move();
+        assert!(draining(&map).is_empty());
     }
 
     #[test]

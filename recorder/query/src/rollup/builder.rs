@@ -173,7 +173,6 @@ impl Builder {
         let (mut built, mut jobs, mut catalogs) =
             (Vec::new(), Vec::new(), LazyCatalog::new(&tables));
         let (open, mut policies) = (next.from..i64::MAX, BTreeSet::new());
-        let mut split_windows = None;
         for (source, rolled) in tables.marks() {
             let Some(marks) = rolled.rollups.get(&every) else { continue };
             let is_dirty = marks.dirty.overlaps(&open) && !self.failed.contains_key(source);
@@ -202,20 +201,13 @@ impl Builder {
                 }
                 Ok(windows)
             };
-            let split = match &split_windows {
-                Some(known) => known,
-                None => split_windows.insert(self.split_windows(every)?),
-            };
             let mut one = Built { every, version: rolled.version, ..Built::default() };
             match find() {
                 Ok(windows) => {
                     one.due =
                         windows.iter().map(|start| *start..start.saturating_add(every)).collect();
-                    one.done = one.due.within(&open.clone().into()).union(&dirty).minus(split);
-                    let is_whole =
-                        |start: &i64| !split.overlaps(&(*start..start.saturating_add(1)));
-                    let starts: Vec<i64> =
-                        windows.range(next.from..).copied().filter(is_whole).collect();
+                    one.done = one.due.within(&open.clone().into()).union(&dirty);
+                    let starts: Vec<i64> = windows.range(next.from..).copied().collect();
                     for starts in starts
                         .chunk_by(|a, b| a.saturating_add(every) == *b)
                         .flat_map(|it| it.chunks(MAX_WINDOWS))
@@ -253,10 +245,10 @@ impl Builder {
         self.open.store.finish_rollups(&built).map(|()| count)
     }
 
-    /// The windows whose series are divided among groups. They stay dirty, and their rows stay, until one group has them whole.
-    fn split_windows(&self, every: i64) -> Result<Ranges, StoreError> {
+    /// The times at which the owners of rows change, if the recording is a share of a cluster.
+    fn cuts(&self) -> Result<BTreeSet<i64>, StoreError> {
         let share = Share::read(self.open.store.dir())?;
-        Ok(share.map(|it| it.map.owners.split_windows(every)).unwrap_or_default())
+        Ok(share.map(|it| it.map.cuts()).unwrap_or_default())
     }
 
     /// Creates or updates the retention policies of a rollup, which decide how long it is kept.
@@ -292,6 +284,8 @@ impl Builder {
         let store = self.open.store.clone();
         let (mut basis, mut batch, mut done) = (store.rollup_basis()?, store.batch(), 0);
         let (tables, before) = (store.between_deletions(|| store.tables()), *count);
+        // IMPORTANT: after the snapshot, so that the map is as new as all its rows.
+        let cuts = self.cuts()?;
         let mut write = |batch: &mut Batch, count: &mut u64| -> Result<bool, StoreError> {
             let rows = batch.len() as u64;
             let is_written = rows == 0
@@ -303,7 +297,7 @@ impl Builder {
             let (source, one) = &mut built[job.source];
             let flush: &mut Flush<'_> =
                 &mut |batch| Ok(batch.len() < BATCH_ROWS || write(batch, count)?);
-            match self.build(rollup, source, job, &tables, (&mut batch, flush)) {
+            match self.build(rollup, source, job, &tables, &cuts, (&mut batch, flush)) {
                 Ok(None) => return Ok(None),
                 Ok(Some(found)) if !found.stale.is_empty() => {
                     return self.remove_stale(&rollup.table(source), found).map(|()| None);
@@ -331,6 +325,7 @@ impl Builder {
         source: &TableName,
         job: &Job,
         tables: &Tables,
+        cuts: &BTreeSet<i64>,
         (batch, flush): (&mut Batch, &mut Flush<'_>),
     ) -> Result<Option<DiffResult>, SourceError> {
         let mut catalogs = LazyCatalog::new(tables);
@@ -349,7 +344,7 @@ impl Builder {
             expired = Ranges::all();
         }
         let (target, every, times) = (&rollup.table(source), rollup.every, job.times.clone());
-        let mut found = RollupDiff { rows: &*rows, catalog, target, every, times, expired }
+        let mut found = RollupDiff { rows: &*rows, catalog, target, every, times, expired, cuts }
             .build(batch, flush)?;
         if let Some(found) = &mut found {
             // SQL counts all samples of one series and instant, and rollups the last one.

@@ -1,6 +1,6 @@
 //! Recomputes some windows of one rollup, and writes those that differ from the stored ones.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use tidewire_influxql::{Scan, SourceError, Table, Value};
@@ -8,7 +8,7 @@ use tidewire_store::rollups::Ranges;
 use tidewire_store::{Batch, TableName};
 
 use super::series::{tagged, value};
-use super::window::{Row, Window, columns, is_same};
+use super::window::{Row, Window, columns, is_same, window_at};
 use crate::source::Catalog;
 
 /// The inputs, all from one snapshot.
@@ -20,6 +20,8 @@ pub(super) struct RollupDiff<'a> {
     pub(super) times: Range<i64>,
     /// Windows whose rows may have expired: late rows are added to them, and nothing is removed.
     pub(super) expired: Ranges,
+    /// A window is stored in parts that begin at these times, since its rows have other owners from there on.
+    pub(super) cuts: &'a BTreeSet<i64>,
 }
 
 #[derive(Default)]
@@ -102,8 +104,23 @@ impl RollupDiff<'_> {
         Ok(Some(found))
     }
 
-    fn is_expired(&self, start: i64) -> bool {
-        self.expired.overlaps(&(start..start.saturating_add(self.every)))
+    fn is_expired(&self, time: i64) -> bool {
+        self.expired.overlaps(&window_at(time, self.every))
+    }
+
+    /// The times of the raw rows that share a row of the rollup with this one: a window, or a part of it. Stored parts stay apart
+    /// when a drain brings them together, since their raw rows may have expired.
+    fn part_at(&self, time: i64, stored: &BTreeMap<i64, Row>) -> Range<i64> {
+        let mut part = window_at(time, self.every);
+        let stored_starts = stored.range(part.clone()).map(|(start, _)| start);
+        for &cut in self.cuts.range(part.clone()).chain(stored_starts) {
+            if cut <= time {
+                part.start = part.start.max(cut);
+            } else {
+                part.end = part.end.min(cut);
+            }
+        }
+        part
     }
 
     fn scan<'s>(&self, series: &'s [usize], fields: &'s [usize]) -> Scan<'s> {
@@ -144,10 +161,14 @@ impl RollupDiff<'_> {
         let fields: Vec<usize> = (0..self.rows.fields().len()).collect();
         // For each window: its start, the stored aggregates if rows have expired, and the raw rows at known and at new times.
         let mut windows: Vec<(i64, Option<Window>, [Window; 2])> = Vec::new();
+        let mut part = 0..0;
         self.rows.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
             let mut from = 0;
             while let Some(time) = chunk.times.get(from) {
-                let start = time.div_euclid(self.every).saturating_mul(self.every);
+                if !part.contains(time) {
+                    part = self.part_at(*time, old);
+                }
+                let start = part.start;
                 if windows.last().is_none_or(|last| last.0 != start) {
                     let kept = old.get(&start).filter(|_| self.is_expired(start));
                     let known = Window::new(if kept.is_some() { fields.len() } else { 0 });
@@ -156,8 +177,7 @@ impl RollupDiff<'_> {
                 }
                 let Some((_, kept, [known, late])) = windows.last_mut() else { break };
                 let rest = &chunk.times[from..];
-                let mut count =
-                    rest.partition_point(|time| *time < start.saturating_add(self.every)).max(1);
+                let mut count = rest.partition_point(|time| *time < part.end).max(1);
                 let is_known = kept.as_ref().is_some_and(|kept| kept.may_have(time - start));
                 if let Some(kept) = kept {
                     count = rest[..count]
@@ -171,13 +191,14 @@ impl RollupDiff<'_> {
             ControlFlow::Continue(())
         })?;
         let finish = |(start, kept, [known, late]): (i64, Option<Window>, [Window; 2])| {
-            *found.counts.entry(start).or_default() += known.rows + late.rows;
+            let whole = window_at(start, self.every);
+            *found.counts.entry(whole.start).or_default() += known.rows + late.rows;
             let window = match kept {
                 Some(kept) => kept.updated(known, late),
                 None => late,
             };
             let (row, is_exact) = window.finish();
-            found.inexact.extend((!is_exact).then(|| start..start.saturating_add(self.every)));
+            found.inexact.extend((!is_exact).then_some(whole));
             (start, row)
         };
         Ok(windows.into_iter().map(finish).collect())

@@ -85,8 +85,10 @@ impl WithRollups {
     ) -> Result<ControlFlow<()>, SourceError> {
         let (mut parts, mut from) = (Vec::new(), *scan.times.start());
         for ExpiredWindow { window, known, .. } in lost {
-            parts.push((from..=window.start.saturating_sub(1), None));
-            parts.push((window.start..=window.start, Some(known)));
+            let last_time = *scan.times.end();
+            parts.push((from..=window.start.saturating_sub(1).min(last_time), None));
+            let counts_at = window.start.min(last_time);
+            parts.push((counts_at..=counts_at, Some(known)));
             from = window.end;
         }
         parts.push((from..=*scan.times.end(), None));
@@ -173,10 +175,10 @@ impl WithRollups {
         for (at, range) in ranges {
             let (one, own) = (&self.rollups[*at], self.known().own.get(*at));
             let Some(number) = own.and_then(|own| own.get(&series)) else { continue };
-            let known = one.summaries(*number, scan.fields, range.start..=range.end - 1, parts)?;
-            lost.extend(known.into_iter().map(|(time, known)| ExpiredWindow {
-                window: time..time.saturating_add(one.coverage.every),
-                known,
+            let stored = one.windows(*number, scan, range, parts)?;
+            lost.extend(stored.into_iter().map(|stored| ExpiredWindow {
+                window: stored.times,
+                known: stored.summaries,
                 rollup: &one.coverage,
             }));
         }

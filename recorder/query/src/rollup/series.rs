@@ -11,6 +11,7 @@ use tidewire_influxql::{
 use tidewire_store::rollups::{Coverage, Ranges};
 
 use super::choice::{add_clean, coverage, for_expired};
+use super::window::window_at;
 use crate::source::{Catalog, Diagnostics, TableSource};
 
 /// The parts of a summary, in order. The last three are needed only for expired rows.
@@ -36,6 +37,16 @@ pub(super) struct RollupReader {
     pub(super) coverage: Coverage,
     table: Box<dyn Table + Send>,
     parts: Vec<Parts>,
+}
+
+/// One row of a rollup.
+pub(super) struct StoredWindow {
+    /// The times of its raw rows: a window, or a part of one within which the owners of the rows changed.
+    pub(super) times: Range<i64>,
+    /// The time at which it counts in a scan.
+    pub(super) counts_at: i64,
+    /// One for each field.
+    pub(super) summaries: Vec<Summary>,
 }
 
 /// Maps the series of the raw rows to those of the rollups.
@@ -115,10 +126,9 @@ impl WithRollups {
             return Ok(ControlFlow::Continue(()));
         };
         let one = &self.rollups[at];
-        for (time, known) in
-            one.summaries(*number, scan.fields, range.start..=range.end - 1, BASIC_PARTS)?
-        {
-            let end = time.saturating_add(one.coverage.every);
+        for stored in one.windows(*number, scan, &range, BASIC_PARTS)? {
+            let StoredWindow { times: Range { start: time, end }, counts_at, summaries: known } =
+                stored;
             // The window may straddle two groups.
             let fits = together(&(time..=end - 1));
             if fits && take(series, Piece::Summaries(&known)).is_continue() {
@@ -130,7 +140,7 @@ impl WithRollups {
                     return Ok(ControlFlow::Break(()));
                 }
             } else if fits || take(series, Piece::Summaries(&known)).is_break() {
-                let _ = extremes(series, time, &known, take);
+                let _ = extremes(series, counts_at, &known, take);
             }
         }
         Ok(ControlFlow::Continue(()))
@@ -138,29 +148,32 @@ impl WithRollups {
 }
 
 impl RollupReader {
-    /// The start and summaries of each window of a series, with the first `wanted` [`PARTS`].
-    pub(super) fn summaries(
+    /// The rows of a series within some whole windows, with the first `wanted` [`PARTS`] of the fields of a scan.
+    pub(super) fn windows(
         &self,
         series: usize,
-        fields: &[usize],
-        times: RangeInclusive<i64>,
+        scan: &Scan<'_>,
+        windows: &Range<i64>,
         wanted: usize,
-    ) -> Result<Vec<(i64, Vec<Summary>)>, SourceError> {
-        let mut parts: Vec<Parts> = fields.iter().map(|field| self.parts[*field]).collect();
+    ) -> Result<Vec<StoredWindow>, SourceError> {
+        let last_time = *scan.times.end();
+        let mut parts: Vec<Parts> = scan.fields.iter().map(|field| self.parts[*field]).collect();
         parts.iter_mut().for_each(|parts| parts[wanted..].fill(None));
         let wanted: Vec<usize> = parts.iter().flatten().flatten().copied().collect();
         let series = [series];
         let scan = Scan {
             series: &series,
             fields: &wanted,
-            times,
+            times: windows.start..=windows.end - 1,
             newest_first: false,
             enough: None,
             sketches: false,
         };
-        let mut found = Vec::new();
+        let mut found: Vec<StoredWindow> = Vec::new();
         self.table.scan(&scan, &mut |_, chunk| {
             for (row, time) in chunk.times.iter().enumerate() {
+                // A window counts as a whole if it begins in the scan, even if a part of it begins later.
+                let counts_at = last_time.min(*time);
                 let mut columns = chunk.columns.iter();
                 let mut next = |part: &Option<usize>| {
                     part.and_then(|_| columns.next()).map_or(Value::Null, |own| value(own, row))
@@ -172,13 +185,20 @@ impl RollupReader {
                         count: count.as_f64().unwrap_or_default() as u64,
                         sum,
                         sketch: sketch_of(&sketch, &min, &max),
-                        min: (*time, min),
-                        max: (*time, max),
-                        first: (*time, first),
-                        last: (*time, last),
+                        min: (counts_at, min),
+                        max: (counts_at, max),
+                        first: (counts_at, first),
+                        last: (counts_at, last),
                     }
                 };
-                found.push((*time, parts.iter().map(summary).collect()));
+                if let Some(before) = found.last_mut() {
+                    before.times.end = before.times.end.min(*time);
+                }
+                found.push(StoredWindow {
+                    times: *time..window_at(*time, self.coverage.every).end,
+                    counts_at,
+                    summaries: parts.iter().map(summary).collect(),
+                });
             }
             ControlFlow::Continue(())
         })?;

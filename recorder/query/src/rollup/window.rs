@@ -17,6 +17,12 @@ const TIMES_COLUMN: &str = "_times";
 
 pub(super) type Row = Vec<Value>;
 
+/// The window of some length that contains a time.
+pub(super) fn window_at(time: i64, every: i64) -> Range<i64> {
+    let start = time.div_euclid(every).saturating_mul(every);
+    start..start.saturating_add(every)
+}
+
 pub(super) fn columns(fields: &[Field]) -> Vec<String> {
     let of_fields =
         fields.iter().flat_map(|field| AGGREGATES.map(|part| format!("{part}_{}", field.name)));

@@ -128,7 +128,9 @@ impl Shared {
                     whole = complete;
                 }
             }
-            for (series, times) in [(whole, start..=start), (series, first..=last)] {
+            for (series, times) in
+                [(whole, start..=first.saturating_sub(1)), (series, first..=last)]
+            {
                 if !series.is_empty() {
                     self.remove_rows(&table, &series, &times)?;
                 }
@@ -164,9 +166,11 @@ fn with_all_rows(
     let (mut counted, fields) = (HashMap::new(), [field]);
     let want = Want { times: window.clone(), ..Want::new(series, &fields) };
     let read = windows.read(&want, &mut |series, piece| {
-        if let Some(Value::Integer(count)) = piece.cells[0].and_then(|it| it.get(piece.rows.start))
-        {
-            counted.insert(series, count);
+        // A window has several rows if its owners changed within it.
+        for row in piece.rows.clone() {
+            if let Some(Value::Integer(count)) = piece.cells[0].and_then(|it| it.get(row)) {
+                *counted.entry(series).or_insert(0) += count;
+            }
         }
         ControlFlow::Continue(())
     });

@@ -182,7 +182,8 @@ impl Epochs {
         self.0.iter().skip(1).map(|(from, _)| *from)
     }
 
-    /// The windows of a length inside which the assignment changes. No group has all their rows of a series.
+    /// The windows of a length inside which the assignment changes.
+    #[deprecated(note = "use `ShardMap::cuts`")]
     pub fn split_windows(&self, every: i64) -> Ranges {
         let inside = self.changes().filter(|time| time.rem_euclid(every) != 0);
         inside.map(|time| time - 1..time).collect::<Ranges>().outward(every)
@@ -270,6 +271,17 @@ impl ShardMap {
             }
         }
         groups
+    }
+
+    /// The times at which owners change, or will when the move that is under way has ended. No row of a rollup spans one, so that it
+    /// can stay with its raw rows.
+    pub fn cuts(&self) -> BTreeSet<i64> {
+        let mut cuts: BTreeSet<i64> = self.owners.changes().collect();
+        if let Some(Move { times, .. }) = &self.moving {
+            cuts.extend(Some(*times.start()).filter(|start| *start > i64::MIN));
+            cuts.extend(times.end().checked_add(1));
+        }
+        cuts
     }
 
     /// The epochs of the move that is under way: their times, and the old and the new assignment.

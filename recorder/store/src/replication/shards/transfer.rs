@@ -280,7 +280,28 @@ impl Shared {
                 self.remove_samples(&topic, &times, Some(&goes))?;
             }
         }
-        Ok(())
+        match &old.moving {
+            Some(moving) if *moving.times.start() > i64::MIN => {
+                self.mark_cut_windows(*moving.times.start())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Has the windows around a change of owners built again. They may have been built whole just before the change was decided.
+    fn mark_cut_windows(&self, cut: i64) -> Result<(), StoreError> {
+        let is_cut = |every: &i64| cut.rem_euclid(*every) != 0;
+        if !self.tables().marks.values().any(|rolled| rolled.rollups.keys().any(is_cut)) {
+            return Ok(());
+        }
+        self.update_marks(|all| {
+            for rolled in all.values_mut() {
+                rolled.version += 1;
+                for (_, marks) in rolled.rollups.iter_mut().filter(|(every, _)| is_cut(every)) {
+                    add(&mut marks.dirty, &(cut..=cut).into());
+                }
+            }
+        })
     }
 
     /// Rewrites each file once for all tables.
