@@ -9,6 +9,7 @@ use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, Wri
 
 use crate::checksums::ChecksumOrder;
 use crate::chunks::Chunks;
+use crate::shards::key_scope::KeyScope;
 use crate::volumes::PlacementCommand;
 
 /// Rows, samples, or a change.
@@ -32,6 +33,11 @@ pub struct CommandHeader {
     pub time: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<IdempotencyKey>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_scope: Option<KeyScope>,
+    /// The keys of requests whose rows come from their previous owner.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved_keys: Vec<MovedKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +79,14 @@ pub struct CommandHeader {
     pub expiry: Option<ExpiryOrder>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<Box<ChecksumOrder>>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MovedKey {
+    pub key: IdempotencyKey,
+    pub scope: KeyScope,
+    /// When the request was stored. The key expires a day after that, wherever it is.
+    pub time: i64,
 }
 
 /// The group that a command is for, and the version of the shard map by which it was routed.

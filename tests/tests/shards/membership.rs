@@ -63,10 +63,10 @@ fn a_new_group_takes_only_later_rows_and_a_removed_one_is_refused() {
     await_rows(&groups.nodes[0], 256 - lost);
 }
 
-/// Keys count per group, so only timestamps prevent duplicates here.
+/// An event table would keep both copies of a row.
 #[test]
 fn a_retry_is_stored_once_when_its_rows_have_another_owner() {
-    let mut groups = Groups::start(&[("a", 1)], &[]);
+    let mut groups = Groups::start(&[("a", 1)], &["--events", "load"]);
     let write = |groups: &Groups, key: &str, time: i64| {
         let lines = lines(&all_points(), Some(time));
         until("it is acknowledged", || groups.nodes[0].endpoint().write(key, &lines));
@@ -77,11 +77,73 @@ fn a_retry_is_stored_once_when_its_rows_have_another_owner() {
     write(&groups, "past", EPOCH);
     write(&groups, "future", future);
     groups.add("b", 1, &[]);
-    assert_eq!(rows(&groups)[1].1, groups.points_of("b", future).len() as u64);
+    // Their key is a row, too.
+    assert_eq!(rows(&groups)[1].1, groups.points_of("b", future).len() as u64 + 1);
     assert_eq!([write(&groups, "past", EPOCH), write(&groups, "future", future)], ["128"; 2]);
+    write(&groups, "divided", future + 1);
     groups.command(0, &["drain", "--group", "b", "--wait"]).succeeds();
     groups.command(0, &["remove", "--group", "b"]).succeeds();
-    assert_eq!(write(&groups, "future", future), "128");
+    groups.nodes[0].kill();
+    groups.nodes[0].start();
+    assert_eq!(write(&groups, "future", future), "192");
+    assert_eq!(write(&groups, "divided", future + 1), "192");
+}
+
+#[test]
+fn a_retry_after_a_drain_stores_the_part_that_had_failed() {
+    let mut groups = Groups::start(&[("a", 1), ("b", 1)], &["--events", "load"]);
+    let lines = lines(&all_points(), Some(EPOCH));
+    until("a key is stored", || groups.nodes[0].endpoint().write("first", &lines));
+    groups.nodes[1].kill();
+    assert!(!groups.nodes[0].endpoint().write("second", &lines));
+    groups.nodes[1].start();
+    until("the drain begins", || groups.command(0, &["drain", "--group", "b"]).code == Some(0));
+    groups.command(0, &["drain", "--group", "b", "--wait"]).succeeds();
+    until("it is acknowledged", || groups.nodes[0].endpoint().write("second", &lines));
+    assert_eq!(groups.nodes[0].web().sql("SELECT count(*) FROM load"), "128");
+}
+
+#[test]
+fn a_window_within_which_the_owners_change_is_rolled_up_in_parts() {
+    const WEEK: i64 = 168 * HOUR;
+    let mut groups = Groups::start(&[("a", 1)], &["--rollup", "7d", "--rollup", "365d"]);
+    let start = EPOCH / WEEK * WEEK - 60 * WEEK;
+    let write = |groups: &Groups, hour: i64| {
+        let point = |point| format!("load,point={point} value={hour} {}\n", start + hour * HOUR);
+        groups.nodes[0].web().write_lines(all_points().iter().map(point).collect::<String>());
+    };
+    write(&groups, 1);
+    groups.add("b", 1, &[]);
+    for hour in [2, 3] {
+        write(&groups, hour);
+    }
+    assert!(rows(&groups)[1].1 > 0, "the new group takes rows within the hour");
+
+    let (web, table) = (groups.nodes[0].web(), "tidewire.rollup_7d.load");
+    until("both parts are built", || web.sql(&format!("SELECT sum(_rows) FROM {table}")) == "192");
+    assert_eq!(web.sql(&format!("SELECT count(*) FROM {table}")), "128");
+    let check = |total: u32, values: &str| {
+        assert_eq!(web.sql("SELECT sum(value)::bigint FROM load"), total.to_string());
+        let end = start + WEEK;
+        let statement = format!(
+            "SELECT count(value), first(value), last(value) FROM load WHERE time >= {start} AND time < {end} GROUP BY time(7d)"
+        );
+        let result = groups.nodes[0].influxql(&statement);
+        let row = result[0]["values"][0].as_array().unwrap();
+        let row: Vec<String> = row[1..].iter().map(|it| it.as_f64().unwrap().to_string()).collect();
+        assert_eq!(row.join(" "), values, "{result}");
+    };
+    check(384, "192 1 3");
+
+    // Only the rollups are left, which a drain must not merge, overwrite or count twice.
+    groups.nodes[0].influxql("DELETE FROM \"autogen\".\"load\"");
+    assert_eq!(web.sql("SELECT count(*) FROM (SELECT value FROM load LIMIT 1)"), "0");
+    check(384, "192 1 3");
+    groups.command(0, &["drain", "--group", "b", "--wait"]).succeeds();
+    check(384, "192 1 3");
+    write(&groups, 4);
+    until("late rows are added", || web.sql(&format!("SELECT sum(_rows) FROM {table}")) == "256");
+    check(640, "256 1 4");
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! saves the applied index. After a crash everything from there on is applied again, which is idempotent
 //! (`docs/decisions/0013-raft-replication.md`). Only what precedes a volume is not: see [`contained`].
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use openraft::{
 };
 use parking_lot::{Mutex, RwLock};
 use tidewire_store::replication::shards::Share;
-use tidewire_store::replication::{Change, WriteOutcome};
+use tidewire_store::replication::{Change, IdempotencyKey, WriteOutcome};
 use tidewire_store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -249,6 +250,40 @@ impl StateMachine {
         })
     }
 
+    /// Applies those rows of a request that no earlier request with its key has stored.
+    fn apply_keyed_rows(
+        &mut self,
+        key: &IdempotencyKey,
+        head: &CommandHeader,
+        rows: &[u8],
+        entry: u64,
+        seen: &mut HashSet<String>,
+    ) -> Result<WriteOutcome, StoreError> {
+        let verdict = self.keys.check(key, entry, head.time);
+        match verdict {
+            Verdict::Duplicate(body) => return Ok(WriteOutcome::Before(body)),
+            Verdict::Replayed(body) if seen.contains(&key.text) => {
+                return Ok(WriteOutcome::Before(body));
+            }
+            Verdict::Replayed(_) | Verdict::New => {}
+        }
+        let mut rows = Cow::Borrowed(rows);
+        for (body, scope) in self.keys.earlier_parts(key, entry, head.time) {
+            rows = scope.remove_from(&rows)?.into();
+            let is_other_request = body.zip(key.body).is_some_and(|(theirs, own)| theirs != own);
+            if rows.is_empty() || is_other_request {
+                return Ok(WriteOutcome::Before(body));
+            }
+        }
+        seen.insert(key.text.clone());
+        self.change_store(entry, |store| store.apply_rows(&rows))?;
+        if verdict == Verdict::New {
+            let scope = head.key_scope.as_ref();
+            persist(|| self.keys.write(&self.store, key, scope, entry, head.time))?;
+        }
+        Ok(WriteOutcome::Written)
+    }
+
     /// `seen` has the keys of earlier commands in the same entry. Also returns the number of duplicate spans of samples.
     fn apply_command(
         &mut self,
@@ -267,21 +302,9 @@ impl StateMachine {
             self.state.rollups_changed = entry;
         }
         if let Some(key) = &head.key {
-            let verdict = match self.keys.check(key, entry, head.time) {
-                Verdict::Replayed(body) if !seen.insert(key.text.clone()) => {
-                    Verdict::Duplicate(body)
-                }
-                verdict => verdict,
-            };
-            if let Verdict::Duplicate(body) = verdict {
-                return Ok((WriteOutcome::Before(body), 0));
-            }
-            seen.insert(key.text.clone());
-            self.change_store(entry, |store| store.apply_rows(&rows))?;
-            if verdict == Verdict::New {
-                persist(|| self.keys.write(&self.store, key, entry, head.time))?;
-            }
-        } else if is_new {
+            return Ok((self.apply_keyed_rows(key, &head, &rows, entry, seen)?, 0));
+        }
+        if is_new {
             if !rows.is_empty() {
                 self.change_store(entry, |store| match head.moved {
                     true => store.apply_moved_rows(&rows),
@@ -289,6 +312,7 @@ impl StateMachine {
                 })?;
             }
             known = self.note_samples(&head, entry);
+            persist(|| self.keys.import(&self.store, &head.moved_keys, entry))?;
             if let Some(marks) = &head.marks {
                 self.state.rollups_changed = entry;
                 self.change_store(entry, |store| store.apply_moved_marks(marks))?;

@@ -13,10 +13,14 @@ use tokio::time::{Instant, sleep};
 use crate::command::{CommandHeader, Fence};
 use crate::error::text;
 use crate::proposer::Proposer;
+use crate::raft::idempotency::IdempotencyKeys;
 use crate::rpc::GroupResponse;
 
 /// How long a recorder may take to apply the map that begins the move.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// So many keys make a command of about a megabyte.
+const KEYS_PER_COMMAND: usize = 2000;
 
 /// The version of the map of the last copy, and its result once it has ended.
 pub type CopyTask = Mutex<(u64, Option<Result<(), String>>)>;
@@ -51,9 +55,9 @@ impl Proposer {
     }
 
     fn copy(self: &Arc<Self>, map: &ShardMap, own: GroupId) -> Result<(), StoreError> {
+        self.copy_keys(map, own)?;
         self.open_store()?.export_moved(map, own, &mut |group, moved| {
-            let mut head =
-                CommandHeader { fence: Fence::at(group, map), moved: true, ..Default::default() };
+            let mut head = CommandHeader::default();
             let mut payload = Vec::new();
             match moved {
                 Moved::Topic(meta) => head.change = Some(Change::Topic { meta }),
@@ -61,10 +65,39 @@ impl Proposer {
                 Moved::Rows(rows) => payload = rows,
                 Moved::Samples(samples) => (head.samples, payload) = (true, samples),
             }
-            match self.propose(head, payload)?.stale {
-                true => Err(StoreError::Alone { what: "the move was aborted".into() }),
-                false => Ok(()),
-            }
+            self.send_moved(map, group, head, payload)
         })
+    }
+
+    /// Sends the Idempotency-Keys of the rows that move. They need no purge if the move is aborted: their rows are stored either way.
+    fn copy_keys(self: &Arc<Self>, map: &ShardMap, own: GroupId) -> Result<(), StoreError> {
+        for (times, from, to) in map.moves() {
+            let [gains, losses] = to.gains_and_losses(from);
+            if !losses.contains(&own) {
+                continue;
+            }
+            let keys = IdempotencyKeys::export(&*self.open_store()?, &times, own)?;
+            for group in gains.into_iter().filter(|group| *group != own) {
+                for some in keys.chunks(KEYS_PER_COMMAND) {
+                    let head = CommandHeader { moved_keys: some.to_vec(), ..Default::default() };
+                    self.send_moved(map, group, head, Vec::new())?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn send_moved(
+        self: &Arc<Self>,
+        map: &ShardMap,
+        group: GroupId,
+        head: CommandHeader,
+        payload: Vec<u8>,
+    ) -> Result<(), StoreError> {
+        let head = CommandHeader { fence: Fence::at(group, map), moved: true, ..head };
+        if self.propose(head, payload)?.stale {
+            return Err(StoreError::Alone { what: "the move was aborted".into() });
+        }
+        Ok(())
     }
 }

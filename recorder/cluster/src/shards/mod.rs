@@ -13,6 +13,7 @@ mod coordinator;
 mod copy;
 mod fan_out;
 mod handler;
+pub mod key_scope;
 mod lease;
 mod link;
 mod load;

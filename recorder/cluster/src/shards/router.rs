@@ -8,9 +8,11 @@ use tidewire_store::StoreError;
 use tidewire_store::replication::shards::{GroupId, INTERNAL_DATABASE, ShardMap};
 use tidewire_store::replication::{Change, IdempotencyKey, WriteOutcome};
 
+use super::key_scope::KeyScope;
 use super::load::Load;
 use crate::command::{Applied, CommandHeader, Fence};
 use crate::proposer::{PROPOSAL_TIMEOUT, Proposer};
+use crate::raft::idempotency::PART_SEPARATOR;
 
 /// How often a write that waits for a move asks for the map.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -30,7 +32,7 @@ pub struct Part<'a> {
     pub group: GroupId,
     pub load: &'a Load,
     pub map: &'a ShardMap,
-    /// It has all rows of the write that the group owns. Otherwise the owners changed after other parts were committed.
+    /// It has all rows of the write that the group owns, unless they are committed. Otherwise it may own some of a part that failed.
     pub is_complete: bool,
 }
 
@@ -97,19 +99,26 @@ impl Proposer {
         if load.len() == 0 {
             return Ok(WriteOutcome::Written);
         }
+        let key = key.map(without_separator);
+        let times = key.as_ref().and_then(|_| load.times()).unwrap_or_default();
         let whole = || {
-            let head = CommandHeader { key: key.clone(), ..Default::default() };
+            let key_scope = key.as_ref().map(|_| KeyScope::whole_request(times));
+            let head = CommandHeader { key: key.clone(), key_scope, ..Default::default() };
             Ok((head, load.encode(&*self.open_store()?)?))
         };
         if let Some(done) = self.propose_unsharded(whole)? {
             return Ok(done.outcome);
         }
         self.create_databases(&load)?;
-        let times = key.as_ref().and_then(|_| load.times()).unwrap_or_default();
-        let head = |part: Part<'_>| {
-            let key = key.as_ref().filter(|_| part.is_complete);
-            let key = key.map(|key| key_of_part(key, &part, times));
-            Ok(CommandHeader { key, ..Default::default() })
+        let head = |part: Part<'_>| match &key {
+            None => Ok(CommandHeader::default()),
+            Some(key) if part.is_complete => Ok(CommandHeader {
+                key: Some(key_of_part(key, &part, times)),
+                key_scope: Some(KeyScope::part_of_request(times, &part.map.owners, part.group)),
+                ..Default::default()
+            }),
+            // The key would claim the rows that failed, and the client's retry would skip them.
+            Some(_) => Err(StoreError::Alone { what: "the owners of these rows changed".into() }),
         };
         let Routed { applied, failed } = self.send_to_owners(load, head);
         if let Some((_, error)) = failed.into_iter().next() {
@@ -159,7 +168,7 @@ impl Proposer {
             }
             let is_same =
                 |first: &Arc<ShardMap>| Arc::ptr_eq(first, &map) || first.owners == map.owners;
-            let is_complete = first.as_ref().is_some_and(is_same);
+            let is_complete = routed.failed.is_empty() || first.as_ref().is_some_and(is_same);
             let (mut parts, mut commands) = (Vec::new(), Vec::new());
             for (group, load) in load.split(&map.owners, own, &self.groups.slots) {
                 let head = head(Part { group, load: &load, map: &map, is_complete });
@@ -192,8 +201,14 @@ impl Proposer {
     }
 }
 
+/// Keeps a client's key from passing for a part of another request. Only gRPC allows that character in a key.
+fn without_separator(key: IdempotencyKey) -> IdempotencyKey {
+    IdempotencyKey { text: key.text.replace(PART_SEPARATOR, "\r"), ..key }
+}
+
 /// Keys count per group. A retry must not be skipped by a group that owns more of it than at the first attempt, so the key changes
-/// when the group gains slots, and when the write falls into other epochs, as one with the server's time can.
+/// when the group gains slots, and when the write falls into other epochs, as one with the server's time can. The group then skips
+/// only the rows in the [`KeyScope`] of the earlier key.
 fn key_of_part(key: &IdempotencyKey, part: &Part<'_>, (first, last): (i64, i64)) -> IdempotencyKey {
     let generation = part.map.group(part.group).map_or(0, |group| group.generation);
     let epochs = part.map.owners.all().map(|(times, _)| times);
@@ -204,7 +219,7 @@ fn key_of_part(key: &IdempotencyKey, part: &Part<'_>, (first, last): (i64, i64))
         // As before the cluster had a map.
         (0, i64::MIN, i64::MIN) => key.clone(),
         (_, first, last) => IdempotencyKey {
-            text: format!("{}\n{generation} {first} {last}", key.text),
+            text: format!("{}{PART_SEPARATOR}{generation} {first} {last}", key.text),
             body: key.body,
         },
     }

@@ -177,6 +177,17 @@ impl Epochs {
         self.within(&(i64::MIN..=i64::MAX))
     }
 
+    /// The epochs that overlap a time range. The first and the last of them also get all earlier and later times.
+    pub fn around(&self, times: &RangeInclusive<i64>) -> Self {
+        let epochs = self.within(times).map(|(times, it)| (*times.start(), it.clone()));
+        let mut epochs: Vec<_> = epochs.collect();
+        match epochs.first_mut() {
+            Some((start, _)) => *start = i64::MIN,
+            None => return self.clone(),
+        }
+        Self(epochs)
+    }
+
     /// The times at which the assignment changes.
     pub fn changes(&self) -> impl DoubleEndedIterator<Item = i64> {
         self.0.iter().skip(1).map(|(from, _)| *from)
