@@ -71,7 +71,7 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
     let (plain, protobuf) = ("accept: */*", "content-type: application/x-protobuf");
-    let routes: [(Needs, &str, &str, &[u8]); 43] = [
+    let routes: [(Needs, &str, &str, &[u8]); 44] = [
         (Needs::Nothing, "GET /ping", plain, b""),
         (Needs::Nothing, "GET /health", plain, b""),
         (Needs::Read, "GET /metrics", plain, b""),
@@ -123,6 +123,7 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
         (Needs::Admin, "DELETE /api/v1/cluster?recorder=a", plain, b""),
         (Needs::Admin, "DELETE /api/v1/cluster/groups?name=b", plain, b""),
         (Needs::Admin, "POST /api/v1/cluster/verify", plain, b""),
+        (Needs::Admin, "POST /api/v1/restore", plain, b""),
         (Needs::Admin, "GET /api/v1/queries", plain, b""),
         (Needs::Admin, "DELETE /api/v1/queries?id=1", plain, b""),
         (Needs::Admin, "POST /api/v1/sql", plain, b"DELETE FROM secret"),

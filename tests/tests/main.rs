@@ -53,6 +53,7 @@ mod releases;
 mod replay_keyboard;
 mod replicas;
 mod resources;
+mod restore_into_server;
 mod rollups;
 mod ros;
 mod rules;

@@ -104,7 +104,7 @@ pub enum Command {
     Repair(repair::Args),
     /// Back up a recording, also while it is written
     Backup(backup::BackupArgs),
-    /// Restore a recording from a backup
+    /// Restore a backup into a folder or a running server
     Restore(backup::RestoreArgs),
     /// Remove old backups
     Prune(prune::Args),

@@ -10,7 +10,7 @@ use tidewire_store::files::{Files, OsFiles, make_root};
 use tidewire_store::manifest::MANIFEST;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteFile;
-use tidewire_store::{Problem, Store, StoreOptions};
+use tidewire_store::{Problem, Store};
 
 use crate::manifest::File;
 use crate::{Backup, BackupError, Progress, Repository};
@@ -96,7 +96,7 @@ impl Repository {
             self.write(file, dir, &mut progress, report)?;
         }
         // Opening the store flushes the journal into files.
-        let store = Store::open(dir, StoreOptions::default())?;
+        let store = Store::open_without_maintenance(dir)?;
         for volume in &backup.volumes {
             let mut loans = Vec::new();
             for (item, file) in &volume.files {

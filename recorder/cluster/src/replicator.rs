@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::checksum::Comparison;
+use tidewire_store::replication::restore::Part;
 use tidewire_store::replication::shards::{Service, Shards};
 use tidewire_store::replication::{
     Captured, Change, ClusterCondition, ConnectionHandler, IdempotencyKey, Member, MembershipError,
@@ -51,6 +52,10 @@ impl Replicator for RaftReplicator {
         let before = Replicator::reached(self);
         self.0.delete(deletion, resolved)?;
         self.0.unapplied.check_after(before)
+    }
+
+    fn restore(&self, part: Part) -> Result<(), StoreError> {
+        self.0.restore(part)
     }
 
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {

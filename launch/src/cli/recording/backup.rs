@@ -11,6 +11,7 @@ use tidewire_cluster::{BackupClient, ShardClient};
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
+use super::restore_into_server::{self, ServerArgs};
 use super::verify;
 use crate::base::output::{self, bytes};
 use crate::base::shards::{SECRET_ENV, secret};
@@ -42,6 +43,7 @@ pub struct BackupArgs {
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire restore --repository /mnt/backups/plant -d plant\n  tidewire restore --repository /mnt/backups/plant --list\n  \
+                  tidewire restore --repository /mnt/backups/plant --table pump --server http://127.0.0.1:8080\n  \
                   tidewire restore --repository s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
                   For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders.\n\
                   With several groups, each gets a subfolder: start one with --cluster, and the others with --join."
@@ -51,12 +53,12 @@ pub struct RestoreArgs {
     #[arg(long, alias = "from", value_name = "PLACE")]
     pub repository: String,
     /// New or empty folder for the recording
-    #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run"])]
+    #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run", "server"])]
     pub dir: Option<PathBuf>,
     /// Which backup [default: the latest]
     #[arg(long)]
     pub id: Option<String>,
-    /// Only this group, into DIR itself [default: each group into DIR/NAME]
+    /// Only this group, into DIR itself or the server [default: each group into DIR/NAME]
     #[arg(long, value_name = "NAME")]
     pub group: Option<String>,
     /// List the backups
@@ -65,13 +67,15 @@ pub struct RestoreArgs {
     /// Read the whole backup and compare its checksums; write nothing
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    into: ServerArgs,
 }
 
-fn show(line: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
+pub(super) fn show(line: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
     |it| line.show(|| format!("{} of {}", bytes(it.done), bytes(it.total)))
 }
 
-fn object(backup: &Backup) -> Value {
+pub(super) fn object(backup: &Backup) -> Value {
     let mut object = json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage });
     if backup.groups().next().is_some() {
         object["groups"] = backup.groups().collect();
@@ -166,6 +170,10 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
     let failed = || format!("cannot restore backup {}", whole.id);
     let backup =
         args.group.as_ref().map_or(Ok(&whole), |name| whole.group(name)).with_context(failed)?;
+    if let Some(server) = args.into.server() {
+        return restore_into_server::run(&repository, backup, &server, &args.into, json)
+            .with_context(failed);
+    }
     let dir = args.dir.as_ref().filter(|_| !args.dry_run);
     let done = match dir {
         Some(dir) => repository.restore(backup, dir, &mut show(&mut line)),

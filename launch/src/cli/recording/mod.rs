@@ -15,6 +15,7 @@ pub mod prune;
 pub mod record;
 pub mod repair;
 pub mod replay;
+mod restore_into_server;
 pub mod snapshot;
 mod tables;
 pub mod tier;

@@ -184,7 +184,7 @@ fn copies(text: &str) -> Result<u64, String> {
 }
 
 impl Server {
-    fn client(&self) -> anyhow::Result<Client> {
+    pub fn client(&self) -> anyhow::Result<Client> {
         let Self { server, token_file, ca_file } = self;
         let (token_file, ca_file) = (token_file.clone(), ca_file.clone());
         let sending = Sending { token_file, ca_file, ..Sending::default() };

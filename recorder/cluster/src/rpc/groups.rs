@@ -45,6 +45,10 @@ pub enum GroupRequest {
     Offer {
         from: Option<Vec<Span>>,
     },
+    /// To a leader: what it has of the part of a restore in the payload, once it has applied an entry.
+    Stored {
+        after: u64,
+    },
     /// To a leader: starts or polls a comparison of its replicas.
     Compare {
         request: u64,

@@ -82,6 +82,9 @@ pub async fn respond(
             block_in_place(|| proposer.capture_share(offer, false))
                 .map_or_else(refused, |_| GroupResponse::Done)
         }
+        GroupRequest::Stored { after } => {
+            proposer.find_stored(body, after).await.map_or_else(refused, GroupResponse::Seen)
+        }
         GroupRequest::Compare { request } => {
             let comparison = proposer.comparison_requests.poll(request);
             comparison.map_or(GroupResponse::Pending, GroupResponse::Compared)

@@ -19,6 +19,7 @@ mod link;
 mod load;
 mod plan;
 mod report;
+mod restore;
 mod router;
 mod slots;
 mod standby;

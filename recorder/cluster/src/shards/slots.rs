@@ -9,9 +9,13 @@ use tidewire_table::{Span, Table};
 
 const UNKNOWN: Slot = Slot::MAX;
 
-/// By the address of the table, which the weak reference keeps unique.
 #[derive(Debug, Default)]
-pub struct SlotCache(Mutex<HashMap<usize, TableSlots>>);
+pub struct SlotCache {
+    /// By the address of the table, which the weak reference keeps unique.
+    tables: Mutex<HashMap<usize, TableSlots>>,
+    /// Its tables are the rollups of topics, whose key is always the collection point.
+    is_for_topics: bool,
+}
 
 #[derive(Debug)]
 struct TableSlots {
@@ -21,9 +25,13 @@ struct TableSlots {
 }
 
 impl SlotCache {
+    pub fn for_topics() -> Self {
+        Self { is_for_topics: true, ..Self::default() }
+    }
+
     /// The slot of each span's series.
     pub fn of(&self, table: &Arc<Table>, sharding: &Sharding, spans: &[Span]) -> Vec<Slot> {
-        let (series, mut tables) = (table.series.read(), self.0.lock());
+        let (series, mut tables) = (table.series.read(), self.tables.lock());
         let address = Arc::as_ptr(table).addr();
         if !tables.contains_key(&address) && tables.len().is_power_of_two() {
             tables.retain(|_, it| it.table.strong_count() > 0);
@@ -39,7 +47,9 @@ impl SlotCache {
         let slot = |span: &Span| {
             let slot = &mut slots[span.series as usize];
             if *slot == UNKNOWN {
-                let key = key.get_or_insert_with(|| sharding.key(&table.name, false).of(&series));
+                let key = key.get_or_insert_with(|| {
+                    sharding.key(&table.name, self.is_for_topics).of(&series)
+                });
                 *slot = key.slot(span.series);
             }
             *slot

@@ -204,6 +204,35 @@ impl Client {
         self.body_of(request.query_pairs(parameters.iter().copied()).send_empty())
     }
 
+    /// Posts a body that may be sent twice. While the server is busy or away, it is sent again for as long as `patience` lasts.
+    #[doc(hidden)]
+    pub fn post_bytes(
+        &self,
+        path: &str,
+        body: &[u8],
+        patience: Duration,
+    ) -> Result<(), ClientError> {
+        let until = Instant::now() + patience;
+        let mut delay = RetryDelay::default();
+        loop {
+            let request = self.authorized(self.agent.post(format!("{}{path}", self.server)));
+            let request = request.header(CONTENT_TYPE, "application/octet-stream");
+            let error = match request.send(body).and_then(reply) {
+                Ok(reply) if (200..300).contains(&reply.status) => return Ok(()),
+                Ok(reply) if [429, 503].contains(&reply.status) => {
+                    ClientError::Away { server: self.server.clone(), why: reply.summary() }
+                }
+                Ok(reply) => return Err(ClientError::Refused(reply.summary())),
+                Err(error) => self.unreachable(&error),
+            };
+            let pause = delay.next(None);
+            if Instant::now() + pause > until {
+                return Err(error);
+            }
+            std::thread::sleep(pause);
+        }
+    }
+
     /// Runs an SQL query. `format` is one that the server supports, such as `csv` or `arrow`.
     ///
     /// # Errors

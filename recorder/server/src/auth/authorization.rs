@@ -81,6 +81,7 @@ pub struct Write;
 pub struct ClusterAdmin;
 pub struct BoardAdmin;
 pub struct QueryAdmin;
+pub struct RestoreAdmin;
 /// It depends on the request: the handler calls [`Caller::authorize`].
 pub struct PerRequest;
 
@@ -103,6 +104,10 @@ impl Requirement for BoardAdmin {
 impl Requirement for QueryAdmin {
     const PERMISSION: Option<Permission<'static>> =
         Some(Permission::Admin("list or cancel queries"));
+}
+
+impl Requirement for RestoreAdmin {
+    const PERMISSION: Option<Permission<'static>> = Some(Permission::Admin("restore a backup"));
 }
 
 impl Requirement for PerRequest {

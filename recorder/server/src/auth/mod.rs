@@ -7,5 +7,6 @@ pub mod tokens;
 
 pub use authentication::{Authenticator, Caller};
 pub use authorization::{
-    Authorized, BoardAdmin, ClusterAdmin, PerRequest, Permission, QueryAdmin, Read, Write,
+    Authorized, BoardAdmin, ClusterAdmin, PerRequest, Permission, QueryAdmin, Read, RestoreAdmin,
+    Write,
 };

@@ -49,6 +49,8 @@ pub mod checksum;
 pub(crate) mod command;
 mod membership;
 mod placement;
+#[doc(hidden)]
+pub mod restore;
 pub(crate) mod samples;
 mod seen;
 #[doc(hidden)]
@@ -128,6 +130,13 @@ pub trait Replicator: Debug + Send + Sync {
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
         let _ = deletion;
         resolved.into_iter().try_for_each(|change| self.change(change))
+    }
+
+    /// Adds a checked part of another recording, in the groups that own it.
+    #[doc(hidden)]
+    fn restore(&self, part: restore::Part) -> Result<(), StoreError> {
+        let _ = part;
+        Err(restore::invalid("the replicas do not accept a restore"))
     }
 
     /// Replicates rollup rows that were computed when this store had [reached](Self::reached) `basis`, and returns the basis for

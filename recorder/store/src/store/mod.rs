@@ -29,6 +29,7 @@ mod deletion;
 mod events;
 mod maintenance;
 mod replication;
+mod restore;
 mod rollups;
 mod shards;
 mod volumes;
@@ -100,6 +101,12 @@ impl Store {
         clock: Arc<AtomicI64>,
     ) -> Result<Self, StoreError> {
         Self::open_with(dir.as_ref().to_owned(), options, Some(clock))
+    }
+
+    /// Opens a recording without compaction and retention, so that it keeps rows that are old by now.
+    #[doc(hidden)]
+    pub fn open_without_maintenance(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
+        Self::open_simulated(dir, StoreOptions::default(), Arc::new(AtomicI64::new(now_ns())))
     }
 
     fn open_with(

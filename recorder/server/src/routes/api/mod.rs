@@ -25,6 +25,7 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::graph::get))
         .routes(routes!(v1::import::post))
         .routes(routes!(v1::recording::get))
+        .routes(routes!(v1::restore::post))
         .routes(routes!(v1::cluster::get, v1::cluster::post, v1::cluster::delete))
         .routes(routes!(v1::cluster::delete_group))
         .routes(routes!(v1::cluster::verify))

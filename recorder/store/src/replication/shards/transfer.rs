@@ -36,11 +36,11 @@ pub enum Moved {
 /// Where the rollups of a table or topic stand for rows that have expired.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MovedMarks {
-    source: Table,
+    pub(crate) source: Table,
     /// `None` for a topic. No row may be left that would create the table.
-    table: Option<TableEntry>,
+    pub(crate) table: Option<TableEntry>,
     /// By the length of their windows.
-    rollups: Vec<(i64, Marks)>,
+    pub(crate) rollups: Vec<(i64, Marks)>,
 }
 
 pub type Send<'a> = dyn FnMut(GroupId, Moved) -> Result<(), StoreError> + 'a;
@@ -101,30 +101,44 @@ fn owners<const N: usize>(
     series.iter().copied().zip(series.iter().copied().map(owners)).collect()
 }
 
+impl MovedMarks {
+    /// The marks of a table or topic within some times. `None` if no row has expired there.
+    pub(crate) fn of(tables: &Tables, source: &TableName, times: &Ranges) -> Option<Self> {
+        let rolled = tables.marks.get(source).filter(|_| source.database != INTERNAL_DATABASE)?;
+        let fixed = tables.rollups.iter().map(|it| it.fixed).max().unwrap_or(i64::MIN);
+        let within = |(every, marks): (&i64, &Marks)| {
+            let expired = marks.expired.union(&(i64::MIN..fixed).into()).within(times);
+            let (lost, uncounted) = (marks.lost.within(times), marks.uncounted.within(times));
+            (*every, Marks { expired, lost, uncounted, ..Marks::default() })
+        };
+        let rollups: Vec<(i64, Marks)> = rolled.rollups.iter().map(within).collect();
+        if rollups.iter().all(|(_, marks)| marks.gone().is_empty()) {
+            return None;
+        }
+        let table =
+            if rolled.is_topic { None } else { Some(TableEntry::of(&*tables.table(source)?)) };
+        Some(Self { source: source.into(), table, rollups })
+    }
+
+    /// The name of its source, if that is a topic.
+    pub fn topic(&self) -> Option<&str> {
+        self.table.is_none().then_some(&self.source.name)
+    }
+
+    /// Whether it has more than the columns of a table.
+    pub fn has_rollups(&self) -> bool {
+        !self.rollups.is_empty()
+    }
+}
+
 impl Export<'_, '_> {
     fn marks(&mut self, group: GroupId) -> Result<(), StoreError> {
-        let times = Ranges::from(self.times.clone());
-        let fixed = self.tables.rollups.iter().map(|it| it.fixed).max().unwrap_or(i64::MIN);
-        for (source, rolled) in self.tables.marks.iter() {
-            let within = |(every, marks): (&i64, &Marks)| {
-                let expired = marks.expired.union(&(i64::MIN..fixed).into()).within(&times);
-                let (lost, uncounted) = (marks.lost.within(&times), marks.uncounted.within(&times));
-                (*every, Marks { expired, lost, uncounted, ..Marks::default() })
-            };
-            let rollups: Vec<(i64, Marks)> = rolled.rollups.iter().map(within).collect();
-            if source.database == INTERNAL_DATABASE
-                || rollups.iter().all(|it| it.1.gone().is_empty())
-            {
-                continue;
+        let (tables, times) = (self.tables, Ranges::from(self.times.clone()));
+        for source in tables.marks.keys() {
+            let Some(marks) = MovedMarks::of(tables, source, &times) else { continue };
+            if let Some(topic) = marks.topic() {
+                self.types(topic, group)?;
             }
-            let mut table = None;
-            if rolled.is_topic {
-                self.types(&source.name, group)?;
-            } else {
-                let Some(known) = self.tables.table(source) else { continue };
-                table = Some(TableEntry::of(&known));
-            }
-            let marks = MovedMarks { source: source.into(), table, rollups };
             (self.send)(group, Moved::Marks(marks.into()))?;
         }
         Ok(())
@@ -137,44 +151,15 @@ impl Export<'_, '_> {
 
     fn rows(&mut self, name: &TableName) -> Result<(), StoreError> {
         let Some(view) = self.tables.view(name, &self.times)? else { return Ok(()) };
-        let view = TableView::columns(view.table().clone(), view.layers().to_vec());
         let mut by_group: BTreeMap<GroupId, Vec<u32>> = BTreeMap::new();
         for (series, [from, to]) in owners(self.tables, &view, &self.times, [self.from, self.to]) {
             if from == self.own && to != self.own {
                 by_group.entry(to).or_default().push(series);
             }
         }
-        let (all, fields) = (view.all_series(), (0..view.fields().len()).collect::<Vec<_>>());
-        let new_batch = || Batch::new(Arc::new(Registry::default()));
-        for (group, mut series) in by_group {
-            all.sort(&mut series);
-            let mut send = |batch: Batch| match to_bytes(batch)? {
-                Some(bytes) => (self.send)(group, Moved::Rows(bytes)),
-                None => Ok(()),
-            };
-            let (mut batch, mut bytes, mut sent) = (new_batch(), 0, Ok(()));
-            let want = Want { times: self.times.clone(), ..Want::new(&series, &fields) };
-            let read = view.read(&want, &mut |series, piece| {
-                if sent.is_err() {
-                    return ControlFlow::Break(());
-                }
-                let order: Vec<u32> = piece.rows.clone().map(|row| row as u32).collect();
-                let columns = view.fields().iter().zip(piece.cells).filter_map(|(field, cells)| {
-                    let column = Column { name: field.name.clone(), kind: field.kind };
-                    Some((column, (*cells)?.gather(&order)))
-                });
-                let columns: Vec<_> = columns.collect();
-                bytes += 8 * order.len() + columns.iter().map(|it| it.1.bytes()).sum::<usize>();
-                let rows = batch.rows(name);
-                let tags = all.tags().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
-                let own = rows.series(tags.collect::<Vec<_>>());
-                rows.extend(&vec![own; order.len()], piece.times.to_vec(), columns);
-                if bytes >= BATCH_BYTES {
-                    (sent, bytes) = (send(std::mem::replace(&mut batch, new_batch())), 0);
-                }
-                ControlFlow::Continue(())
-            });
-            read.map_err(table_error).and(sent).and_then(|()| send(batch))?;
+        for (group, series) in by_group {
+            let send = &mut |bytes| (self.send)(group, Moved::Rows(bytes));
+            send_rows(&view, series, &self.times, send)?;
         }
         Ok(())
     }
@@ -185,32 +170,85 @@ impl Export<'_, '_> {
             by_group.entry(self.to.of_point(point)).or_default().push(point.clone());
         }
         by_group.remove(&self.own);
-        let types = self.reader.types(topic);
+        let reader = self.reader;
         for (group, points) in by_group {
             let (start, end) = (Some(*self.times.start()), self.times.end().checked_add(1));
             let scan = Scan { topic: topic.to_owned(), start, end, points: Some(points) };
-            let (mut samples, mut is_registered) = (Samples::default(), false);
-            for chunk in self.reader.scan(&scan)? {
-                let chunk = chunk?;
+            let mut is_registered = false;
+            send_samples(reader, &scan, &mut |bytes| {
                 if !std::mem::replace(&mut is_registered, true) {
                     self.types(topic, group)?;
                 }
-                let meta = chunk.topic();
-                let number = types.iter().position(|it| it.same_type(meta)).unwrap_or_default();
-                for sample in chunk.samples()? {
-                    samples.put(number as u32, meta, &sample);
-                    if samples.len() >= BATCH_BYTES {
-                        let bytes = std::mem::take(&mut samples).into_bytes();
-                        (self.send)(group, Moved::Samples(bytes))?;
-                    }
-                }
-            }
-            if !samples.is_empty() {
-                (self.send)(group, Moved::Samples(samples.into_bytes()))?;
-            }
+                (self.send)(group, Moved::Samples(bytes))
+            })?;
         }
         Ok(())
     }
+}
+
+type SendBytes<'a> = dyn FnMut(Vec<u8>) -> Result<(), StoreError> + 'a;
+
+/// Passes on the rows of some series as encoded batches, with their columns exactly as they are stored.
+pub(crate) fn send_rows(
+    view: &TableView,
+    mut series: Vec<u32>,
+    times: &RangeInclusive<i64>,
+    send: &mut SendBytes<'_>,
+) -> Result<(), StoreError> {
+    let view = TableView::columns(view.table().clone(), view.layers().to_vec());
+    let all = view.all_series();
+    all.sort(&mut series);
+    let fields: Vec<usize> = (0..view.fields().len()).collect();
+    let new_batch = || Batch::new(Arc::new(Registry::default()));
+    let mut send = |batch: Batch| to_bytes(batch)?.map_or(Ok(()), &mut *send);
+    let (mut batch, mut bytes, mut sent) = (new_batch(), 0, Ok(()));
+    let want = Want { times: times.clone(), ..Want::new(&series, &fields) };
+    let read = view.read(&want, &mut |series, piece| {
+        if sent.is_err() {
+            return ControlFlow::Break(());
+        }
+        let order: Vec<u32> = piece.rows.clone().map(|row| row as u32).collect();
+        let columns = view.fields().iter().zip(piece.cells).filter_map(|(field, cells)| {
+            let column = Column { name: field.name.clone(), kind: field.kind };
+            Some((column, (*cells)?.gather(&order)))
+        });
+        let columns: Vec<_> = columns.collect();
+        bytes += 8 * order.len() + columns.iter().map(|it| it.1.bytes()).sum::<usize>();
+        let rows = batch.rows(&view.table().name);
+        let tags = all.tags().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
+        let tags: Vec<(&str, &str)> = tags.collect();
+        bytes += tags.iter().map(|(_, value)| value.len()).sum::<usize>();
+        let own = rows.series(tags);
+        rows.extend(&vec![own; order.len()], piece.times.to_vec(), columns);
+        if bytes >= BATCH_BYTES {
+            sent = send(std::mem::replace(&mut batch, new_batch()));
+            bytes = 0;
+        }
+        ControlFlow::Continue(())
+    });
+    read.map_err(table_error).and(sent).and_then(|()| send(batch))
+}
+
+/// Passes on the samples of a scan as encoded [`Samples`].
+pub(crate) fn send_samples(
+    reader: &StoreReader,
+    scan: &Scan,
+    send: &mut SendBytes<'_>,
+) -> Result<(), StoreError> {
+    let types = reader.types(&scan.topic);
+    let mut samples = Samples::default();
+    for chunk in reader.scan(scan)? {
+        let chunk = chunk?;
+        let meta = chunk.topic();
+        let number = types.iter().position(|it| it.same_type(meta)).unwrap_or_default();
+        for sample in chunk.samples()? {
+            samples.put(number as u32, meta, &sample);
+            if samples.len() >= BATCH_BYTES {
+                send(std::mem::take(&mut samples).into_bytes())?;
+            }
+        }
+    }
+    if samples.is_empty() { Ok(()) } else { send(samples.into_bytes()) }
 }
 
 impl Shared {
@@ -229,6 +267,9 @@ impl Shared {
                     catalog.tables.insert(source.clone());
                 },
             )?;
+        }
+        if !moved.has_rollups() {
+            return Ok(());
         }
         self.update_marks(|all| {
             let number = all.values().map(|rolled| rolled.number + 1).max().unwrap_or(0);

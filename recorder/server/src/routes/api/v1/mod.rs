@@ -10,6 +10,7 @@ pub mod incidents;
 pub mod prom;
 pub mod queries;
 pub mod recording;
+pub mod restore;
 pub mod schema;
 pub mod sql;
 pub mod subscribe;

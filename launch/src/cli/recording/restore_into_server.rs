@@ -1,0 +1,201 @@
+//! `tidewire restore --server`: adds the tables of a backup to a running server or cluster.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use serde_json::json;
+use tidewire_backup::{Backup, Repository};
+use tidewire_client::{Client, ClientError};
+use tidewire_store::replication::restore::{Exporter, Part, Selection};
+use tidewire_store::{Store, StoreError, StoreReader};
+
+use super::backup::{object, show};
+use super::interrupt::clean_up_on_interrupt;
+use crate::base::output::{self, bytes, plain};
+use crate::base::{Progress, Remedy};
+use crate::cli::server::cluster::Server;
+
+const ROUTE: &str = "/api/v1/restore";
+
+/// For how long a part is sent again, as during an election or a step of a drain.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+const RESUMES: &str = "what was sent is stored, and running the command again completes it";
+
+/// A message lists at most so many names.
+const MAX_LISTED: usize = 20;
+
+#[derive(Debug, clap::Args)]
+pub struct ServerArgs {
+    /// Add the backup's data to this running server, or to the cluster of this recorder
+    #[arg(long, value_name = "URL", conflicts_with_all = ["dir", "list", "dry_run"])]
+    server: Option<String>,
+    /// With --server: only this table or topic, named as in SQL; repeatable
+    #[arg(long = "table", value_name = "NAME", requires = "server", conflicts_with_all = ["dir", "list", "dry_run"])]
+    tables: Vec<String>,
+    /// With --server: only this database; repeatable
+    #[arg(long = "database", value_name = "NAME", requires = "server", conflicts_with_all = ["dir", "list", "dry_run", "tables"])]
+    databases: Vec<String>,
+    /// File with an admin's token for the server
+    #[arg(long, value_name = "FILE", requires = "server")]
+    token_file: Option<PathBuf>,
+    /// CA certificates (PEM) for the server [default: the public authorities]
+    #[arg(long, value_name = "FILE", requires = "server")]
+    ca_file: Option<PathBuf>,
+}
+
+impl ServerArgs {
+    pub fn server(&self) -> Option<Server> {
+        Some(Server {
+            server: self.server.clone()?,
+            token_file: self.token_file.clone(),
+            ca_file: self.ca_file.clone(),
+        })
+    }
+}
+
+pub fn run(
+    repository: &Repository,
+    backup: &Backup,
+    server: &Server,
+    args: &ServerArgs,
+    json: bool,
+) -> anyhow::Result<()> {
+    let selection = Selection { tables: args.tables.clone(), databases: args.databases.clone() };
+    let client = server.client()?;
+    // A wrong address or token should show before the download, which may take hours.
+    let nothing = Part::Samples(Default::default()).encode();
+    let reached = client.post_bytes(ROUTE, &nothing, Duration::ZERO);
+    reached.remedy("give a running server of this release, and an admin's token")?;
+
+    let scratch = tempfile::Builder::new().prefix("tidewire-restore-").tempdir();
+    let scratch = scratch.context("cannot create a temporary folder").remedy("set TMPDIR")?;
+    clean_up_on_interrupt(RESUMES, Some(scratch.path().to_owned()))?;
+    let mut progress = Progress::new(json);
+    let readers = download(repository, backup, scratch.path(), &mut progress);
+    progress.clear();
+    let readers = readers?;
+    let exporters = readers.iter().map(Exporter::new).collect::<Result<Vec<_>, _>>()?;
+    check_names(&readers, &exporters, &selection)?;
+
+    let mut upload =
+        Upload { client, progress, sent_bytes: 0, tables: BTreeSet::new(), failure: None };
+    let sent = exporters.iter().try_for_each(|exporter| upload.send_all(exporter, &selection));
+    upload.progress.clear();
+    match upload.failure.take() {
+        Some((title, error @ ClientError::Refused(_))) => {
+            return Err(error).context(format!("the server refuses {}", plain(&title)));
+        }
+        Some((title, error)) => {
+            return Err(error).context(format!("cannot send {}", plain(&title))).remedy(RESUMES);
+        }
+        None => sent?,
+    }
+
+    if json {
+        let mut report = object(backup);
+        report["server"] = json!(server.server);
+        report["tables"] = json!(upload.tables);
+        return output::json(&report);
+    }
+    let count = output::number(upload.tables.len() as u64, "table");
+    let (url, names) = (plain(&server.server), listed(&upload.tables));
+    output::say(&format!("restored {count} of backup {} in {url}: {names}", backup.id));
+    Ok(())
+}
+
+/// Restores the backup into a folder, and opens the recording of each of its groups.
+fn download(
+    repository: &Repository,
+    backup: &Backup,
+    dir: &Path,
+    progress: &mut Progress,
+) -> anyhow::Result<Vec<StoreReader>> {
+    // Damage matters only in the selected tables, and reading those reports it.
+    let needs =
+        format!("it needs {} in the temporary folder, which TMPDIR sets", bytes(backup.bytes()));
+    repository.restore(backup, dir, &mut show(progress)).context(needs)?;
+    let mut folders: Vec<PathBuf> = backup.groups().map(|name| dir.join(name)).collect();
+    if folders.is_empty() {
+        folders.push(dir.to_owned());
+    }
+    let mut readers = Vec::new();
+    for folder in folders {
+        // An earlier release did not mark where only rollups are left.
+        let store = Store::open_without_maintenance(&folder)?;
+        store.mark_sources()?;
+        store.close()?;
+        readers.push(StoreReader::open(&folder)?);
+    }
+    Ok(readers)
+}
+
+/// Fails unless the backup has all selected tables and databases.
+fn check_names(
+    readers: &[StoreReader],
+    exporters: &[Exporter<'_>],
+    selection: &Selection,
+) -> anyhow::Result<()> {
+    let sources: Vec<_> = exporters.iter().flat_map(Exporter::sources).collect();
+    let is_known = |name: &&String| sources.iter().any(|source| source.is_named(name));
+    if let Some(name) = selection.tables.iter().find(|name| !is_known(name)) {
+        let titles = sources.iter().map(|source| source.title.clone()).collect();
+        bail!("it has no table `{}`; it has {}", plain(name), listed(&titles));
+    }
+    let mut databases = BTreeSet::new();
+    for reader in readers {
+        databases.extend(reader.tables().catalog().databases.keys().cloned());
+    }
+    databases.remove(tidewire_store::replication::shards::INTERNAL_DATABASE);
+    if let Some(name) = selection.databases.iter().find(|name| !databases.contains(*name)) {
+        bail!("it has no database `{}`; it has {}", plain(name), listed(&databases));
+    }
+    Ok(())
+}
+
+fn listed(names: &BTreeSet<String>) -> String {
+    let mut listed: Vec<&str> = names.iter().take(MAX_LISTED).map(String::as_str).collect();
+    if names.len() > MAX_LISTED {
+        listed.push("…");
+    }
+    if listed.is_empty() { "none".to_owned() } else { plain(&listed.join(", ")).into_owned() }
+}
+
+struct Upload {
+    client: Client,
+    progress: Progress,
+    sent_bytes: u64,
+    /// The tables and topics that were sent.
+    tables: BTreeSet<String>,
+    /// What could not be sent, and why.
+    failure: Option<(String, ClientError)>,
+}
+
+impl Upload {
+    fn send_all(
+        &mut self,
+        exporter: &Exporter<'_>,
+        selection: &Selection,
+    ) -> Result<(), StoreError> {
+        exporter.send_databases(selection, &mut |part| self.send(&part, "the databases"))?;
+        for source in exporter.sources().into_iter().filter(|source| selection.includes(source)) {
+            exporter.send_source(&source, &mut |part| self.send(&part, &source.title))?;
+            self.tables.insert(source.title);
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, part: &Part, title: &str) -> Result<(), StoreError> {
+        let sent_bytes = self.sent_bytes;
+        self.progress.show(|| format!("sending {}: {} so far", plain(title), bytes(sent_bytes)));
+        let body = part.encode();
+        if let Err(error) = self.client.post_bytes(ROUTE, &body, PATIENCE) {
+            self.failure = Some((title.to_owned(), error));
+            return Err(StoreError::Closed);
+        }
+        self.sent_bytes += body.len() as u64;
+        Ok(())
+    }
+}
