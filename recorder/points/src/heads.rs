@@ -82,6 +82,15 @@ impl Heads {
         space as u32
     }
 
+    /// Forgets all heads, and frees their memory.
+    #[doc(hidden)]
+    pub fn clear(&self) {
+        let mut known = self.known.write();
+        // Readers keep the numbers of their namespaces.
+        let spaces = std::mem::take(&mut known.spaces);
+        *known = HeadCache { spaces, ..HeadCache::default() };
+    }
+
     /// Caches heads whose bytes are in `all`, replacing earlier entries.
     pub(crate) fn add(&self, space: u32, all: &[u8], new: impl IntoIterator<Item = NewHead>) {
         let mut known = self.known.write();

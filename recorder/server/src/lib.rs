@@ -39,6 +39,7 @@ mod deprecated;
 mod embedding;
 mod error;
 mod foxglove;
+mod gone_series;
 #[doc(hidden)]
 pub mod groups;
 mod grpc;

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::bus::Bus;
 use crate::connection_limit::Slots;
 use crate::embedding::{Embedding, FindSnapshots};
+use crate::gone_series::SeriesSweeper;
 use crate::groups::GroupName;
 use crate::routes::{App, MAX_UPLOADS};
 use crate::shutdown::{Shutdown, ShutdownTrigger};
@@ -118,8 +119,12 @@ impl Listener {
         let (stop, shutdown) = ShutdownTrigger::new();
         let limit = options.max_connections;
         let app = Arc::new(App::new(store, embedding, options, shutdown.clone())?);
+        let sweeper = SeriesSweeper::start(app.shared()).map_err(&failed)?;
         // A runtime cannot be dropped on a thread of another runtime.
-        let run = move || serve(runtime, listener, limit, app, tls, shutdown);
+        let run = move || {
+            serve(runtime, listener, limit, app, tls, shutdown);
+            drop(sweeper);
+        };
         let thread = std::thread::Builder::new().name("http-main".into()).spawn(run);
         Ok(Server { address, stop, thread: Some(thread.map_err(&failed)?) })
     }

@@ -11,6 +11,7 @@ mod directory_sync;
 mod edge_cases;
 mod faults;
 mod format;
+mod gone_series;
 mod instances;
 mod leaves;
 mod load;

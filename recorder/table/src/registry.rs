@@ -20,6 +20,9 @@ const SCRATCH_IDS: u32 = 1 << 30;
 /// The tables of a staging registry take their numbers from here on, so that caches tell them from stored ones.
 const STAGING_IDS: u32 = 1 << 29;
 
+/// Tables that a [replaced](Registry::renew) registry creates take their numbers from here on, in a cycle, for the same reason.
+const UNLISTED_IDS: u32 = 1 << 28;
+
 /// A table without its rows.
 #[derive(Debug)]
 pub struct Table {
@@ -41,6 +44,20 @@ impl Table {
         let (name, dropped) = (name.clone(), AtomicBool::new(dropped));
         let (schema, series, copied_columns, was_looked_up) = Default::default();
         Self { id, name, dropped, watched: false, was_looked_up, copied_columns, schema, series }
+    }
+
+    /// A table that is in no registry, and counts as dropped.
+    fn unlisted(name: &TableName) -> Self {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        Self::new(UNLISTED_IDS + COUNT.fetch_add(1, Ordering::Relaxed) % UNLISTED_IDS, name, true)
+    }
+
+    /// A table with the same name, columns and tags, and without series.
+    fn empty_copy(&self) -> Self {
+        let copy = Self::new(self.id, &self.name, false);
+        copy.schema.write().clone_from(&self.schema.read());
+        copy.declare(self.series.read().tags().map(|tag| &**tag));
+        copy
     }
 
     /// Whether it is a staging table for rows that the write hook has not seen yet. Its fields may have any kinds.
@@ -118,10 +135,10 @@ impl Table {
 #[derive(Debug, Default)]
 pub struct Registry {
     inner: RwLock<Inner>,
-    watch: OnceLock<Watch>,
+    watch: Arc<OnceLock<Watch>>,
     scratch_tables: AtomicU32,
     /// Set for a [staging registry](Self::staging).
-    stored: Option<Arc<Registry>>,
+    stored: Option<RwLock<Arc<Registry>>>,
 }
 
 #[derive(Debug, Default)]
@@ -131,6 +148,8 @@ struct Inner {
     /// The staging tables. Their numbers count down from the highest.
     watched: HashMap<TableName, Arc<Table>>,
     next_watched: u32,
+    /// Another registry has taken its place.
+    is_replaced: bool,
 }
 
 impl Registry {
@@ -138,7 +157,47 @@ impl Registry {
     /// ones, and can be [forgotten](Self::forget) at any time.
     pub fn staging(stored: Arc<Self>) -> Self {
         let inner = Inner { next_watched: STAGING_IDS, ..Inner::default() };
-        Self { inner: inner.into(), stored: Some(stored), ..Self::default() }
+        Self { inner: inner.into(), stored: Some(stored.into()), ..Self::default() }
+    }
+
+    /// Has a staging registry follow the [successor](Self::renew) of its stored one.
+    #[doc(hidden)]
+    pub fn follow(&self, successor: Arc<Self>) {
+        if let Some(stored) = &self.stored {
+            *stored.write() = successor;
+        }
+    }
+
+    fn find_stored(&self, name: &TableName) -> Option<Arc<Table>> {
+        self.stored.as_ref()?.read().find(name)
+    }
+
+    /// Makes a successor in which some tables have their columns and tags, but new numbers and no series.
+    ///
+    /// This registry stays as it is for its readers. Those tables count as dropped in it, as do all that it creates from now on, so
+    /// that a writer looks them up again in the successor.
+    #[doc(hidden)]
+    pub fn renew(&self, renewed: &[Arc<Table>]) -> Self {
+        // No lock of a table is taken under that of the registry.
+        let empty_copies: Vec<Table> = renewed.iter().map(|table| table.empty_copy()).collect();
+        let mut inner = self.inner.write();
+        inner.is_replaced = true;
+        let mut next = Inner {
+            tables: inner.tables.clone(),
+            names: inner.names.clone(),
+            // Scripts keep their state by the series of these tables.
+            watched: inner.watched.clone(),
+            next_watched: inner.next_watched,
+            ..Inner::default()
+        };
+        for (old, copy) in renewed.iter().zip(empty_copies) {
+            old.dropped.store(true, Ordering::Release);
+            next.tables[old.id as usize] = Arc::new(Table::new(old.id, &old.name, true));
+            let id = next.tables.len() as u32;
+            next.tables.push(Arc::new(Table { id, ..copy }));
+            next.names.insert(old.name.clone(), id);
+        }
+        Self { inner: next.into(), watch: self.watch.clone(), ..Self::default() }
     }
 
     /// The number of series in all tables.
@@ -158,7 +217,7 @@ impl Registry {
     /// A table by its name, which is created if it is missing.
     pub fn table(&self, name: &TableName) -> Arc<Table> {
         let table = self.find_or_create(name);
-        if let Some(stored) = self.stored.as_ref().and_then(|stored| stored.find(name)) {
+        if let Some(stored) = self.find_stored(name) {
             let (schema, copied) = (stored.schema.read(), &table.copied_columns);
             for column in schema.columns().iter().skip(copied.load(Ordering::Acquire)) {
                 table.column(column);
@@ -175,6 +234,9 @@ impl Registry {
         let mut inner = self.inner.write();
         if let Some(id) = inner.names.get(name) {
             return inner.tables[*id as usize].clone();
+        }
+        if inner.is_replaced {
+            return Arc::new(Table::unlisted(name));
         }
         let id = inner.tables.len() as u32;
         let first_id = if self.stored.is_some() { STAGING_IDS } else { 0 };
@@ -199,6 +261,9 @@ impl Registry {
             return Some(table.clone());
         }
         let mut inner = self.inner.write();
+        if inner.is_replaced {
+            return Some(Arc::new(Table { watched: true, ..Table::unlisted(name) }));
+        }
         let Inner { watched, next_watched, .. } = &mut *inner;
         let table = watched.entry(name.clone()).or_insert_with(|| {
             *next_watched += 1;
@@ -217,7 +282,7 @@ impl Registry {
     pub(crate) fn scratch_copy(&self, name: &TableName) -> Table {
         let watched = self.watch.get().is_some_and(|watch| watch.0(name));
         let copy = Table { watched, ..self.scratch(name) };
-        let known = self.find(name).or_else(|| self.stored.as_ref()?.find(name));
+        let known = self.find(name).or_else(|| self.find_stored(name));
         if let Some(table) = known.filter(|_| !watched) {
             copy.schema.write().clone_from(&table.schema.read());
             copy.declare(table.series.read().tags().map(|tag| &**tag));

@@ -300,7 +300,8 @@ impl Builder {
             match self.build(rollup, source, job, &tables, &cuts, (&mut batch, flush)) {
                 Ok(None) => return Ok(None),
                 Ok(Some(found)) if !found.stale.is_empty() => {
-                    return self.remove_stale(&rollup.table(source), found).map(|()| None);
+                    let remove = || self.remove_stale(&rollup.table(source), found);
+                    return store.with_series_numbers(remove).map(|()| None);
                 }
                 Ok(Some(found)) => {
                     one.inexact = one.inexact.union(&found.inexact.into_iter().collect())

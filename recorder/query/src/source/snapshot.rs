@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use tidewire_store::replication::Replicator;
 use tidewire_store::{
@@ -16,11 +17,39 @@ use crate::source::{Diagnostics, ReadScope};
 /// Idle readers keep what they have read of the journal.
 const MAX_IDLE_READERS: usize = 4;
 
+/// A reader never forgets a series, so it is closed once it knows twice as many as at first, and at least so many more.
+const MAX_NEW_SERIES: usize = 100_000;
+
+/// Counting a reader's series visits all its tables, which is too slow for every query.
+const COUNT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Tells when a reader has met so many new series that most of those it knows may be gone.
+#[derive(Clone, Copy, Debug)]
+struct SeriesGrowth {
+    counted_at: Instant,
+    first_count: Option<usize>,
+}
+
+impl SeriesGrowth {
+    fn new() -> Self {
+        Self { counted_at: Instant::now(), first_count: None }
+    }
+
+    fn is_too_much(&mut self, reader: &StoreReader) -> bool {
+        if self.counted_at.elapsed() < COUNT_INTERVAL {
+            return false;
+        }
+        self.counted_at = Instant::now();
+        let count = reader.known_series();
+        count > 2 * *self.first_count.get_or_insert(count) + MAX_NEW_SERIES
+    }
+}
+
 /// Each query has a reader of its own, so that its snapshot is stable. Readers are reused because catching up is cheaper than opening.
 #[derive(Debug)]
 pub(crate) struct ReaderPool {
     dir: PathBuf,
-    idle: Mutex<Vec<StoreReader>>,
+    idle: Mutex<Vec<(StoreReader, SeriesGrowth)>>,
     /// Reads the volumes that this recorder does not store.
     replicator: OnceLock<Arc<dyn Replicator>>,
     /// Set once the recording is known to be a share of a cluster, or may become one.
@@ -64,19 +93,29 @@ impl ReaderPool {
 
     pub(crate) fn snapshot(self: &Arc<Self>, scope: &ReadScope) -> Result<Snapshot, StoreError> {
         let idle = self.idle().pop();
-        let reader = match idle {
-            Some(mut reader) => {
+        let (reader, growth) = match idle {
+            Some((mut reader, growth)) => {
                 reader.refresh()?;
-                reader
+                (reader, growth)
             }
-            None => StoreReader::open_among(&self.dir, self.replicator.get().cloned())?,
+            None => {
+                let reader = StoreReader::open_among(&self.dir, self.replicator.get().cloned())?;
+                (reader, SeriesGrowth::new())
+            }
         };
         let (pool, scope) = (self.clone(), scope.clone());
         let diagnostics = Diagnostics::counting(pool.moved.clone()).into();
-        Ok(Snapshot { reader: Some(reader), pool, scope, topics: OnceLock::new(), diagnostics })
+        Ok(Snapshot {
+            reader: Some(reader),
+            growth,
+            pool,
+            scope,
+            topics: OnceLock::new(),
+            diagnostics,
+        })
     }
 
-    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<StoreReader>> {
+    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<(StoreReader, SeriesGrowth)>> {
         // The list is consistent whenever the lock is free.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -86,6 +125,7 @@ impl ReaderPool {
 pub(crate) struct Snapshot {
     /// `None` only while it is dropped.
     reader: Option<StoreReader>,
+    growth: SeriesGrowth,
     pool: Arc<ReaderPool>,
     pub(super) scope: ReadScope,
     topics: OnceLock<Vec<TopicSummary>>,
@@ -144,9 +184,13 @@ impl Deref for Snapshot {
 
 impl Drop for Snapshot {
     fn drop(&mut self) {
+        let Some(reader) = self.reader.take() else { return };
+        if self.growth.is_too_much(&reader) {
+            return;
+        }
         let mut idle = self.pool.idle();
         if idle.len() < MAX_IDLE_READERS {
-            idle.extend(self.reader.take());
+            idle.push((reader, self.growth));
         }
     }
 }

@@ -238,7 +238,8 @@ fn stored(
     view.read_past_damage(&want, &mut take, &mut |error| {
         tracing::warn!(%error, "rate rules restart without previous values");
     });
-    if store.shards().is_some() {
+    // The series of a staging table, or of one that was renewed since, have other numbers than the stored ones.
+    if !Arc::ptr_eq(view.table(), table) {
         let (all, mut own) = (view.all_series(), vec![LastValues::new(); found.len()]);
         for series in series.iter().copied() {
             let tags = all.tags().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));

@@ -209,6 +209,10 @@ impl App {
         Ok(Self { shared, authenticator, router })
     }
 
+    pub fn shared(&self) -> Arc<Shared> {
+        self.shared.clone()
+    }
+
     pub fn shutdown(&self) -> &Shutdown {
         &self.shared.shutdown
     }

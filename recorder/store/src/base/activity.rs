@@ -32,10 +32,12 @@ pub enum Work {
     Snapshot,
     Election,
     Checksum,
+    /// Freeing the memory of series that are gone.
+    SeriesRelease,
 }
 
 impl Work {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::JournalSync,
         Self::RaftSync,
         Self::Flush,
@@ -46,6 +48,7 @@ impl Work {
         Self::Snapshot,
         Self::Election,
         Self::Checksum,
+        Self::SeriesRelease,
     ];
 
     fn name(self) -> &'static str {
@@ -60,6 +63,7 @@ impl Work {
             Self::Snapshot => "snapshot",
             Self::Election => "election",
             Self::Checksum => "checksum",
+            Self::SeriesRelease => "series_release",
         }
     }
 

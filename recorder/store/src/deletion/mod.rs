@@ -28,6 +28,7 @@
 //! ```
 
 mod count;
+mod gone_series;
 mod keys;
 pub(crate) mod predicate;
 mod remote;

@@ -12,10 +12,10 @@ use crate::maintenance::compaction::rewrite::Omit;
 use crate::rows::{Memtable, tags_of};
 
 /// Holds back writers of rows until it is dropped.
-struct Pause<'a>(&'a Shared);
+pub(super) struct Pause<'a>(&'a Shared);
 
 impl<'a> Pause<'a> {
-    fn begin(shared: &'a Shared) -> Self {
+    pub(super) fn begin(shared: &'a Shared) -> Self {
         shared.state.lock().flush.pause_writes();
         Self(shared)
     }
@@ -95,7 +95,7 @@ impl Shared {
             },
             |tables| {
                 Arc::make_mut(&mut tables.catalog).tables.retain(|name| !which(name));
-                self.registry.forget(which);
+                self.registry().forget(which);
             },
         )
     }
@@ -103,7 +103,7 @@ impl Shared {
     fn drop_rows(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
         self.flush_all()?;
         for file in self.files() {
-            let part = file.open(&self.registry, &self.cache)?;
+            let part = file.open(&self.registry(), &self.cache)?;
             if part.tables().iter().any(|table| which(&table.table().name)) {
                 let omit = |table: &tidewire_table::Table| which(&table.name).then_some(Omit::All);
                 self.rewrite(&[file], omit, &|| false)?;
@@ -120,12 +120,12 @@ impl Shared {
         series: &[u32],
         times: &RangeInclusive<i64>,
     ) -> Result<(), StoreError> {
-        let Some(table) = self.registry.find(name) else { return Ok(()) };
+        let Some(table) = self.registry().find(name) else { return Ok(()) };
         let mut series = series.to_vec();
         series.sort_unstable();
         let without = part::Without { series: &series, times: times.clone() };
         let _rewrite = self.rewrite.foreground();
-        if self.registry.find(name).is_none_or(|now| now.id != table.id) {
+        if self.registry().find(name).is_none_or(|now| now.id != table.id) {
             // The table was dropped meanwhile, so these series ids are stale.
             return Ok(());
         }
@@ -137,7 +137,7 @@ impl Shared {
             if !file.touches(*times.start(), *times.end()) {
                 continue;
             }
-            let part = file.open(&self.registry, &self.cache)?;
+            let part = file.open(&self.registry(), &self.cache)?;
             if part
                 .of_table(table.id)
                 .flat_map(|own| own.series())
@@ -172,12 +172,12 @@ impl Shared {
         if has(&tables.active) || tables.frozen.as_ref().is_some_and(has) {
             return Ok(true);
         }
-        let name = self.registry.tables().get(table as usize).map(|table| table.name.clone());
+        let name = self.registry().tables().get(table as usize).map(|table| table.name.clone());
         if name.is_some_and(|name| tables.may_be_away(&name)) {
             return Ok(true);
         }
         for file in &tables.parts.files {
-            let part = file.open(&self.registry, &self.cache)?;
+            let part = file.open(&self.registry(), &self.cache)?;
             if part.of_table(table).next().is_some() {
                 return Ok(true);
             }

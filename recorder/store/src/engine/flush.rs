@@ -95,7 +95,7 @@ impl Flusher {
     fn flush(&self, memtable: &Memtable) -> Result<(), StoreError> {
         let began = Instant::now();
         let shared = &*self.shared;
-        let tables = shared.registry.tables();
+        let tables = shared.registry().tables();
         let TableState { keep: retention, volumes, .. } = shared.state.lock().tables.clone();
         let mut entries: Vec<Entry> = Vec::new();
         // IMPORTANT: the index must never be ahead of the journal. If a crash took back a seq that the index covers, the index

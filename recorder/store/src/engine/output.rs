@@ -213,6 +213,9 @@ impl Shared {
         for file in before.files.iter().filter(|file| !index.listing.parts.contains(&file.entry)) {
             file.remove();
         }
+        if new.rows() < before.rows() {
+            self.has_lost_rows.store(true, Ordering::Release);
+        }
         state.tables.parts = new.into();
         state.tables.marks = index.listing.marks.clone();
         settle(&mut state.tables);

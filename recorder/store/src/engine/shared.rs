@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 use tidewire_table::part::Cache;
 use tidewire_table::{DATABASE, Registry, TableName};
 
@@ -57,7 +57,12 @@ pub struct Shared {
     /// The clock of a simulation.
     pub clock: Option<Arc<AtomicI64>>,
     pub expiry: ExpiryTime,
-    pub registry: Arc<Registry>,
+    /// It is replaced only under `deleting`, `rewrite`, `index` and `state`, together with the row files.
+    pub registry: RwLock<Arc<Registry>>,
+    /// Is read-locked by those who keep the numbers of series without any of these locks.
+    pub series_numbers: RwLock<()>,
+    /// Rows have left the local files since the last search for series that are gone.
+    pub has_lost_rows: AtomicBool,
     /// The first problem that the scrub has found in each file.
     pub damage: Mutex<BTreeMap<PathBuf, Problem>>,
     /// Why this replica is known to have other rows than its log says.
@@ -151,12 +156,17 @@ impl Shared {
         cutoff(age, self.now())
     }
 
+    pub fn registry(&self) -> Arc<Registry> {
+        self.registry.read().clone()
+    }
+
     pub fn files(&self) -> Vec<Arc<RowFile>> {
         self.state.lock().tables.parts.files.clone()
     }
 
     pub fn tables(&self) -> Tables {
-        self.state.lock().tables.snapshot(&self.registry, &self.cache)
+        let state = self.state.lock();
+        state.tables.snapshot(&self.registry(), &self.cache)
     }
 
     pub fn topic_names(&self) -> HashSet<String> {

@@ -44,7 +44,7 @@ impl Shared {
 
     /// Applies a committed batch.
     pub fn write_bytes(&self, batch: &[u8], origin: Origin) -> Result<u64, StoreError> {
-        let runs = wire::get(batch, &self.registry).map_err(invalid_batch)?;
+        let runs = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
         self.insert(batch, runs, origin)
     }
 
@@ -63,7 +63,7 @@ impl Shared {
             self.wait_for_row_capacity(rows_len(batch.len()), origin != Origin::Client)?;
         if runs.iter().any(|(table, _)| table.is_dropped()) {
             // A table was dropped since the batch was begun. These rows create a new one.
-            let again = wire::get(batch, &self.registry).map_err(invalid_batch)?;
+            let again = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
             runs = again.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
         }
         let seq = state.take_seqs(1);

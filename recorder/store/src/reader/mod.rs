@@ -127,6 +127,12 @@ impl StoreReader {
         self.refresher.refresh(snapshot, &mut self.problems)
     }
 
+    /// How many series of tables it has in memory, including those that are gone by now.
+    #[doc(hidden)]
+    pub fn known_series(&self) -> usize {
+        self.snapshot.registry.series_count()
+    }
+
     pub fn dir(&self) -> &Path {
         &self.snapshot.dir
     }

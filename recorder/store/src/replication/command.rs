@@ -73,7 +73,7 @@ pub fn deletion(
     series: &[u32],
     times: &RangeInclusive<i64>,
 ) -> Option<Change> {
-    let known = shared.registry.find(name)?.series.read().clone();
+    let known = shared.registry().find(name)?.series.read().clone();
     let (first, last) = (*times.start(), *times.end());
     Some(Change::Delete { table: name.into(), series: tags_of(&known, series), first, last })
 }

@@ -44,7 +44,7 @@ impl Shared {
             })?;
             let entry = self.write_file(Kind::Tables, through, rows, (min, max), &file)?;
             entries.push(entry);
-            let part = RowFile::new(&self.dir, entry).open(&self.registry, &self.cache)?;
+            let part = RowFile::new(&self.dir, entry).open(&self.registry(), &self.cache)?;
             part.check().map_err(table_error)?;
             known.extend(part.tables().iter().map(|table| TableEntry::of(table.table())));
         }

@@ -18,7 +18,13 @@ pub struct RowFile {
     /// Set if the file is in an offloaded volume.
     remote: Option<RemoteFile>,
     part: Mutex<Option<Arc<Part>>>,
-    /// The file is obsolete, and is removed when its last reader drops it.
+    removal: Arc<PendingRemoval>,
+}
+
+/// Removes an obsolete file when its last reader drops it.
+#[derive(Debug)]
+struct PendingRemoval {
+    path: PathBuf,
     is_obsolete: AtomicBool,
 }
 
@@ -39,12 +45,18 @@ impl RowFile {
     }
 
     fn at(entry: Entry, path: PathBuf, remote: Option<RemoteFile>) -> Arc<Self> {
+        let removal = PendingRemoval { path: path.clone(), is_obsolete: AtomicBool::new(false) };
+        Arc::new(Self { entry, path, remote, part: Mutex::new(None), removal: removal.into() })
+    }
+
+    /// The same file, to be opened with another registry.
+    fn unopened(&self) -> Arc<Self> {
         Arc::new(Self {
-            entry,
-            path,
-            remote,
+            entry: self.entry,
+            path: self.path.clone(),
+            remote: self.remote.clone(),
             part: Mutex::new(None),
-            is_obsolete: AtomicBool::new(false),
+            removal: self.removal.clone(),
         })
     }
 
@@ -98,11 +110,11 @@ impl RowFile {
 
     /// Removes the file when its last reader drops it.
     pub fn remove(&self) {
-        self.is_obsolete.store(true, Ordering::Release);
+        self.removal.is_obsolete.store(true, Ordering::Release);
     }
 }
 
-impl Drop for RowFile {
+impl Drop for PendingRemoval {
     fn drop(&mut self) {
         if self.is_obsolete.load(Ordering::Acquire)
             && let Err(error) = std::fs::remove_file(&self.path)
@@ -120,6 +132,15 @@ impl Parts {
         let entries = entries.iter().filter(|entry| entry.kind == Kind::Tables);
         let files = entries.map(|e| known(e).unwrap_or_else(|| RowFile::new(dir, *e))).collect();
         Self { files }
+    }
+
+    /// The same files, to be opened with another registry.
+    pub(crate) fn unopened(&self) -> Self {
+        Self { files: self.files.iter().map(|file| file.unopened()).collect() }
+    }
+
+    pub(crate) fn rows(&self) -> u64 {
+        self.files.iter().map(|file| file.entry.rows).sum()
     }
 
     pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<RowFile>> {

@@ -48,7 +48,7 @@ impl TableState {
 
     /// Rows in files, memtables and offloaded volumes.
     pub fn rows(&self) -> u64 {
-        let files: u64 = self.parts.files.iter().map(|file| file.entry.rows).sum();
+        let files = self.parts.rows();
         let away: u64 = self.volumes.away().map(|(_, away)| away.rows).sum();
         files + away + self.active.rows + self.frozen.as_ref().map_or(0, |memtable| memtable.rows)
     }

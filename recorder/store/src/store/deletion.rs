@@ -29,11 +29,32 @@ impl Store {
         let Some(replicator) = self.replicator() else {
             return self.shared.delete_where(&predicate, false).map(drop);
         };
+        let numbers = self.shared.series_numbers.read();
         let selected = self.shared.select(&self.tables(), &predicate, true)?;
         let tables = selected.iter().filter(|it| !it.is_topic && !it.series.is_empty());
         let change =
             |it: &Selected| resolved(&self.shared, &it.table, &it.series, &deletion.times());
-        replicator.delete(deletion.clone(), tables.filter_map(change).collect())
+        let resolved = tables.filter_map(change).collect();
+        drop(numbers);
+        replicator.delete(deletion.clone(), resolved)
+    }
+
+    /// Frees the memory of series whose rows were deleted, have expired or are offloaded, and returns their number.
+    ///
+    /// The other series of their tables get new numbers, as after a drop. Whoever keeps such numbers from one batch to the next has
+    /// to compare the table's id, or to use [`Self::with_series_numbers`].
+    #[doc(hidden)]
+    pub fn free_gone_series(&self) -> Result<usize, StoreError> {
+        let freed = self.shared.free_gone_series()?;
+        self.staging.follow(self.shared.registry());
+        Ok(freed)
+    }
+
+    /// Runs `work` while all series keep their numbers.
+    #[doc(hidden)]
+    pub fn with_series_numbers<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _numbers = self.shared.series_numbers.read();
+        work()
     }
 
     /// Applies a committed deletion.

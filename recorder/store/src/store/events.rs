@@ -42,7 +42,8 @@ impl Store {
 
     /// Whether a table is an event table, or becomes one at its next write.
     pub fn keeps_events(&self, table: &TableName) -> bool {
-        self.is_declared(table) || self.shared.registry.find(table).is_some_and(|it| it.is_events())
+        self.is_declared(table)
+            || self.shared.registry().find(table).is_some_and(|it| it.is_events())
     }
 
     fn is_declared(&self, table: &TableName) -> bool {

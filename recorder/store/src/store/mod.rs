@@ -120,7 +120,7 @@ impl Store {
         let engine = Engine::start(dir, options, existed, lock, clock, Compactor::run_on)?;
         Ok(Self {
             shared: engine.shared.clone(),
-            staging: Registry::staging(engine.shared.registry.clone()).into(),
+            staging: Registry::staging(engine.shared.registry()).into(),
             engine,
             hooks: Hooks::default(),
             events: Default::default(),
@@ -161,7 +161,7 @@ impl Store {
 
     /// An empty batch of rows for this store's tables.
     pub fn batch(&self) -> Batch {
-        Batch::new(self.shared.registry.clone())
+        Batch::new(self.shared.registry())
     }
 
     /// Writes a batch atomically and returns its journal seq. It is durable once [`Self::wait`] has returned for that. Rows with

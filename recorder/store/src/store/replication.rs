@@ -127,11 +127,12 @@ impl Store {
                 shared.drop_tables(|name| *name == table)
             }
             Change::Delete { table, series, first, last } => {
+                let _numbers = shared.series_numbers.read();
                 let name = TableName::from(table);
-                let Some(table) = shared.registry.find(&name) else { return Ok(()) };
+                let Some(table) = shared.registry().find(&name) else { return Ok(()) };
                 // Series get their ids when the files that name them are opened.
                 for file in shared.files().iter().filter(|file| file.touches(first, last)) {
-                    file.open(&shared.registry, &shared.cache)?;
+                    file.open(&shared.registry(), &shared.cache)?;
                 }
                 shared.tables().held().view(&name, &(first..=last))?;
                 let known = table.series.read().clone();

@@ -42,7 +42,7 @@ impl Store {
 
     /// The stored columns of some fields of a table.
     pub fn columns_of(&self, table: &TableName, fields: &HashSet<String>) -> Vec<Column> {
-        let Some(table) = self.shared.registry.find(table) else { return Vec::new() };
+        let Some(table) = self.shared.registry().find(table) else { return Vec::new() };
         let schema = table.schema.read();
         schema.columns().iter().filter(|it| fields.contains(it.field())).cloned().collect()
     }

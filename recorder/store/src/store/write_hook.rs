@@ -53,7 +53,7 @@ impl Store {
         if self.hooks.hook.set(hook.clone()).is_ok() {
             let same = hook.clone();
             self.staging.watch(move |table| same.watches(table));
-            self.shared.registry.watch(move |table| hook.watches(table));
+            self.shared.registry().watch(move |table| hook.watches(table));
         }
     }
 

@@ -183,7 +183,7 @@ impl Compactor {
         let (mut near, mut files) = (Vec::new(), Vec::new());
         for at in shortlist(&entries, &volumes, u64::MAX, self.threshold) {
             let file = parts.files[at].clone();
-            let candidate = match file.open(&shared.registry, &shared.cache) {
+            let candidate = match file.open(&shared.registry(), &shared.cache) {
                 Ok(part) => {
                     let tables = part.tables().iter().map(|table| table.table().id).collect();
                     let age = shared.age_of(&file)?;

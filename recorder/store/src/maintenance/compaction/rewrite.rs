@@ -48,7 +48,7 @@ impl Shared {
     ) -> Result<Option<Option<Entry>>, StoreError> {
         let mut open = Vec::with_capacity(files.len());
         for file in files {
-            open.push(file.open(&self.registry, &self.cache)?);
+            open.push(file.open(&self.registry(), &self.cache)?);
         }
         let mut tables: Vec<(Arc<Table>, Vec<Layer>)> = Vec::new();
         for own in open.iter().flat_map(|part| part.tables()) {

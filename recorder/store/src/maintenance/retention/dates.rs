@@ -84,7 +84,7 @@ impl Shared {
             return Some(dates);
         }
         let file = parts.files.iter().find(|file| file.entry == entry)?;
-        let part = file.open(&self.registry, &self.cache).ok()?;
+        let part = file.open(&self.registry(), &self.cache).ok()?;
         for own in part.tables() {
             let Some((first, last)) = own.times() else { continue };
             let received = self.late_rows.lock().received(&own.table().name, &(first..=last));

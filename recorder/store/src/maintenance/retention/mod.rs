@@ -199,7 +199,7 @@ impl Shared {
             }
             Target::File(entry) => {
                 let file = self.files().into_iter().find(|file| file.entry == *entry);
-                let part = file.and_then(|file| file.open(&self.registry, &self.cache).ok());
+                let part = file.and_then(|file| file.open(&self.registry(), &self.cache).ok());
                 let tables = part.iter().flat_map(|part| part.tables()).filter_map(|own| {
                     let ((first, last), name) = (own.times()?, &own.table().name);
                     let end = before(self.age(retention, name)).min(last.saturating_add(1));
@@ -222,8 +222,8 @@ impl Shared {
         let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
         all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, seq, .. }| {
             let overlaps = |(first, last): (i64, i64)| first < times.end && last >= times.start;
-            let id = self.registry.find(table).map(|table| table.id);
-            let has = |file: &Arc<RowFile>| match (file.open(&self.registry, &self.cache), id) {
+            let id = self.registry().find(table).map(|table| table.id);
+            let has = |file: &Arc<RowFile>| match (file.open(&self.registry(), &self.cache), id) {
                 (Ok(part), Some(id)) => part.of_table(id).filter_map(|it| it.times()).any(overlaps),
                 _ => false,
             };
@@ -315,7 +315,7 @@ impl Shared {
             }
             Kind::Tables => {
                 let file = parts.files.iter().find(|file| file.entry == entry);
-                let part = file.and_then(|file| file.open(&self.registry, &self.cache).ok());
+                let part = file.and_then(|file| file.open(&self.registry(), &self.cache).ok());
                 let tables = part.iter().flat_map(|part| part.tables());
                 let catalog = self.state.lock().tables.catalog.clone();
                 tables.map(|table| catalog.title(&table.table().name)).collect()
@@ -349,7 +349,7 @@ impl Shared {
             return Ok(false);
         };
         let retention = self.state.lock().tables.keep.clone();
-        let part = file.open(&self.registry, &self.cache)?;
+        let part = file.open(&self.registry(), &self.cache)?;
         let own = part.tables().iter().map(|table| {
             let mut series = table.series().to_vec();
             series.sort_unstable();
@@ -440,7 +440,7 @@ impl Shared {
 
     /// Whether a file has only rollups. `false` if it is unreadable.
     fn is_rollup(&self, file: &RowFile) -> bool {
-        let part = file.open(&self.registry, &self.cache);
+        let part = file.open(&self.registry(), &self.cache);
         part.is_ok_and(|part| part.tables().iter().all(|own| Rollup::is_one(&own.table().name)))
     }
 
@@ -466,7 +466,7 @@ impl Shared {
 
     /// Whether a table in a file has rows so far past their retention that rewriting the file pays.
     fn is_due(&self, retention: &Retention, file: &RowFile, now: i64) -> Result<bool, StoreError> {
-        let part = file.open(&self.registry, &self.cache)?;
+        let part = file.open(&self.registry(), &self.cache)?;
         Ok(part.tables().iter().any(|own| {
             let age = self.age(retention, &own.table().name);
             own.times().is_some_and(|(first, _)| is_far_beyond(age, first, now))
@@ -513,7 +513,7 @@ impl Shared {
     /// The longest retention of the tables in a file.
     pub fn age_of(&self, file: &RowFile) -> Result<Option<Duration>, StoreError> {
         let retention = self.state.lock().tables.keep.clone();
-        let part = file.open(&self.registry, &self.cache)?;
+        let part = file.open(&self.registry(), &self.cache)?;
         let mut ages = part.tables().iter().map(|table| self.age(&retention, &table.table().name));
         let first = ages.next().flatten();
         Ok(ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b))))

@@ -257,8 +257,8 @@ impl Shared {
         let _rewrite = self.rewrite.foreground();
         let source = TableName::from(moved.source.clone());
         if let Some(entry) = &moved.table {
-            entry.register(&self.registry);
-            let entry = TableEntry::of(&self.registry.table(&source));
+            entry.register(&self.registry());
+            let entry = TableEntry::of(&self.registry().table(&source));
             self.publish(
                 |listing| listing.add_tables([entry]),
                 |tables| {

@@ -57,7 +57,7 @@ impl Shared {
             }
             let file = parts.files.iter().find(|file| file.entry == *entry).cloned();
             let file = file.unwrap_or_else(|| RowFile::new(&self.dir, *entry));
-            for own in file.open(&self.registry, &self.cache)?.tables() {
+            for own in file.open(&self.registry(), &self.cache)?.tables() {
                 let table = own.table();
                 let known = tables.entry(table.name.clone()).or_insert((table.clone(), Vec::new()));
                 known.1.push(Layer::Part(own.clone()));

@@ -145,6 +145,7 @@ impl Shared {
         remote_files: &RemoteFiles,
         entries: &mut Vec<Entry>,
     ) -> Result<Vec<TableEntry>, StoreError> {
+        let _numbers = self.series_numbers.read();
         let mut tables = BTreeMap::new();
         let files = remote_files.iter().filter(|remote| !remote.item.samples);
         let files: Vec<Arc<RowFile>> =
@@ -154,7 +155,7 @@ impl Shared {
             let within = files.iter().filter(|file| file.touches(*times.start(), *times.end()));
             let within: Vec<Arc<RowFile>> = within.cloned().collect();
             for file in &within {
-                for table in file.open(&self.registry, &self.cache)?.tables() {
+                for table in file.open(&self.registry(), &self.cache)?.tables() {
                     tables.insert(table.table().id, TableEntry::of(table.table()));
                 }
             }
