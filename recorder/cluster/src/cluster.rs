@@ -171,6 +171,14 @@ impl Cluster {
         }
     }
 
+    /// Tells the replicas now how far data has aged, if this recorder leads. A simulation cannot wait for the next order.
+    #[doc(hidden)]
+    pub fn order_expiry(&self) {
+        if let Some(runtime) = &self.runtime {
+            runtime.block_on(crate::expiry::order(&self.proposer, &self.store));
+        }
+    }
+
     /// The fatal error for which this recorder should stop, if any.
     pub fn failure(&self) -> Option<String> {
         if let Some(error) = self.proposer.fatal.lock().clone() {

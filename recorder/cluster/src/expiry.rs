@@ -16,18 +16,21 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>) {
     loop {
         sleep(INTERVAL).await;
-        if !proposer.is_leader() || proposer.trouble().is_some() {
-            continue;
-        }
-        let Some(own) = block_in_place(|| store.expiry_order()) else { continue };
-        let Some(time) = time_of_majority(clocks_of_voters(&proposer, own.time).await) else {
-            continue;
-        };
-        let order = ExpiryOrder { time, ..own };
-        let head = CommandHeader { expiry: Some(order), ..CommandHeader::default() };
-        if let Err(error) = proposer.submit(head, Vec::new()).await {
-            tracing::debug!(%error, "the time of retention was not committed");
-        }
+        order(&proposer, &store).await;
+    }
+}
+
+/// Commits an order, if this recorder leads and something expires by age.
+pub async fn order(proposer: &Arc<Proposer>, store: &Store) {
+    if !proposer.is_leader() || proposer.trouble().is_some() {
+        return;
+    }
+    let Some(own) = block_in_place(|| store.expiry_order()) else { return };
+    let Some(time) = time_of_majority(clocks_of_voters(proposer, own.time).await) else { return };
+    let order = ExpiryOrder { time, ..own };
+    let head = CommandHeader { expiry: Some(order), ..CommandHeader::default() };
+    if let Err(error) = proposer.submit(head, Vec::new()).await {
+        tracing::debug!(%error, "the time of retention was not committed");
     }
 }
 

@@ -137,7 +137,7 @@ impl Shared {
     /// IMPORTANT: read it before the ages. A later time may be one at which a retention policy had become longer.
     pub fn expiry_time(&self) -> i64 {
         let state = self.expiry.state.lock();
-        if !state.follows_log || self.clock.is_some() {
+        if !state.follows_log {
             drop(state);
             return self.steady_now();
         }

@@ -2,12 +2,17 @@
 
 use std::sync::Arc;
 
+use tidewire_store::replication::restore::{Exporter, Part, Selection};
 use tidewire_store::replication::shards::{GroupChange, HashFunction, KeyRule, ShardMap, Sharding};
+use tidewire_store::{StoreError, StoreReader};
 
-use super::node::{Node, until};
+use super::node::{Node, StoppedNode, until};
 use super::{World, text};
 
 const MAX_GROUPS: usize = 3;
+
+/// After this time a group that has lost its slots captures no samples.
+const CAPTURE_END_NS: i64 = 10_000_000_000;
 
 impl Node {
     fn map(&self) -> Option<Arc<ShardMap>> {
@@ -34,10 +39,13 @@ impl World {
         self.started_groups += 1;
         for at in 0..size {
             let member = self.nodes.first().and_then(|node| node.cluster.as_ref());
-            let addresses = ("127.0.0.1:0".parse().unwrap(), member.map(|it| it.address()));
-            let (dir, cluster) =
-                (self.root.path().join(format!("{name}-{at}")), is_cluster.then_some(addresses));
-            self.nodes.push(Node::start(dir, &name, &self.environment, cluster));
+            let new = StoppedNode {
+                dir: self.root.path().join(format!("{name}-{at}")),
+                group: name.clone(),
+                address: is_cluster.then(|| "127.0.0.1:0".parse().unwrap()),
+                join: member.map(|it| it.address()),
+            };
+            self.nodes.push(self.start_again(new));
         }
         let voters = |node: &Node| {
             let replicator = node.store.replicator();
@@ -81,11 +89,53 @@ impl World {
         self.await_map("it gets no further samples", |map| {
             map.named(&name).is_some_and(|it| !map.captors.at(i64::MAX).owners.has(it.id))
         });
-        self.environment.clock.fetch_add(10_000_000_000, std::sync::atomic::Ordering::Relaxed);
+        self.set_time(self.now() + CAPTURE_END_NS);
         self.nodes[0].change(GroupChange::Remove { name: name.clone(), is_lost: false })?;
         self.await_map("the group is removed", |map| map.named(&name).is_none());
-        leaving.into_iter().for_each(|node| node.stop(false));
+        leaving.into_iter().for_each(|node| drop(node.stop(false)));
         Ok(())
+    }
+
+    /// Removes the group of a node as lost, lets it wake, and restores its rows in the others.
+    pub fn lose_group(&mut self, at: usize) -> Result<(), String> {
+        if self.draining.is_some() || self.groups().count() == 1 {
+            return Ok(());
+        }
+        let name = self.nodes[at].group.clone();
+        let lost = self.nodes.extract_if(.., |node| node.group == name);
+        let lost: Vec<StoppedNode> = lost.map(|node| node.stop(false)).collect();
+        self.nodes[0].change(GroupChange::Remove { name: name.clone(), is_lost: true })?;
+        self.await_map("no group captures for it", |map| {
+            let captors = map.captors.at(i64::MAX).owners.counts();
+            map.named(&name).is_none() && captors.keys().all(|id| map.group(*id).is_some())
+        });
+        self.set_time(self.now() + CAPTURE_END_NS);
+        self.restore(&StoreReader::open(&lost[0].dir).map_err(text)?).map_err(text)?;
+
+        let woken: Vec<Node> = lost.into_iter().map(|it| self.start_again(it)).collect();
+        let rows: String = (0..20).map(|at| format!("woken,point=p{at} v=1\n")).collect();
+        let written = woken[0].post("/write", "text/plain", &rows);
+        woken.into_iter().for_each(|node| drop(node.stop(true)));
+        if written.is_ok() {
+            return Err(format!("group {name} has acknowledged rows after its removal"));
+        }
+        self.roll(0)
+    }
+
+    fn restore(&self, share: &StoreReader) -> Result<(), StoreError> {
+        let mut send = |part: Part| {
+            let bytes = part.encode().into();
+            loop {
+                match self.nodes[0].store.restore_part(Part::decode(&bytes)?) {
+                    // The groups report their addresses to the new coordinator, which changes the map.
+                    Err(StoreError::Alone { what }) if what.contains("has changed") => {}
+                    restored => return restored,
+                }
+            }
+        };
+        let exporter = Exporter::new(share)?;
+        exporter.send_databases(&Selection::default(), &mut send)?;
+        exporter.sources().iter().try_for_each(|source| exporter.send_source(source, &mut send))
     }
 
     pub fn reshard(&mut self, hash: HashFunction, by_host: bool) {

@@ -3,7 +3,9 @@
 //! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it continues with further ones.
 
 mod check;
+mod crash_point;
 mod events;
+mod faults;
 mod groups;
 mod model;
 mod node;
@@ -23,7 +25,10 @@ use tidewire_idl::{Guid, Sample, SampleInfo};
 use events::{EVENTS, Events};
 use model::Model;
 use node::{Environment, Node, until};
-use script::{DAY, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_sharded};
+use script::{
+    DAY, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_faulty,
+    generate_lost_groups, generate_sharded,
+};
 
 struct World {
     /// Those of a group are adjacent.
@@ -58,10 +63,7 @@ impl World {
         let mut world = Self {
             nodes: Vec::new(),
             root: tempfile::tempdir().unwrap(),
-            environment: Environment {
-                clock: Arc::new(AtomicI64::new(START)),
-                sharding: Arc::default(),
-            },
+            environment: Environment { clock: AtomicI64::new(START), sharding: Arc::default() },
             model: Model::default(),
             events: Events::default(),
             keep: None,
@@ -102,12 +104,23 @@ impl World {
     }
 
     fn restart(&mut self, at: usize, is_kill: bool) {
-        let node = self.nodes.remove(at);
-        let cluster = node.cluster.as_ref().map(|it| (it.address(), None));
-        let (dir, group) = (node.dir.clone(), node.group.clone());
-        node.stop(is_kill);
-        self.nodes.insert(at, Node::start(dir, &group, &self.environment, cluster));
-        self.nodes[at].configure(self.keep, self.fine);
+        let stopped = self.nodes.remove(at).stop(is_kill);
+        let mut node = self.start_again(stopped);
+        node.configure(self.keep, self.fine);
+        self.nodes.insert(at, node);
+        self.await_leaders();
+    }
+
+    fn now(&self) -> i64 {
+        self.environment.clock.load(Ordering::Relaxed)
+    }
+
+    fn set_time(&self, time: i64) {
+        self.environment.clock.store(time, Ordering::Relaxed);
+        self.nodes.iter().for_each(|node| node.clock.store(time, Ordering::Relaxed));
+    }
+
+    fn await_leaders(&self) {
         let has_leader =
             |node: &Node| node.store.replicator().is_none_or(|it| it.trouble().is_none());
         until("all nodes have a leader", || self.nodes.iter().all(has_leader));
@@ -209,8 +222,8 @@ impl World {
     }
 
     fn apply(&mut self, step: &Step, at: usize) -> Result<(), String> {
-        let clock = self.environment.clock.clone();
-        let (now, is_alone) = (clock.load(Ordering::Relaxed), self.nodes[0].cluster.is_none());
+        let now = self.now();
+        let is_alone = self.nodes[0].cluster.is_none();
         // Changes of windows with expired rows count once they are rolled up.
         let mut changed = i64::MAX;
         let of_events = match step {
@@ -282,11 +295,13 @@ impl World {
             Step::Roll => self.roll(at)?,
             Step::Flush => self.nodes[at].store.seal().map_err(text)?,
             Step::Maintain => {
+                self.nodes.iter().for_each(Node::order_expiry);
+                self.settle();
                 let store = &self.nodes[at].store;
                 store.seal().and_then(|()| store.maintain()).map_err(text)?;
                 tidewire_tiers::expire(store).map_err(text)?;
             }
-            Step::Pass(by) => clock.store(now + by, Ordering::Relaxed),
+            Step::Pass(by) => self.set_time(now + by),
             Step::Restart { is_kill } => self.restart(at, is_kill),
             Step::ToTier if is_alone => {
                 let (store, folder) = (
@@ -335,9 +350,11 @@ impl World {
             Step::CancelDrain => self.cancel_drain(at)?,
             Step::RemoveGroup => self.remove_group()?,
             Step::Reshard(hash, by_host) => self.reshard(hash, by_host),
+            Step::LoseGroup => self.lose_group(at)?,
+            Step::Faulty(fault, steps) => self.with_fault(fault, &steps, at)?,
         }
         let days = self.keep.into_iter().chain((self.policy > 0).then_some(self.policy)).min();
-        let cutoff = days.map_or(0, |days| clock.load(Ordering::Relaxed) - days * DAY);
+        let cutoff = days.map_or(0, |days| self.now() - days * DAY);
         self.model.horizon = self.model.horizon.max(cutoff);
         if changed.min(of_events) < self.model.horizon { self.roll(at) } else { Ok(()) }
     }
@@ -424,6 +441,16 @@ fn three_recorders_equal_the_model() {
 #[test]
 fn groups_equal_the_model_while_they_are_added_and_drained() {
     explore(Shape::Cluster(&[1, 1]), 2, generate_sharded);
+}
+
+#[test]
+fn replicas_equal_the_model_and_each_other_after_faults() {
+    explore(Shape::Cluster(&[3]), 1, generate_faulty);
+}
+
+#[test]
+fn groups_equal_the_model_after_one_is_lost_and_restored() {
+    explore(Shape::Cluster(&[1, 1]), 1, generate_lost_groups);
 }
 
 /// Its first rows are older than any shard map.

@@ -57,6 +57,66 @@ pub enum Step {
     RemoveGroup,
     /// Changes the hash function, and whether tables have the key `host`.
     Reshard(HashFunction, bool),
+    /// The group of the step's node is lost, removed, restored from its folder, and then wakes.
+    LoseGroup,
+    /// The step's node has a fault, while the others take these steps.
+    Faulty(Fault, Vec<Step>),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Fault {
+    Down,
+    /// Its clock is ahead by this time.
+    WrongClock(i64),
+    /// It crashes after this many file operations, most often within an entry.
+    Crash(usize),
+    /// One of its files is damaged.
+    Damage,
+}
+
+/// As [`generate`], with faults of replicas.
+pub fn generate_faulty(seed: u64) -> Vec<(Step, u64)> {
+    let mut random = StdRng::seed_from_u64(!seed);
+    let steps = generate(seed, 50);
+    let passed = steps.iter().map(|(step, _)| if let Step::Pass(by) = step { *by } else { 0 });
+    let now = START + passed.sum::<i64>();
+    let mut script = Vec::new();
+    for some in steps.chunks(5) {
+        let (plain, during) = some.split_at(2);
+        script.extend_from_slice(plain);
+        let fault = match random.random_range(0..6) {
+            0 => Fault::Down,
+            1 => Fault::WrongClock([-400, 20, 400][random.random_range(0..3)] * DAY),
+            2 => Fault::Damage,
+            _ => Fault::Crash(random.random_range(0..30)),
+        };
+        // Without the faulty one, the group has no recorder to spare.
+        let during = during.iter().filter(|(step, _)| !matches!(step, Step::Restart { .. }));
+        let during = during.map(|(step, _)| step.clone()).collect();
+        script.push((Step::Faulty(fault, during), random.random()));
+    }
+    // These are too rare to leave to chance: a wrong clock or an outdated policy would expire rows that are rolled up.
+    let rows = vec![((0, 0, now - 2 * HOUR), [Some(1.0), None])];
+    let longer_policy = vec![Step::Alter(0), Step::Keep(None), Step::Pass(12 * DAY)];
+    let ending = [
+        Step::Alter(10),
+        Step::Write(rows),
+        Step::Roll,
+        Step::Faulty(Fault::WrongClock(400 * DAY), Vec::new()),
+        Step::Faulty(Fault::Down, longer_policy),
+    ];
+    script.extend(ending.map(|step| (step, random.random())));
+    script
+}
+
+/// As [`generate`], while groups are lost.
+pub fn generate_lost_groups(seed: u64) -> Vec<(Step, u64)> {
+    generate_with(seed, 70, 6, |number, _| match number {
+        30 | 60 => Some(Step::LoseGroup),
+        40 => Some(Step::AddGroup(1)),
+        41 => Some(Step::Pass(HOUR)),
+        _ => None,
+    })
 }
 
 /// Each step has a number that chooses its node and the queries after it.

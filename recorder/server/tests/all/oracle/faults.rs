@@ -1,0 +1,148 @@
+//! The steps in which one replica has a fault, while the others go on.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use tidewire_store::replication::checksum::Comparison;
+
+use super::node::{Node, StoppedNode, until};
+use super::script::{Fault, Step};
+use super::{World, check, text};
+
+/// A smaller group has no quorum without the replica.
+const MIN_REPLICAS: usize = 3;
+
+impl World {
+    /// Runs some steps on the other recorders. The faulty one keeps its old settings meanwhile.
+    pub fn with_fault(&mut self, fault: Fault, steps: &[Step], at: usize) -> Result<(), String> {
+        let group = self.nodes[at].group.clone();
+        if self.nodes.iter().filter(|node| node.group == group).count() < MIN_REPLICAS {
+            return self.apply_all(steps, at);
+        }
+        let victim = self.nodes.remove(at);
+        let victim = match fault {
+            Fault::Down => self.while_down(victim, steps, at)?,
+            Fault::WrongClock(offset) => self.with_wrong_clock(victim, offset, steps, at)?,
+            Fault::Crash(operations) => self.with_crash(victim, operations, steps, at)?,
+            Fault::Damage => self.with_damage(victim, steps, at)?,
+        };
+        self.nodes.insert(at, victim);
+        self.set_time(self.now());
+        self.nodes[at].configure(self.keep, self.fine);
+        self.await_leaders();
+        self.settle();
+        self.compare_replicas(&group)
+    }
+
+    fn apply_all(&mut self, steps: &[Step], at: usize) -> Result<(), String> {
+        self.await_leaders();
+        steps.iter().try_for_each(|step| self.apply(step, at % self.nodes.len()))
+    }
+
+    fn while_down(&mut self, victim: Node, steps: &[Step], at: usize) -> Result<Node, String> {
+        let old_keep = self.keep;
+        let stopped = victim.stop(true);
+        self.apply_all(steps, at)?;
+        // Its maintenance runs before it has heard of any change, and again before its settings have arrived.
+        let opened = stopped.open(&self.environment);
+        opened.configure(old_keep, self.fine);
+        opened.store.maintain().map_err(text)?;
+        let victim = opened.start(&self.environment);
+        self.expire_on(&victim)?;
+        Ok(victim)
+    }
+
+    fn with_wrong_clock(
+        &mut self,
+        victim: Node,
+        offset: i64,
+        steps: &[Step],
+        at: usize,
+    ) -> Result<Node, String> {
+        victim.clock.store(self.now() + offset, Ordering::Relaxed);
+        self.expire_on(&victim)?;
+        self.apply_all(steps, at)?;
+        self.expire_on(&victim)?;
+        Ok(victim)
+    }
+
+    fn with_crash(
+        &mut self,
+        victim: Node,
+        operations: usize,
+        steps: &[Step],
+        at: usize,
+    ) -> Result<Node, String> {
+        let crash_point = victim.crash_point.clone();
+        crash_point.arm(Some(operations));
+        self.apply_all(steps, at)?;
+        self.await_caught_up(&victim);
+        crash_point.arm(None);
+        let stopped = victim.stop(true);
+        crash_point.rewind();
+        Ok(self.start_again(stopped))
+    }
+
+    fn with_damage(&mut self, victim: Node, steps: &[Step], at: usize) -> Result<Node, String> {
+        let stopped = victim.stop(false);
+        flip_a_byte(&stopped.dir.join("parts"));
+        let victim = self.start_again(stopped);
+        self.apply_all(steps, at)?;
+        self.await_caught_up(&victim);
+        victim.store.scrub();
+        if victim.store.damage().is_empty() && !victim.is_replaced() {
+            return Ok(victim);
+        }
+        until("it has the files of a peer", || victim.is_replaced());
+        Ok(self.start_again(victim.stop(false)))
+    }
+
+    pub fn start_again(&self, stopped: StoppedNode) -> Node {
+        stopped.open(&self.environment).start(&self.environment)
+    }
+
+    fn await_caught_up(&self, victim: &Node) {
+        let peers = self.nodes.iter().filter(|node| node.group == victim.group);
+        let last = peers.map(Node::reached).max().unwrap_or(0);
+        until("it has caught up", || victim.reached() >= last || victim.is_replaced());
+    }
+
+    fn expire_on(&self, victim: &Node) -> Result<(), String> {
+        self.nodes.iter().chain([victim]).for_each(Node::order_expiry);
+        self.await_caught_up(victim);
+        victim.store.seal().and_then(|()| victim.store.maintain()).map_err(text)
+    }
+
+    /// Compares each replica of a group with the model, and all replicas with each other.
+    fn compare_replicas(&mut self, group: &str) -> Result<(), String> {
+        for node in self.nodes.iter().filter(|node| node.group == group) {
+            check::rows(node, &mut self.model)?;
+            self.events.check(node, self.model.horizon)?;
+        }
+        let replicator = self.nodes[0].store.replicator().unwrap();
+        let is_complete = |all: &Vec<Comparison>| all.iter().all(|it| it.problems.is_empty());
+        let mut request = rand::random();
+        let mut comparisons = None;
+        until("all replicas are compared", || {
+            comparisons = replicator.compare_replicas(request);
+            // A round fails if the leader changes meanwhile.
+            request += u64::from(comparisons.is_some());
+            comparisons.as_ref().is_some_and(is_complete)
+        });
+        let differences = comparisons.into_iter().flatten().flat_map(|it| it.differences);
+        check::same("the differences of the replicas", differences.collect(), Vec::new())
+    }
+}
+
+/// Damages the newest data file, if there is one.
+fn flip_a_byte(parts: &Path) {
+    let files = fs::read_dir(parts).into_iter().flatten().flatten();
+    let Some(file) = files.map(|entry| entry.path()).max() else { return };
+    let mut bytes = fs::read(&file).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 0x55;
+    // A new file, since a snapshot for a peer may share the old one.
+    fs::remove_file(&file).unwrap();
+    fs::write(&file, bytes).unwrap();
+}
