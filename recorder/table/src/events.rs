@@ -3,8 +3,6 @@
 //! Their rows are identified by series, time and *arrival number*. That number is assigned once and stored in a hidden column, so
 //! writing a stored row again changes nothing, as in any table. A row without one has the number 0.
 
-use std::collections::HashMap;
-
 use crate::batch::{Batch, Rows};
 use crate::cells::{Cells, Kind, Value, Values};
 use crate::name::TableName;
@@ -102,25 +100,39 @@ impl Rows {
         if self.is_numbered() || self.ascends() {
             return 0;
         }
-        let mut fields = HashMap::new();
-        let field = |(column, ..): &'_ (Column, u32, Cells)| {
-            let next = fields.len();
-            *fields.entry(column.field().to_owned()).or_insert(next)
-        };
-        let fields: Vec<usize> = self.columns.iter().map(field).collect();
-        // For each field, the last group of ties that has set it.
-        let (mut set_by, mut count) = (vec![usize::MAX; fields.len()], 0);
-        let order = self.sorted_places();
-        let ties = order.chunk_by(|a, b| a.0 == b.0).filter(|ties| ties.len() > 1);
-        for (group, ties) in ties.enumerate() {
-            for (_, row) in ties {
-                let own = (0..fields.len()).filter(|column| self.get(*column, *row).is_some());
-                let again =
-                    own.filter(|it| std::mem::replace(&mut set_by[fields[*it]], group) == group);
-                count += u64::from(again.count() > 0);
+        // Rows that share their series and time are one group.
+        let mut group_of_row = vec![0; self.times.len()];
+        let mut group_count = 0;
+        for ties in self.sorted_places().chunk_by(|a, b| a.0 == b.0) {
+            ties.iter().for_each(|(_, row)| group_of_row[*row] = group_count);
+            group_count += 1;
+        }
+        if group_count == self.times.len() {
+            return 0;
+        }
+        let mut columns: Vec<(&str, &Cells)> =
+            self.columns.iter().map(|(column, _, cells)| (column.field(), cells)).collect();
+        columns.sort_unstable_by_key(|(field, _)| *field);
+
+        // It goes column by column, since that is the order of the cells in memory.
+        let mut last_field_of_group = vec![usize::MAX; group_count];
+        let mut overwrites = vec![false; self.times.len()];
+        let mut rows = Vec::new();
+        for (field, own_columns) in columns.chunk_by(|a, b| a.0 == b.0).enumerate() {
+            rows.clear();
+            for (_, cells) in own_columns {
+                let ended_rows = cells.len().min(self.times.len());
+                rows.extend((0..ended_rows).filter(|row| cells.has(*row)));
+            }
+            rows.sort_unstable();
+            rows.dedup();
+            for &row in &rows {
+                let last_field = &mut last_field_of_group[group_of_row[row]];
+                overwrites[row] |= *last_field == field;
+                *last_field = field;
             }
         }
-        count
+        overwrites.into_iter().filter(|does| *does).count() as u64
     }
 
     fn has_ties(&self) -> bool {

@@ -1,7 +1,7 @@
 //! The schema of a table. Columns are added, and never removed.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
@@ -26,6 +26,8 @@ pub struct Schema {
     /// The columns of each field that have a logical type.
     typed: HashMap<Box<str>, Vec<u32>>,
     has_timestamps_or_lists: bool,
+    /// Writes need it, and computing it sorts all fields.
+    field_of_columns: OnceLock<Vec<u32>>,
 }
 
 /// A field as readers see it: one column, or several that it widened to.
@@ -54,6 +56,7 @@ impl Schema {
         *self.known.entry(column.clone()).or_insert_with(|| {
             let number = self.columns.len() as u32;
             self.columns.push(column.clone());
+            self.field_of_columns.take();
             if column.is_arrival() {
                 self.arrival = Some(number);
             } else if column.has_logical_type() {
@@ -170,6 +173,10 @@ impl Schema {
 
     /// For each column, the index of its field in [`Self::fields`]; `u32::MAX` for arrival numbers.
     pub fn field_of_columns(&self) -> Vec<u32> {
+        self.field_of_columns.get_or_init(|| self.find_fields_of_columns()).clone()
+    }
+
+    fn find_fields_of_columns(&self) -> Vec<u32> {
         let mut places = vec![ARRIVAL_FIELD; self.columns.len()];
         for (place, field) in (0..).zip(self.fields()) {
             field.columns.iter().for_each(|column| places[*column as usize] = place);

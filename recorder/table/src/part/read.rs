@@ -49,6 +49,8 @@ pub struct PartTable {
     numbers: OnceLock<SeriesNumbers>,
     /// The table's number of each column.
     columns: Vec<u32>,
+    /// Each number with its index in `columns`, ascending.
+    column_places: Vec<(u32, u32)>,
     entry: Entry,
     /// Number of its first stream in the file.
     first: u32,
@@ -230,8 +232,20 @@ impl PartTable {
         let table = registry.table(&entry.name);
         let tags = std::mem::take(&mut entry.tags);
         table.declare(tags.iter().map(|(name, _)| &**name));
-        let columns = entry.columns.iter().map(|entry| table.column(&entry.column)).collect();
-        Self { source, table, tags: tags.into(), numbers: OnceLock::new(), columns, entry, first }
+        let columns: Vec<u32> =
+            entry.columns.iter().map(|entry| table.column(&entry.column)).collect();
+        let mut column_places: Vec<(u32, u32)> = columns.iter().copied().zip(0..).collect();
+        column_places.sort_unstable();
+        Self {
+            source,
+            table,
+            tags: tags.into(),
+            numbers: OnceLock::new(),
+            columns,
+            column_places,
+            entry,
+            first,
+        }
     }
 
     /// IMPORTANT: this precedes handing the table out, since a view takes its snapshot of the series before it asks any file.
@@ -305,7 +319,7 @@ impl PartTable {
 
     /// The statistics of a column in a block; `None` if the file lacks the column.
     pub fn known(&self, block: usize, column: u32) -> Option<ColumnStats<'_>> {
-        let at = self.columns.iter().position(|number| *number == column)?;
+        let at = self.place_of(column)?;
         Some(self.entry.columns[at].known(block))
     }
 
@@ -339,7 +353,7 @@ impl PartTable {
 
     /// The cells of a column in a block; `None` if no row of it has a value.
     pub fn cells(&self, block: usize, column: u32) -> Result<Option<Arc<Cells>>, TableError> {
-        let Some(at) = self.columns.iter().position(|number| *number == column) else {
+        let Some(at) = self.place_of(column) else {
             return Ok(None);
         };
         let entry = &self.entry.blocks[block];
@@ -357,6 +371,12 @@ impl PartTable {
         let cells = Arc::new(cells);
         self.source.cache.put(key, Decoded::Cells(cells.clone()));
         Ok(Some(cells))
+    }
+
+    /// The index of a column in this file.
+    fn place_of(&self, column: u32) -> Option<usize> {
+        let at = self.column_places.binary_search_by_key(&column, |(number, _)| *number).ok()?;
+        Some(self.column_places[at].1 as usize)
     }
 
     fn key(&self, block: usize, stream: usize) -> (u64, u32) {

@@ -171,6 +171,15 @@ fn interleave<T: Ord + Copy>(
     count + outside
 }
 
+/// The columns of each field that has several of them among `numbers`. Most fields have one.
+fn shared_fields(numbers: &[u32], fields: &[u32]) -> HashMap<u32, Vec<u32>> {
+    let with_field = |number: &u32| Some((*fields.get(*number as usize)?, *number));
+    let mut columns: Vec<(u32, u32)> = numbers.iter().filter_map(with_field).collect();
+    columns.sort_unstable();
+    let shared = columns.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
+    shared.map(|same| (same[0].0, same.iter().map(|(_, number)| *number).collect())).collect()
+}
+
 /// Copies the selected rows, column by column.
 pub fn assemble(
     inputs: &[Input<'_>],
@@ -195,25 +204,18 @@ pub fn assemble(
         inputs.iter().flat_map(|input| input.columns.iter().map(|(number, _)| *number)).collect();
     numbers.sort_unstable();
     numbers.dedup();
-    let mut columns_of: HashMap<u32, Vec<u32>> = HashMap::new();
-    if !fields.is_empty() && !merged.is_empty() {
-        for number in &numbers {
-            if let Some(field) = fields.get(*number as usize) {
-                columns_of.entry(*field).or_default().push(*number);
-            }
-        }
-    }
+    let columns_of =
+        if merged.is_empty() { HashMap::new() } else { shared_fields(&numbers, fields) };
+    let mut of: Vec<Option<&Cells>> = Vec::with_capacity(inputs.len());
     let columns = numbers.iter().map(|&number| {
         let same = fields.get(number as usize).and_then(|field| columns_of.get(field));
         let others = same.into_iter().flatten().copied().filter(|other| *other != number);
         let others: Vec<u32> = others.collect();
-        let of: Vec<Option<&Cells>> = inputs
-            .iter()
-            .map(|input| {
-                let at = input.columns.binary_search_by_key(&number, |(number, _)| *number);
-                at.ok().map(|at| &input.columns[at].1)
-            })
-            .collect();
+        of.clear();
+        of.extend(inputs.iter().map(|input| {
+            let at = input.columns.binary_search_by_key(&number, |(number, _)| *number);
+            at.ok().map(|at| &input.columns[at].1)
+        }));
         let kind = of.iter().flatten().next().expect("a column of one of them").kind();
         let mut cells = Cells::with_capacity(kind, rows);
         for take in takes {

@@ -1,5 +1,6 @@
 //! Copies the columns of a row table into Arrow batches, by slices where possible.
 
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -62,16 +63,16 @@ impl RowBatchBuilder {
     ) -> Result<Self> {
         let mut columns = Vec::with_capacity(sources.len());
         // A list field and its hidden column read the same cells.
+        let mut positions: HashMap<usize, usize> = fields.iter().copied().zip(0..).collect();
         let mut read = |place: usize| {
-            fields.iter().position(|known| *known == place).unwrap_or_else(|| {
+            *positions.entry(place).or_insert_with(|| {
                 fields.push(place);
                 fields.len() - 1
             })
         };
-        let place_of = |name: &str| {
-            let place = view.fields().iter().position(|field| *field.name == *name);
-            place.ok_or_else(|| type_changed(name))
-        };
+        let places: HashMap<&str, usize> =
+            view.fields().iter().map(|field| &*field.name).zip(0..).collect();
+        let place_of = |name: &str| places.get(name).copied().ok_or_else(|| type_changed(name));
         for (source, column) in sources.iter().zip(schema.fields()) {
             columns.push(match source {
                 ColumnSource::Time => {
