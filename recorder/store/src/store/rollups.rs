@@ -129,6 +129,9 @@ impl Store {
                         Ok(next.map_or(i64::MIN, |next| next.saturating_add(every).min(old.end)))
                     };
                     let complete = first.unwrap_or(now).max(expired().unwrap_or(old.end)).min(now);
+                    // The marks of another rollup know how far rows have expired, as when a peer has built this one first.
+                    let gone = known.and_then(|known| known.gone().outward(every).hull());
+                    let complete = gone.map_or(complete, |gone| complete.min(gone.end));
                     let has_older = tables.first_time(&target).is_none_or(|own| own < complete);
                     Marks::adopted(rollup, if has_older { complete } else { i64::MIN })
                 });

@@ -448,6 +448,12 @@ fn replicas_equal_the_model_and_each_other_after_faults() {
     explore(Shape::Cluster(&[3]), 1, generate_faulty);
 }
 
+/// A replica got a new rollup from its peers before the setting, and took all times before its first row for expired.
+#[test]
+fn replicas_equal_the_model_on_a_seed_that_has_failed() {
+    assert_eq!(run(Shape::Cluster(&[3]), &generate_faulty(5019)[..24], false), Ok(()));
+}
+
 #[test]
 fn groups_equal_the_model_after_one_is_lost_and_restored() {
     explore(Shape::Cluster(&[1, 1]), 1, generate_lost_groups);
