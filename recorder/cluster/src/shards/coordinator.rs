@@ -28,8 +28,8 @@ const COPY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 struct Progress {
     /// The version that all groups have.
     synced: u64,
-    /// The version and the settings that needed no step.
-    settled: Option<(u64, Option<Sharding>)>,
+    /// The version, the settings and the rollup windows that needed no step.
+    settled: Option<(u64, Option<Sharding>, Vec<i64>)>,
     /// A move waits for this time, as long as the map has this version.
     waits: Option<(u64, i64)>,
 }
@@ -90,7 +90,7 @@ impl Proposer {
         let (now, windows): (_, Vec<i64>) =
             (store.now(), store.rollups().iter().map(|it| it.every).collect());
         drop(store);
-        let state = Some((map.version, sharding.clone()));
+        let state = Some((map.version, sharding.clone(), windows.clone()));
         if progress.settled == state {
             return Ok(());
         }
@@ -102,13 +102,15 @@ impl Proposer {
         if let Some(captors) = plan::captors(map, now) {
             return self.commit_map(ShardMap { captors, ..map.clone() }).await.map(drop);
         }
-        let draining = plan::draining(map);
-        if draining.is_empty() {
+        let (unaligned, draining) = (plan::align(map, &windows), plan::draining(map));
+        if unaligned.is_none() && draining.is_empty() {
             progress.settled = state;
             return Ok(());
         }
-        let step = match progress.waits {
-            Some((version, until)) if version == map.version && now < until => Err(until),
+        let task = if unaligned.is_some() { "the move for a new rollup" } else { "the drain" };
+        let step = match (progress.waits, unaligned) {
+            (Some((version, until)), _) if version == map.version && now < until => Err(until),
+            (_, Some(step)) => plan::unless_open(step, &self.extents(map.ids()).await?, now),
             _ => {
                 let period = map.owners.at(i64::MAX).sharding.period;
                 let boundaries = Boundaries::for_stored_rows(period, &windows);
@@ -118,7 +120,7 @@ impl Proposer {
         progress.waits = step.as_ref().err().map(|until| (map.version, *until));
         let waits = |until: i64| {
             let time = jiff::Timestamp::from_nanosecond(until.into()).unwrap_or_default();
-            format!("the drain continues after the current period, at {time}")
+            format!("{task} continues after the current period, at {time}")
         };
         self.carry_out(map, step.map_err(waits)?).await?;
         sleep(STEP_PAUSE).await;

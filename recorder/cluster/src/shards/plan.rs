@@ -1,6 +1,9 @@
 //! What the coordinator does next. These functions depend on their arguments alone.
 
-use tidewire_store::replication::shards::{Assignment, Epochs, GroupId, Move, ShardMap, Sharding};
+use tidewire_store::replication::shards::{
+    Assignment, Epochs, GroupId, MAX_WINDOW_WAIT_NS, Move, ShardMap, Sharding, common_multiple,
+    windows_stay_whole,
+};
 
 /// Writes wait while their rows are copied, so a drain copies about this many rows at a time.
 const MAX_STEP_ROWS: u64 = 4_000_000;
@@ -13,9 +16,6 @@ const MAX_CAPTOR_EPOCHS: usize = 16;
 /// The first time, the last time and the row count of a file.
 pub type Extent = (i64, i64, u64);
 
-/// A change of owners waits at most this long for the end of a rollup's window.
-const MAX_WINDOW_WAIT_NS: i64 = 24 * 3_600_000_000_000;
-
 /// The times at which owners may change: the multiples of a length.
 #[derive(Clone, Copy, Debug)]
 pub struct Boundaries(i64);
@@ -25,14 +25,14 @@ impl Boundaries {
     pub fn for_new_rows(period: i64, windows: &[i64]) -> Self {
         let mut windows = windows.to_vec();
         windows.sort_unstable();
-        let mut length = period.max(1);
+        let mut length = 1;
         for window in windows {
             let longer = common_multiple(length, window);
             if longer <= MAX_WINDOW_WAIT_NS {
                 length = longer;
             }
         }
-        Self(length)
+        Self(common_multiple(length, period))
     }
 
     /// For stored rows: multiples of the period that cut no window. One whose rows have expired cannot be divided any more.
@@ -47,16 +47,6 @@ impl Boundaries {
     fn after(self, time: i64) -> i64 {
         self.floor(time).saturating_add(self.0)
     }
-}
-
-/// The least common multiple, or `i64::MAX` if that is less.
-fn common_multiple(one: i64, other: i64) -> i64 {
-    let other = other.max(1);
-    let (mut divisor, mut rest) = (one, other);
-    while rest > 0 {
-        (divisor, rest) = (rest, divisor % rest);
-    }
-    (one / divisor).saturating_mul(other)
 }
 
 /// The groups that take new rows.
@@ -76,6 +66,23 @@ pub fn wanted(map: &ShardMap, sharding: Option<Sharding>) -> Option<Assignment> 
 pub fn move_future(to: Assignment, extents: &[Extent], now: i64, boundaries: Boundaries) -> Move {
     let newest = extents.iter().map(|(_, last, _)| *last).max();
     Move { times: newest.map_or(i64::MIN, |it| boundaries.after(it.min(now)))..=i64::MAX, to }
+}
+
+/// Moves the last change of owners that cuts a window of a newer rollup back to a boundary, unless windows are stored in parts.
+pub fn align(map: &ShardMap, windows: &[i64]) -> Option<Move> {
+    if !windows_stay_whole(windows.iter().copied()) {
+        return None;
+    }
+    let windows = Boundaries::for_stored_rows(1, windows);
+    let change = map.owners.changes().rfind(|time| windows.floor(*time) != *time)?;
+    Some(Move { times: windows.floor(change)..=change - 1, to: map.owners.at(change).clone() })
+}
+
+/// Refuses a move that would hold up current writes for long. The error is the time for which it waits.
+pub fn unless_open(step: Move, extents: &[Extent], now: i64) -> Result<Move, i64> {
+    let (start, end) = (*step.times.start(), *step.times.end());
+    let rows: u64 = extents.iter().filter(|it| it.0 <= end && it.1 >= start).map(|it| it.2).sum();
+    if step.times.contains(&now) && rows > MAX_OPEN_ROWS { Err(end + 1) } else { Ok(step) }
 }
 
 /// The draining groups that still own something.
@@ -189,6 +196,20 @@ mod tests {
         map.moving = drain_step(&map, &files, waits_for, hourly()).ok();
         map.finish_move();
         assert!(draining(&map).is_empty() && map.owners.all().count() == 1);
+    }
+
+    #[test]
+    fn a_change_of_owners_moves_to_the_start_of_a_new_rollup_window() {
+        let mut map = ShardMap::new(Group::default(), Sharding::default());
+        map.owners.set(&(101 * HOUR..=i64::MAX), two_groups().owners.at(0).clone());
+        assert!(align(&map, &[HOUR]).is_none() && align(&map, &[HOUR, 168 * HOUR]).is_none());
+        let days = &[HOUR, 24 * HOUR];
+        let (step, large) = (align(&map, days).unwrap(), [(0, NOW, 2_000_000)]);
+        assert_eq!(unless_open(step.clone(), &large, NOW), Err(101 * HOUR));
+        map.moving = unless_open(step, &large, 101 * HOUR).ok();
+        map.finish_move();
+        assert_eq!(map.owners.changes().collect::<Vec<_>>(), [96 * HOUR]);
+        assert!(align(&map, days).is_none());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use tidewire_influxql::SourceError;
-use tidewire_store::replication::shards::Share;
+use tidewire_store::replication::shards::{Share, windows_stay_whole};
 use tidewire_store::rollups::{Built, Ranges};
 use tidewire_store::tables::{self, Policy, Retention};
 use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
@@ -173,6 +173,7 @@ impl Builder {
         let (mut built, mut jobs, mut catalogs) =
             (Vec::new(), Vec::new(), LazyCatalog::new(&tables));
         let (open, mut policies) = (next.from..i64::MAX, BTreeSet::new());
+        let mut split_windows = None;
         for (source, rolled) in tables.marks() {
             let Some(marks) = rolled.rollups.get(&every) else { continue };
             let is_dirty = marks.dirty.overlaps(&open) && !self.failed.contains_key(source);
@@ -201,13 +202,20 @@ impl Builder {
                 }
                 Ok(windows)
             };
+            let split = match &split_windows {
+                Some(known) => known,
+                None => split_windows.insert(self.split_windows(every)?),
+            };
             let mut one = Built { every, version: rolled.version, ..Built::default() };
             match find() {
                 Ok(windows) => {
                     one.due =
                         windows.iter().map(|start| *start..start.saturating_add(every)).collect();
-                    one.done = one.due.within(&open.clone().into()).union(&dirty);
-                    let starts: Vec<i64> = windows.range(next.from..).copied().collect();
+                    one.done = one.due.within(&open.clone().into()).union(&dirty).minus(split);
+                    let is_whole =
+                        |start: &i64| !split.overlaps(&(*start..start.saturating_add(1)));
+                    let starts: Vec<i64> =
+                        windows.range(next.from..).copied().filter(is_whole).collect();
                     for starts in starts
                         .chunk_by(|a, b| a.saturating_add(every) == *b)
                         .flat_map(|it| it.chunks(MAX_WINDOWS))
@@ -243,6 +251,16 @@ impl Builder {
             );
         }
         self.open.store.finish_rollups(&built).map(|()| count)
+    }
+
+    /// The windows whose series are divided among groups. They stay dirty, and their rows stay, until one group has them whole. With
+    /// long rollups that never happens, so they are built in parts.
+    fn split_windows(&self, every: i64) -> Result<Ranges, StoreError> {
+        if !windows_stay_whole(self.specs.iter().map(|spec| saturating_nanos(spec.every))) {
+            return Ok(Ranges::default());
+        }
+        let share = Share::read(self.open.store.dir())?;
+        Ok(share.map(|it| it.map.owners.split_windows(every)).unwrap_or_default())
     }
 
     /// The times at which the owners of rows change, if the recording is a share of a cluster.

@@ -193,8 +193,7 @@ impl Epochs {
         self.0.iter().skip(1).map(|(from, _)| *from)
     }
 
-    /// The windows of a length inside which the assignment changes.
-    #[deprecated(note = "use `ShardMap::cuts`")]
+    /// The windows of a length inside which the assignment changes. No group has all their rows of a series.
     pub fn split_windows(&self, every: i64) -> Ranges {
         let inside = self.changes().filter(|time| time.rem_euclid(every) != 0);
         inside.map(|time| time - 1..time).collect::<Ranges>().outward(every)

@@ -6,6 +6,7 @@
 mod key;
 mod map;
 pub(crate) mod transfer;
+mod windows;
 
 use std::fmt::Debug;
 use std::io;
@@ -25,6 +26,7 @@ pub use key::{
 };
 pub use map::{Assignment, Epochs, Group, GroupId, INTERNAL_DATABASE, Move, Owners, ShardMap};
 pub use transfer::{Moved, MovedMarks};
+pub use windows::{MAX_WINDOW_WAIT_NS, common_multiple, windows_stay_whole};
 
 /// The groups of a cluster, as one process sees them.
 pub trait Shards: Debug + Send + Sync {

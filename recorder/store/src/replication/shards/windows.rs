@@ -1,0 +1,20 @@
+//! Whether a change of owners may divide the windows of rollups.
+
+/// A change of owners waits at most this long for the end of all windows.
+pub const MAX_WINDOW_WAIT_NS: i64 = 24 * 3_600_000_000_000;
+
+/// Whether windows of these lengths end together often enough for the owners to change only then. Otherwise a window within which
+/// they change is stored in parts.
+pub fn windows_stay_whole(lengths: impl IntoIterator<Item = i64>) -> bool {
+    lengths.into_iter().fold(1, common_multiple) <= MAX_WINDOW_WAIT_NS
+}
+
+/// The least common multiple of two lengths, or `i64::MAX` if that is less.
+pub fn common_multiple(one: i64, other: i64) -> i64 {
+    let other = other.max(1);
+    let (mut divisor, mut rest) = (one, other);
+    while rest > 0 {
+        (divisor, rest) = (rest, divisor % rest);
+    }
+    (one / divisor).saturating_mul(other)
+}
