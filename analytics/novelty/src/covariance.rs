@@ -201,6 +201,12 @@ impl Covariance {
         self.shares[field].sqrt()
     }
 
+    /// The field with the largest recent contribution.
+    pub fn leading_field(&self) -> usize {
+        let shares = self.shares.iter().enumerate();
+        shares.max_by(|one, other| one.1.total_cmp(other.1)).map_or(0, |(field, _)| field)
+    }
+
     /// Scores a row; the threshold is 1.
     pub fn push(&mut self, row: &[f64]) -> f64 {
         let pair = self.pair_with(row);

@@ -149,6 +149,10 @@ impl Joint {
             covariance.restart();
             return 0.0;
         }
+        // Creep leads out of the learned rows too. They have to follow it, so this must be no excursion.
+        if self.level.creeps(covariance.leading_field()) {
+            return 0.0;
+        }
         score
     }
 

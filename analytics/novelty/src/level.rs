@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use crate::creep::Creep;
 use crate::quantile::{History, quantile};
 
 /// Rows per moving mean. One mean in this many rows is learned.
@@ -56,6 +57,7 @@ struct Column {
     changes: [History; 3],
     /// How far the mean leaves the known ones, per row since the newest of those.
     drift: History,
+    creep: Creep,
 }
 
 impl Column {
@@ -66,6 +68,7 @@ impl Column {
             mean: f64::NAN,
             changes: LAGS.map(|_| History::new(0.5)),
             drift: History::new(0.75),
+            creep: Creep::new(),
         }
     }
 
@@ -79,6 +82,10 @@ impl Column {
         if count > 0.0 {
             self.mean = sum / count;
         }
+    }
+
+    fn follow_creep(&mut self, is_excursion: bool) {
+        self.creep.push(self.means[0], self.noise(), self.changes[1].quantile(), is_excursion);
     }
 
     fn learn_changes(&mut self) {
@@ -131,10 +138,15 @@ impl Column {
         let drift = self.drift.quantile() * age * share;
         let scale = (unit * fade(self.growth().powi(2), rows)).max(drift);
         if is_scored {
-            return Position { low, high, unit, weight: scale.recip() };
+            let mut position =
+                Position { low, high, unit, weight: scale.recip(), max_offset: f64::MAX };
+            if let Some(level) = self.creep.level() {
+                position.max_offset = position.offset(level);
+            }
+            return position;
         }
         // A field that has always been constant has no unit. Its first change is an event.
-        Position { low: 0.0, high: 0.0, unit, weight: 0.0 }
+        Position { low: 0.0, high: 0.0, unit, weight: 0.0, max_offset: f64::MAX }
     }
 }
 
@@ -151,6 +163,8 @@ struct Position {
     high: f64,
     unit: f64,
     weight: f64,
+    /// The distance to the level that the field has crept to. No known mean counts as farther.
+    max_offset: f64,
 }
 
 impl Position {
@@ -160,7 +174,7 @@ impl Position {
     }
 
     fn square(&self, mean: f64) -> f64 {
-        (self.offset(mean) * self.weight).powi(2)
+        (self.offset(mean).min(self.max_offset) * self.weight).powi(2)
     }
 }
 
@@ -268,6 +282,11 @@ impl Level {
         fade(factor, self.rows)
     }
 
+    /// Whether a field has reached its level by its usual creep.
+    pub fn creeps(&self, field: usize) -> bool {
+        self.columns[field].creep.explains_level()
+    }
+
     /// The current means.
     pub fn means(&self) -> Vec<f64> {
         self.columns.iter().map(|column| column.mean).collect()
@@ -288,6 +307,7 @@ impl Level {
         if !self.rows.is_multiple_of(MEAN_ROWS as u64) {
             return;
         }
+        self.columns.iter_mut().for_each(|column| column.follow_creep(is_excursion));
         if is_excursion {
             // The rows that led up to it belong to it.
             let onset = self.rows.saturating_sub(UNIT_ROWS as u64);

@@ -10,6 +10,7 @@ mod cadence;
 mod channel;
 mod counter;
 mod covariance;
+mod creep;
 mod field;
 mod finding;
 mod flag;
@@ -33,7 +34,7 @@ pub use stuck::Stuck;
 pub use watch::Watch;
 
 /// The version of a serialised [`Watch`]. One of another version must not be restored.
-pub const STATE_VERSION: u32 = 1;
+pub const STATE_VERSION: u32 = 2;
 
 /// The false alarms a day that are allowed by default.
 pub const DEFAULT_SENSITIVITY: f64 = 0.3;

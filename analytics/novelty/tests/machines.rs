@@ -270,3 +270,29 @@ fn extreme_values_and_times_keep_the_scores_in_range() {
         }
     }
 }
+
+/// Two steady fields, and a temperature that has been creeping since the first row.
+fn warming(row: i64) -> [f64; 3] {
+    let creep = (row as f64 / 2500.0).sin() + row as f64 / 9000.0;
+    [noise(row, 0), noise(row, 1), 70.0 + creep + 0.02 * noise(row, 2)]
+}
+
+#[test]
+fn a_temperature_may_creep_but_not_jump() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..14_000, |row| {
+        let [flow, current, celsius] = warming(row);
+        [flow, current, celsius + 0.8 * during(13_500..13_800, row)]
+    });
+    let states: Vec<_> = found.iter().filter(|it| it.kind == Kind::State).collect();
+    assert_eq!(states.len(), 1, "{states:?}");
+    assert!((13_490..13_520).contains(&states[0].start) && states[0].end >= 13_790, "{states:?}");
+}
+
+#[test]
+fn a_steady_field_that_begins_to_creep_is_found() {
+    let found = scan(DEFAULT_SENSITIVITY, 0..5000, |row| {
+        let creep = (row - 4000).max(0) as f64 / 2500.0;
+        [noise(row, 0), noise(row, 1), 70.0 + creep + 0.02 * noise(row, 2)]
+    });
+    assert_only(&found, 0, Kind::State, 2, 4000..4400);
+}

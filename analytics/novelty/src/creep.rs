@@ -1,0 +1,83 @@
+//! Recognises a field that creeps, as a temperature does: slowly, all the time, and to levels that it never had.
+//!
+//! Such a field is judged by how fast it moves. A field that has been steady gets no such allowance, so its drift is still found.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::quantile::History;
+
+/// Creep is hidden in the noise of a few rows, and shows over this many means.
+const LONG_LAG: usize = 30;
+/// Noise changes as much over a long time as over a short one. A field that creeps changes this many times more.
+const MIN_GROWTH: f64 = 3.0;
+/// A field that moves by more than this many times its noise from one mean to the next follows its process, and does not creep.
+const MAX_PACE: f64 = 2.5;
+/// A mean that is this many usual changes away from the trail has got there by a jump.
+const JUMP_CHANGES: f64 = 4.0;
+/// The share of the way to a mean that the trail goes. It is small enough for a step to be scored before it is absorbed.
+const TRAIL_WEIGHT: f64 = 0.3;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Creep {
+    /// The last means, newest first. They do not overlap.
+    means: VecDeque<f64>,
+    long_changes: History,
+    noise: History,
+    /// It follows the means, but stays behind during an excursion that began with a jump.
+    trail: f64,
+    is_habit: bool,
+    has_jumped: bool,
+}
+
+impl Creep {
+    pub fn new() -> Self {
+        Self {
+            means: VecDeque::new(),
+            long_changes: History::new(0.5),
+            noise: History::new(0.5),
+            trail: f64::NAN,
+            is_habit: false,
+            has_jumped: false,
+        }
+    }
+
+    /// Takes the next mean with its noise. `usual_change` is that of the field over a few means.
+    pub fn push(&mut self, mean: f64, noise: f64, usual_change: f64, is_excursion: bool) {
+        if mean.is_nan() {
+            return;
+        }
+        let previous = self.means.front().copied().unwrap_or(mean);
+        self.means.truncate(LONG_LAG);
+        self.means.push_front(mean);
+        self.noise.push(noise);
+        if let Some(old) = self.means.get(LONG_LAG) {
+            self.long_changes.push((mean - old).abs());
+        }
+        // A fault must not excuse itself while it lasts.
+        if !is_excursion {
+            let slowest = MIN_GROWTH * usual_change;
+            let fastest = MAX_PACE * self.noise.quantile() * LONG_LAG as f64;
+            self.is_habit =
+                slowest > 0.0 && (slowest..fastest).contains(&self.long_changes.quantile());
+        }
+
+        self.has_jumped = (mean - self.trail).abs() > JUMP_CHANGES * usual_change;
+        if self.trail.is_nan() {
+            self.trail = mean;
+        } else if !(self.has_jumped && is_excursion) {
+            self.trail += TRAIL_WEIGHT * (previous - self.trail);
+        }
+    }
+
+    /// The level that the field has crept to, which counts as known. `None` for a field that does not creep.
+    pub fn level(&self) -> Option<f64> {
+        self.is_habit.then_some(self.trail)
+    }
+
+    /// Whether the field is at that level.
+    pub fn explains_level(&self) -> bool {
+        self.is_habit && !self.has_jumped
+    }
+}
