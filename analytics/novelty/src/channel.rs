@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cadence::Cadence;
 use crate::counter::Counter;
 use crate::field::{Field, FieldOptions, LONG_WINDOW};
-use crate::finding::{Likeness, Observation};
+use crate::finding::{Likeness, Observation, compress};
 use crate::flag::Flag;
 use crate::period::Period;
 use crate::quota::Quota;
@@ -204,6 +204,7 @@ impl Views {
         let quiet =
             self.options.quiet.saturating_add(if own < 1.0 { self.period.length() } else { 0 });
         now.begins = now.begins && self.may_raise(row, now.score, quiet);
+        now.score = on_fixed_scale(now.score, threshold / self.options.threshold);
         now
     }
 
@@ -253,4 +254,13 @@ impl Views {
         let (then, now) = (self.field.stretch(ago), self.field.stretch(0));
         Some(Likeness { time: *self.times.get(ago)?, then, now })
     }
+}
+
+/// Users write rules against scores, so a plain fault scores the same however far the threshold was raised for the rate of rows.
+/// Scores near the threshold stay near 1.
+fn on_fixed_scale(score: f64, raised_by: f64) -> f64 {
+    if score <= 1.0 {
+        return score;
+    }
+    compress(score * raised_by.clamp(1.0, score * score)).max(score)
 }

@@ -296,3 +296,17 @@ fn a_steady_field_that_begins_to_creep_is_found() {
     });
     assert_only(&found, 0, Kind::State, 2, 4000..4400);
 }
+
+#[test]
+fn a_plain_fault_scores_the_same_at_any_rate_of_rows() {
+    let highest = |interval: i64| {
+        let mut watch = watch(1, DEFAULT_SENSITIVITY);
+        let scores = (0..900).map(|row| {
+            watch.push(row * interval, &[(row % 17) as f64 + 200.0 * during(700..701, row)]);
+            watch.scores()[0]
+        });
+        scores.fold(0.0, f64::max)
+    };
+    assert!(highest(MINUTE) > 2.0);
+    assert!((highest(MINUTE / 60) - highest(MINUTE)).abs() < 0.01);
+}
