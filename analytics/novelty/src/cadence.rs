@@ -33,6 +33,16 @@ pub struct Interval {
 }
 
 impl Cadence {
+    /// The values per second, once that is known.
+    pub fn rate(&self) -> Option<f64> {
+        (self.count >= MIN_INTERVALS && self.mean > 0.0).then(|| 1e9 / self.mean)
+    }
+
+    /// The same, unless the values come at random times or in bursts.
+    pub fn steady_rate(&self) -> Option<f64> {
+        self.rate().filter(|_| self.deviation < self.mean / 2.0)
+    }
+
     /// Takes the time of a value.
     pub fn push(&mut self, time: i64) -> Interval {
         let mut interval =

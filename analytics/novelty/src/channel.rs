@@ -11,11 +11,12 @@ use crate::finding::{Likeness, Observation, compress};
 use crate::flag::Flag;
 use crate::period::Period;
 use crate::quota::Quota;
+use crate::spectrum::{KnownBands, Spectrum, Tone};
 use crate::stuck::Stuck;
 use crate::switch::{Phase, Switches};
 
 /// Values are clipped to this, so that sums of their squares stay finite.
-const MAX_MAGNITUDE: f64 = 1e100;
+pub const MAX_MAGNITUDE: f64 = 1e100;
 
 /// An event this many times stronger than the last one is raised even in its quiet time.
 const STRONGER_FACTOR: f64 = 2.0;
@@ -36,6 +37,7 @@ pub struct Scored {
     pub has_modes: bool,
     pub event: Observation,
     pub stuck: Observation,
+    pub tone: Option<Tone>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,6 +45,7 @@ pub struct Channel {
     cadence: Cadence,
     counter: Counter,
     views: Views,
+    spectrum: Spectrum,
     stuck: Stuck,
     /// When the value last changed.
     since: i64,
@@ -54,6 +57,7 @@ impl Channel {
             cadence: Cadence::default(),
             counter: Counter::default(),
             views: Views::new(options, None),
+            spectrum: Spectrum::default(),
             stuck: Stuck::default(),
             since: 0,
         }
@@ -65,16 +69,21 @@ impl Channel {
         self.views.quota = Some(Quota::new(per_day, self.views.threshold));
     }
 
+    pub fn set_bands(&mut self, known: KnownBands) {
+        self.spectrum = Spectrum::trained(known);
+    }
+
     /// Records that values before the next one were lost.
     pub fn lost_rows(&mut self) {
         self.counter.splice();
+        self.spectrum.splice();
         self.views.splice();
         self.views.mute(LONG_WINDOW as u64);
     }
 
     /// Scores a value; one that is not finite is missing. `patience` scales the time after which
-    /// a value is stuck.
-    pub fn push(&mut self, time: i64, value: f64, patience: f64) -> Scored {
+    /// a value is stuck, and `strictness` the threshold of a tone.
+    pub fn push(&mut self, time: i64, value: f64, patience: f64, strictness: f64) -> Scored {
         let score = self.stuck.push(value) / patience;
         if self.stuck.is_new() {
             self.since = time;
@@ -86,12 +95,19 @@ impl Channel {
         if is_redefined {
             self.views = Views::new(self.views.options, self.views.per_day);
         }
+        let mut tone = None;
+        if let Some(signal) = signal
+            && !self.counter.is_counter()
+        {
+            self.spectrum.push(signal, &self.cadence, strictness);
+            tone = self.spectrum.tone();
+        }
         let event = match signal {
             Some(signal) => self.views.push(time, signal),
             None => Observation::of(time, 0.0),
         };
         let (signal, has_modes) = (signal.unwrap_or(f64::NAN), self.views.switches.has_modes());
-        Scored { signal, is_redefined, has_modes, event, stuck }
+        Scored { signal, is_redefined, has_modes, event, stuck, tone }
     }
 
     fn signal(&mut self, time: i64, value: f64) -> Option<f64> {
@@ -103,6 +119,7 @@ impl Channel {
         let signal = self.counter.push(value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE), interval.length);
         if interval.is_gap || signal.is_none() {
             self.views.splice();
+            self.spectrum.splice();
         }
         signal
     }

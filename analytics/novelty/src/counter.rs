@@ -28,6 +28,11 @@ pub struct Counter {
 }
 
 impl Counter {
+    /// For a field that is known to be a counter, so that it has a rate from its second value on.
+    pub fn known() -> Self {
+        Self { rises: RISES_PER_FALL, is_counter: true, ..Self::default() }
+    }
+
     pub fn is_counter(&self) -> bool {
         self.is_counter
     }

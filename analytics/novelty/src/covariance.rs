@@ -97,7 +97,7 @@ impl Moments {
 }
 
 /// Inverts a positive definite matrix by Gauss-Jordan elimination.
-fn invert(mut matrix: Vec<Vec<f64>>) -> Vec<Vec<f64>> {
+pub fn invert(mut matrix: Vec<Vec<f64>>) -> Vec<Vec<f64>> {
     for at in 0..matrix.len() {
         let mut pivot = std::mem::take(&mut matrix[at]);
         let scale = std::mem::replace(&mut pivot[at], 1.0).recip();

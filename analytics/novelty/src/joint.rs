@@ -56,6 +56,10 @@ pub struct Joint {
     covariance: Option<Covariance>,
     /// The threshold is never below this.
     min_threshold: f64,
+    /// A factor on the threshold.
+    pub tolerance: f64,
+    /// The rows are known to be healthy, so each excursion is a mode.
+    is_taught: bool,
     quota: Option<Quota>,
     rows: u64,
     /// Times of the last rows, newest first.
@@ -76,6 +80,8 @@ impl Joint {
             level: Level::new(fields),
             covariance: covariance::FIELDS.contains(&fields).then(|| Covariance::new(fields)),
             min_threshold: 1.0,
+            tolerance: 1.0,
+            is_taught: false,
             quota: None,
             rows: 0,
             times: VecDeque::new(),
@@ -91,6 +97,26 @@ impl Joint {
     pub fn set_alarms(&mut self, per_day: f64, min_threshold: f64) {
         self.quota = Some(Quota::of_what_lasts(per_day, 0.0));
         self.min_threshold = min_threshold;
+    }
+
+    pub fn add_field(&mut self) {
+        self.level.add_field();
+        self.scores.push(0.0);
+        let fields = self.scores.len();
+        self.covariance = covariance::FIELDS.contains(&fields).then(|| Covariance::new(fields));
+    }
+
+    /// The rows up to [`Self::end_lesson`] are healthy.
+    pub fn begin_lesson(&mut self) {
+        self.is_taught = true;
+    }
+
+    pub fn end_lesson(&mut self) {
+        self.is_taught = false;
+        if self.excursion.take().is_some() {
+            self.level.settle(true);
+            self.covariance.iter_mut().for_each(|it| it.settle(true));
+        }
     }
 
     /// Forgets a field whose values have changed their meaning.
@@ -115,7 +141,7 @@ impl Joint {
         self.times.push_front(time);
         let adapted = self.quota.as_ref().map_or(0.0, |quota| quota.limit() / QUOTA_SCALE);
         let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
-        let usual = adapted.max(self.min_threshold);
+        let usual = adapted.max(self.min_threshold * self.tolerance);
         let threshold = usual * self.recovery.max(deadband);
         let mut level = self.level.push(row);
         let mut covariance = self.score_covariance(row, level < threshold, threshold);
@@ -188,7 +214,7 @@ impl Joint {
             self.level.settle(true);
             self.covariance.iter_mut().for_each(Covariance::restart);
         } else if self.calm >= CLOSE_AFTER_ROWS {
-            let is_mode = self.visit(excursion);
+            let is_mode = self.is_taught || self.visit(excursion);
             self.level.settle(is_mode);
             self.covariance.iter_mut().for_each(|it| it.settle(is_mode));
         } else {

@@ -216,12 +216,21 @@ impl Level {
         }
     }
 
+    pub fn add_field(&mut self) {
+        self.columns.push(Column::new());
+        self.all_means().for_each(|means| means.push(f64::NAN));
+    }
+
     /// Forgets a field whose values have changed their meaning.
     pub fn forget(&mut self, field: usize) {
         self.columns[field] = Column::new();
+        self.all_means().for_each(|means| means[field] = f64::NAN);
+    }
+
+    fn all_means(&mut self) -> impl Iterator<Item = &mut Vec<f64>> {
         let known = self.known.iter_mut().map(|it| &mut it.means);
         let waiting = self.waiting.iter_mut().map(|(_, means)| means);
-        known.chain(waiting).chain(&mut self.held).for_each(|means| means[field] = f64::NAN);
+        known.chain(waiting).chain(&mut self.held)
     }
 
     /// Scores a row; the threshold is 1.

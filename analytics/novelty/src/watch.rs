@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::DEFAULT_SENSITIVITY;
 use crate::channel::{Channel, Scored};
+use crate::experience::Tolerance;
 use crate::field::FieldOptions;
-use crate::finding::{Finding, Kind, Tracker, compress};
+use crate::finding::{Finding, Kind, Observation, Tracker, compress};
 use crate::joint::Joint;
 use crate::silence::Silence;
+use crate::spectrum::{KnownBands, Tone};
 
 /// Many fields share a history of this many values, which bounds the cost per row. Each may keep
 /// at least the second number.
@@ -40,11 +42,20 @@ pub struct Watch {
     silence: Silence,
     /// Scales the time after which a value is stuck or a series silent.
     patience: f64,
+    /// Scales the thresholds of distances.
+    strictness: f64,
+    event_tolerance: f64,
+    /// What a field that is added later begins with.
+    options: FieldOptions,
+    per_day: Option<f64>,
     /// The open findings: for each field an event and a stuck value, and one state.
     events: Vec<Tracker>,
     stuck: Vec<Tracker>,
     state: Tracker,
+    /// The state that new tones and a trained model show.
+    explained: Tracker,
     scores: Vec<f64>,
+    tones: Vec<Option<Tone>>,
 }
 
 impl Watch {
@@ -57,10 +68,16 @@ impl Watch {
             joint: Joint::new(fields),
             silence: Silence::default(),
             patience: 1.0,
+            strictness: 1.0,
+            event_tolerance: 1.0,
+            options,
+            per_day: None,
             events: vec![Tracker::default(); fields],
             stuck: vec![Tracker::default(); fields],
             state: Tracker::default(),
+            explained: Tracker::default(),
             scores: vec![0.0; fields],
+            tones: vec![None; fields],
         }
     }
 
@@ -74,9 +91,52 @@ impl Watch {
         let fields = self.channels.len();
         let own = per_day / (fields + usize::from(fields > 1)).max(1) as f64;
         self.channels.iter_mut().for_each(|channel| channel.set_alarms(own));
-        self.joint.set_alarms(own, strictness(DISTANCE_STRICTNESS));
+        self.per_day = Some(per_day);
+        self.strictness = strictness(DISTANCE_STRICTNESS);
+        self.joint.set_alarms(own, self.strictness);
         self.patience = strictness(DURATION_STRICTNESS);
         self
+    }
+
+    /// The factor on the thresholds of distances that the allowed false alarms give.
+    pub fn strictness(&self) -> f64 {
+        self.strictness
+    }
+
+    /// Adds fields at the end, until there are so many.
+    pub fn widen(&mut self, fields: usize) {
+        for _ in self.channels.len()..fields {
+            let mut channel = Channel::new(self.options);
+            if let Some(per_day) = self.per_day {
+                channel.set_alarms(per_day / (fields + 1) as f64);
+            }
+            self.channels.push(channel);
+            self.joint.add_field();
+            self.events.push(Tracker::default());
+            self.stuck.push(Tracker::default());
+            self.scores.push(0.0);
+            self.tones.push(None);
+        }
+    }
+
+    /// Learns rows that are known to be healthy, and reports nothing of them.
+    pub fn teach<Row: AsRef<[f64]>>(&mut self, rows: &[(i64, Row)]) {
+        self.joint.begin_lesson();
+        self.push_all(rows, |_, _, _| {});
+        self.joint.end_lesson();
+        self.end();
+    }
+
+    pub fn tolerate(&mut self, tolerance: Tolerance) {
+        self.event_tolerance = tolerance.events.max(1.0);
+        self.joint.tolerance = tolerance.states.max(1.0);
+    }
+
+    /// Compares the spectrum of a field with these bands from now on.
+    pub fn set_bands(&mut self, field: usize, known: KnownBands) {
+        if let Some(channel) = self.channels.get_mut(field) {
+            channel.set_bands(known);
+        }
     }
 
     /// Scores the next row, and returns the findings that ended before it. Missing values are NaN.
@@ -94,17 +154,28 @@ impl Watch {
     pub fn push_all<Row: AsRef<[f64]>>(
         &mut self,
         rows: &[(i64, Row)],
+        each: impl FnMut(usize, Vec<Finding>, &Self),
+    ) {
+        self.push_all_beside(rows, &|_, _| 0.0, each);
+    }
+
+    /// The same beside a trained model, which gives a score for the indexes of a row and a field.
+    pub fn push_all_beside<Row: AsRef<[f64]>>(
+        &mut self,
+        rows: &[(i64, Row)],
+        model: &dyn Fn(usize, usize) -> f64,
         mut each: impl FnMut(usize, Vec<Finding>, &Self),
     ) {
         let mut scored = Vec::with_capacity(self.channels.len() * rows.len());
         for (at, channel) in self.channels.iter_mut().enumerate() {
             scored.extend(rows.iter().map(|(time, row)| {
                 let value = row.as_ref().get(at).copied().unwrap_or(f64::NAN);
-                channel.push(*time, value, self.patience)
+                channel.push(*time, value, self.patience, self.strictness)
             }));
         }
         for (at, (time, _)) in rows.iter().enumerate() {
-            let ended = self.take(*time, scored.iter_mut().skip(at).step_by(rows.len()));
+            let mut ended = self.take(*time, scored.iter_mut().skip(at).step_by(rows.len()));
+            ended.extend(self.follow_explained(*time, &|field| model(at, field)));
             each(at, ended, self);
         }
     }
@@ -120,7 +191,10 @@ impl Watch {
         }
         let (mut signals, mut has_modes) = (Vec::with_capacity(self.scores.len()), false);
         for (at, scored) in row.enumerate() {
+            self.tones[at] = scored.tone;
             let Scored { event, stuck, .. } = scored;
+            event.score /= self.event_tolerance;
+            event.begins &= event.score >= 1.0;
             ended.extend(self.events[at].follow(Kind::Event, time, event, || vec![at]));
             ended.extend(self.stuck[at].follow(Kind::Stuck, time, stuck, || vec![at]));
             // What follows an event in its quiet time is not reported.
@@ -142,6 +216,26 @@ impl Watch {
             *score = score.max(compress(*share));
         }
         ended
+    }
+
+    /// Adds the tones and a model's scores to the last row. Returns their finding if it has ended.
+    fn follow_explained(&mut self, time: i64, model: &dyn Fn(usize) -> f64) -> Option<Finding> {
+        let tones = self.tones.iter().map(|tone| tone.map_or(0.0, |tone| tone.score));
+        let own = tones.enumerate().map(|(field, tone)| tone.max(model(field)));
+        let mut highest = 0.0f64;
+        // Below the threshold the other views rank the rows better.
+        for (score, own) in self.scores.iter_mut().zip(own.clone()).filter(|(_, own)| *own >= 1.0) {
+            *score = score.max(compress(own));
+            highest = highest.max(own);
+        }
+        let mut now = Observation::of(time, highest);
+        self.explained
+            .follow(Kind::State, time, &mut now, || contributing_fields(&Vec::from_iter(own)))
+    }
+
+    /// The new tone that each field has at the last row.
+    pub fn tones(&self) -> &[Option<Tone>] {
+        &self.tones
     }
 
     /// Each field's score at the last row, over all views. It is 1 or more only within a finding,
@@ -170,7 +264,7 @@ impl Watch {
 
     fn trackers(&self) -> impl Iterator<Item = &Tracker> {
         let fields = self.events.iter().zip(&self.stuck).flat_map(<[_; 2]>::from);
-        fields.chain([&self.state])
+        fields.chain([&self.state, &self.explained])
     }
 
     /// The findings that opened with the last row.
@@ -186,7 +280,7 @@ impl Watch {
     /// Closes and returns the open findings.
     pub fn end(&mut self) -> Vec<Finding> {
         let fields = self.events.iter_mut().zip(&mut self.stuck).flat_map(<[_; 2]>::from);
-        fields.chain([&mut self.state]).filter_map(Tracker::close).collect()
+        fields.chain([&mut self.state, &mut self.explained]).filter_map(Tracker::close).collect()
     }
 }
 

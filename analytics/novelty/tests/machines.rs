@@ -310,3 +310,37 @@ fn a_plain_fault_scores_the_same_at_any_rate_of_rows() {
     assert!(highest(MINUTE) > 2.0);
     assert!((highest(MINUTE / 60) - highest(MINUTE)).abs() < 0.01);
 }
+
+#[test]
+fn a_new_tone_is_found_and_has_its_frequency() {
+    const RATE: f64 = 4000.0;
+    let sine = |hertz: f64, row: i64| (std::f64::consts::TAU * hertz * row as f64 / RATE).sin();
+    let mut watch = watch(1, DEFAULT_SENSITIVITY);
+    let mut tones = Vec::new();
+    for row in 0..36_000 {
+        // A knock has every frequency, and does not last.
+        let knock = 30.0 * during(18_000..18_002, row);
+        let fault = 0.4 * sine(1310.0, row) * during(24_000..32_000, row);
+        watch.push(row * 250_000, &[sine(50.0, row) + 0.4 * noise(row, 0) + knock + fault]);
+        tones.extend(watch.tones()[0].map(|tone| (row, tone.hertz)));
+        assert!(watch.tones()[0].is_none() || watch.is_busy());
+    }
+    assert!(tones.len() > 7000, "{}", tones.len());
+    for (row, hertz) in tones {
+        assert!((24_000..34_000).contains(&row) && (hertz - 1310.0).abs() < 15.0, "{row}: {hertz}");
+    }
+}
+
+#[test]
+fn a_field_that_is_added_later_is_watched_like_the_others() {
+    let mut watch = watch(2, DEFAULT_SENSITIVITY);
+    let mut found = Vec::new();
+    for row in 0..3000 {
+        if row == 1000 {
+            watch.widen(3);
+        }
+        let late = 20.0 + noise(row, 2) + 9.0 * during(2500..2600, row);
+        found.extend(watch.push(row * MINUTE, &[noise(row, 0), noise(row, 1), late]));
+    }
+    assert_only(&found, 0, Kind::State, 2, 2490 * MINUTE..2610 * MINUTE);
+}
