@@ -102,6 +102,7 @@ pub struct Forecaster {
     /// The last value that was not missing, and how many there were.
     last: Option<f64>,
     known: usize,
+    has_been_negative: bool,
     methods: Methods,
     /// `known` at the last fit.
     fitted: usize,
@@ -126,6 +127,7 @@ impl Forecaster {
             series: Series { history: History::default(), calendar: None, memory },
             last: None,
             known: 0,
+            has_been_negative: false,
             methods: Methods::new(steps, options.inputs),
             fitted: 0,
             weights: backtests.weights(),
@@ -154,6 +156,11 @@ impl Forecaster {
     /// Whether it has had no value yet. Its forecast is then zero, and means nothing.
     pub fn is_empty(&self) -> bool {
         self.last.is_none()
+    }
+
+    /// The least value of a forecast and of its interval: a series that has never been negative is taken to stay so.
+    pub fn floor(&self) -> f64 {
+        if self.has_been_negative { f64::NEG_INFINITY } else { 0.0 }
     }
 
     /// Forecasts the values after the last one.
@@ -223,6 +230,7 @@ impl Forecaster {
             }
         }
         self.last = Some(value);
+        self.has_been_negative |= value < 0.0;
         self.known += usize::from(is_new);
         if self.known >= MIN_VALUES && end >= self.next_origin {
             let interval = self.origin_interval().min(self.known / EARLY_BACKTESTS);
@@ -296,6 +304,7 @@ impl Forecaster {
                 }
             }
         }
+        values.iter_mut().for_each(|value| *value = value.max(self.floor()));
         let is_naive = values.iter().all(|value| *value == last);
         (values, heaviest.filter(|_| !is_naive).unwrap_or(Candidate::Last))
     }

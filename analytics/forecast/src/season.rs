@@ -8,6 +8,12 @@ const MIN_PERIOD: usize = 4;
 const MIN_CORRELATION_OF_DIFFERENCES: f64 = 0.2;
 const MIN_CORRELATION_OF_VALUES: f64 = 0.5;
 
+/// By chance alone, the highest of many autocorrelations is nearly this over the root of the number of values.
+const CHANCE_DEVIATIONS: f64 = 3.8;
+
+/// A few values that repeat this closely need no further evidence.
+const EVIDENT_CORRELATION: f64 = 0.8;
+
 /// The first peak that reaches this share of the highest is the period; the others are multiples.
 const PEAK_SHARE: f64 = 0.9;
 
@@ -39,7 +45,11 @@ fn peak(values: &[f64], min_correlation: f64) -> Option<usize> {
     let lags: Vec<(usize, f64)> = lags.filter(|(lag, _)| *lag >= MIN_PERIOD).collect();
     let &(best, highest) = lags.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
     let is_period = |(lag, own): &&(usize, f64)| best % lag == 0 && *own >= PEAK_SHARE * highest;
-    lags.iter().find(is_period).map(|(lag, _)| *lag).filter(|_| highest > min_correlation)
+    let by_chance = CHANCE_DEVIATIONS / ((count - best) as f64).sqrt();
+    if highest <= by_chance.clamp(min_correlation, EVIDENT_CORRELATION) {
+        return None;
+    }
+    lags.iter().find(is_period).map(|(lag, _)| *lag)
 }
 
 #[cfg(test)]

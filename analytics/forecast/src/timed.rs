@@ -90,6 +90,11 @@ impl GridForecaster {
         self.inner.earned(cost)
     }
 
+    /// As [`Forecaster::floor`].
+    pub fn floor(&self) -> f64 {
+        self.inner.floor()
+    }
+
     /// As [`Forecaster::farthest`]. `None` if the series has had no value.
     pub fn farthest(&mut self) -> Option<(f64, Option<f64>)> {
         self.update();
@@ -111,6 +116,10 @@ impl GridForecaster {
             if share >= 0.5 {
                 method = name.to_string();
             }
+        }
+        let Prediction { values, low, high } = &mut prediction;
+        for value in values.iter_mut().chain(low).chain(high) {
+            *value = value.max(self.floor());
         }
         let beside_last = backtests.beside_last(weights, share as f32);
         Some(GridForecast {

@@ -2,6 +2,7 @@
 
 mod band;
 mod grid;
+mod plausible;
 
 /// Deterministic noise.
 fn noise() -> impl FnMut() -> f64 {

@@ -110,10 +110,10 @@ impl PartitionEvaluator for Evaluator {
             None => by_row(options, &values),
         };
         let output = forecasts.into_iter().map(|forecast| {
-            let (value, width) = forecast?;
+            let Farthest { value, width, floor } = forecast?;
             match self.0 {
                 Output::Value => Some(value),
-                Output::Low => Some(value - width?),
+                Output::Low => Some(floor.max(value - width?)),
                 Output::High => Some(value + width?),
             }
         });
@@ -121,20 +121,37 @@ impl PartitionEvaluator for Evaluator {
     }
 }
 
-/// A row's forecast and the half-width of its interval. There is none before the first value.
-type Farthest = Option<(f64, Option<f64>)>;
+/// A row's forecast. There is none before the first value.
+#[derive(Clone, Copy)]
+struct Farthest {
+    value: f64,
+    /// Half the width of its interval.
+    width: Option<f64>,
+    /// The interval does not reach below this.
+    floor: f64,
+}
 
-fn by_row(options: ForecastOptions, values: &[f64]) -> Vec<Farthest> {
+impl Farthest {
+    fn new((value, width): (f64, Option<f64>), floor: f64) -> Self {
+        Self { value, width, floor }
+    }
+}
+
+fn by_row(options: ForecastOptions, values: &[f64]) -> Vec<Option<Farthest>> {
     let mut forecaster = Forecaster::new(options);
     let forecasts = values.iter().map(|value| {
         forecaster.push(*value);
-        (!forecaster.is_empty()).then(|| forecaster.farthest())
+        (!forecaster.is_empty()).then(|| Farthest::new(forecaster.farthest(), forecaster.floor()))
     });
     forecasts.collect()
 }
 
 /// The seasons follow the zone of the times' type. A row without a time has no forecast.
-fn by_time(options: ForecastOptions, times: &ArrayRef, values: &[f64]) -> Result<Vec<Farthest>> {
+fn by_time(
+    options: ForecastOptions,
+    times: &ArrayRef,
+    values: &[f64],
+) -> Result<Vec<Option<Farthest>>> {
     let name = match times.data_type() {
         DataType::Timestamp(_, name) => name.clone(),
         _ => None,
@@ -153,7 +170,7 @@ fn by_time(options: ForecastOptions, times: &ArrayRef, values: &[f64]) -> Result
     let mut forecasts = vec![None; values.len()];
     for (time, row) in rows {
         forecaster.push(time, values[row]);
-        forecasts[row] = forecaster.farthest();
+        forecasts[row] = forecaster.farthest().map(|it| Farthest::new(it, forecaster.floor()));
     }
     Ok(forecasts)
 }

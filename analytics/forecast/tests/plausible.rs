@@ -1,0 +1,50 @@
+//! Forecasts claim nothing that the history speaks against.
+
+use tidewire_forecast::{ForecastOptions, Grid, GridForecast, GridForecaster, Zone};
+
+use crate::noise;
+
+const MINUTE: i64 = 60_000_000_000;
+
+fn forecast(values: &[f64]) -> GridForecast {
+    let options = ForecastOptions { steps: 40, ..ForecastOptions::default() };
+    let mut forecaster = GridForecaster::new(options, Grid::fit(&[0, MINUTE]), Zone::default());
+    for (value, row) in values.iter().zip(0..) {
+        forecaster.push(row * MINUTE, *value);
+    }
+    forecaster.forecast().unwrap()
+}
+
+#[test]
+fn a_tank_runs_empty_and_an_account_is_overdrawn() {
+    let mut noise = noise();
+    let mut falling: Vec<f64> = (0..600).map(|row| f64::from(605 - row) + noise()).collect();
+    let tank = forecast(&falling).prediction;
+    assert_eq!((tank.values[39], tank.low[39]), (0.0, 0.0));
+    falling.iter_mut().for_each(|value| *value -= 10.0);
+    assert!(forecast(&falling).prediction.values[39] < -20.0);
+}
+
+#[test]
+fn random_walks_have_no_cycle() {
+    let mut noise = noise();
+    let mut cycles = 0;
+    let mut own_error = 0.0;
+    let mut naive_error = 0.0;
+    for _ in 0..200 {
+        let mut level = 50.0;
+        let walk = (0..140).map(|_| {
+            level += noise();
+            level + 0.5 * noise()
+        });
+        let walk: Vec<f64> = walk.collect();
+        let made = forecast(&walk[..100]);
+        cycles += usize::from(["cycle", "last season"].contains(&made.method.as_str()));
+        for (value, actual) in made.prediction.values.iter().zip(&walk[100..]) {
+            own_error += (value - actual).abs();
+            naive_error += (walk[99] - actual).abs();
+        }
+    }
+    assert!(cycles <= 6, "{cycles}");
+    assert!(own_error < 1.05 * naive_error, "{}", own_error / naive_error);
+}
