@@ -170,3 +170,20 @@ fn a_table_that_is_deleted_in_all_groups_loses_its_types() {
     node.web().write_lines(format!("load,point=p0 value=\"high\" {EPOCH}"));
     assert_eq!(node.web().sql("SELECT value FROM load"), "high");
 }
+
+#[test]
+fn a_group_that_hears_from_no_other_acknowledges_nothing() {
+    let groups = Groups::start(&[("a", 1), ("b", 1), ("c", 1)], &[]);
+    let web = groups.nodes[2].web();
+    web.write_lines(lines(&all_points(), Some(EPOCH)));
+    let own = lines(&groups.points_of("c", EPOCH), Some(EPOCH + 1));
+
+    groups.nodes[..2].iter().for_each(|node| node.signal(libc::SIGSTOP));
+    until("it refuses its own rows", || {
+        let (status, response) = web.call("POST /write", &[], &own);
+        status == 503 && response.contains("reaches no other group")
+    });
+    groups.nodes[1].signal(libc::SIGCONT);
+    until("one other group is enough", || web.call("POST /write", &[], &own).0 == 204);
+    groups.nodes[0].signal(libc::SIGCONT);
+}

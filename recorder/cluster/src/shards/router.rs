@@ -109,6 +109,7 @@ impl Proposer {
         if let Some(done) = self.propose_unsharded(whole)? {
             return Ok(done.outcome);
         }
+        self.require_lease()?;
         self.create_databases(&load)?;
         let head = |part: Part<'_>| match &key {
             None => Ok(CommandHeader::default()),
@@ -121,6 +122,7 @@ impl Proposer {
             Some(_) => Err(StoreError::Alone { what: "the owners of these rows changed".into() }),
         };
         let Routed { applied, failed } = self.send_to_owners(load, head);
+        self.require_lease()?;
         if let Some((_, error)) = failed.into_iter().next() {
             return Err(error);
         }
