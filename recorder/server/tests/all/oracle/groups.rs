@@ -11,6 +11,9 @@ use super::{World, text};
 
 const MAX_GROUPS: usize = 3;
 
+/// The coordinator changes the captors this far in the future.
+const CAPTOR_DELAY_NS: i64 = 5_000_000_000;
+
 /// After this time a group that has lost its slots captures no samples.
 const CAPTURE_END_NS: i64 = 10_000_000_000;
 
@@ -86,8 +89,11 @@ impl World {
             self.nodes.drain(..).partition(|node| node.group == name);
         self.nodes = staying;
         // The removal waits until the group has not captured samples for some seconds.
+        // The clock must stand until the map has that end, which the coordinator counts from its own time.
+        let future = self.now() + CAPTOR_DELAY_NS..=i64::MAX;
         self.await_map("it gets no further samples", |map| {
-            map.named(&name).is_some_and(|it| !map.captors.at(i64::MAX).owners.has(it.id))
+            let mut captors = map.captors.within(&future);
+            map.named(&name).is_some_and(|group| !captors.any(|(_, it)| it.owners.has(group.id)))
         });
         self.set_time(self.now() + CAPTURE_END_NS);
         self.nodes[0].change(GroupChange::Remove { name: name.clone(), is_lost: false })?;
