@@ -15,17 +15,6 @@ import pyarrow.parquet
 from moto.server import ThreadedMotoServer
 
 
-def accepting_checksums(app):
-    """S3 takes a checksum's own header as proof of one. Moto looks only for a second header, which AWS's libraries add."""
-
-    def call(environ, respond):
-        if "HTTP_X_AMZ_CHECKSUM_SHA256" in environ:
-            environ["HTTP_X_AMZ_SDK_CHECKSUM_ALGORITHM"] = "SHA256"
-        return app(environ, respond)
-
-    return call
-
-
 def serve(bucket, is_locked=False):
     server = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
     server.start()
@@ -35,7 +24,6 @@ def serve(bucket, is_locked=False):
     )
     store.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=is_locked)
     if is_locked:
-        server._server.app = accepting_checksums(server._server.app)
         lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
         store.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
     print(url, flush=True)

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use hyper::{Method, Request, StatusCode};
+use hyper::header::HeaderValue;
+use hyper::{HeaderMap, Method, Request, StatusCode};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, Checksum};
 use object_store::client::{HttpClient, HttpConnector, HttpRequestBody, ReqwestConnector};
 use object_store::path::Path;
@@ -69,7 +70,7 @@ impl HttpConnector for SharedClient {
 impl Bucket {
     pub fn open(bucket: &str, prefix: String, address: &str) -> Result<Self, TierError> {
         use AmazonS3ConfigKey::{Region, SkipSignature};
-        let builder = configured(bucket, address)?;
+        let builder = configured(bucket, address, HeaderMap::new())?;
         let is_signed = builder.get_config_value(&SkipSignature).is_none_or(|it| it != "true");
         let region = builder.get_config_value(&Region).unwrap_or_else(|| "us-east-1".to_owned());
         let client = SharedClient::default();
@@ -97,13 +98,19 @@ impl Bucket {
         }
         match self.upload(self.store.clone(), name, bytes.clone()) {
             Err(what) if demands_checksum(&what) => {
-                let builder = configured(&self.name, &self.name).map_err(|it| it.to_string())?;
-                let store = builder.with_checksum_algorithm(Checksum::SHA256).build();
-                let store = store.map_err(|error| text(&error))?;
+                let store = self.open_with_checksums()?;
                 self.upload(self.with_checksums.get_or_init(|| store).clone(), name, bytes)
             }
             other => other,
         }
+    }
+
+    fn open_with_checksums(&self) -> Result<AmazonS3, String> {
+        // S3's reference asks for this header beside the checksum, and the library does not send it.
+        let mut headers = HeaderMap::new();
+        headers.insert("x-amz-sdk-checksum-algorithm", HeaderValue::from_static("SHA256"));
+        let builder = configured(&self.name, &self.name, headers).map_err(|it| it.to_string())?;
+        builder.with_checksum_algorithm(Checksum::SHA256).build().map_err(|error| text(&error))
     }
 
     fn upload(&self, store: AmazonS3, name: &str, bytes: Bytes) -> Result<(), String> {
@@ -187,10 +194,28 @@ async fn within<T>(
     tokio::time::timeout(time, work).await.map_err(|_| NO_RESPONSE)?.map_err(|error| text(&error))
 }
 
+/// The library's `from_env` will not do: setting headers afterwards discards its proxy and other client options.
+fn from_environment(headers: HeaderMap) -> AmazonS3Builder {
+    let options = ClientOptions::new().with_default_headers(headers);
+    let settings = std::env::vars_os().filter_map(|(name, value)| {
+        let name = name.to_str().filter(|name| name.starts_with("AWS_"))?;
+        Some((
+            name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>().ok()?,
+            value.into_string().ok()?,
+        ))
+    });
+    let builder = AmazonS3Builder::new().with_client_options(options);
+    settings.fold(builder, |builder, (key, value)| builder.with_config(key, value))
+}
+
 /// The settings of the environment, with our timeouts.
-fn configured(bucket: &str, address: &str) -> Result<AmazonS3Builder, TierError> {
+fn configured(
+    bucket: &str,
+    address: &str,
+    headers: HeaderMap,
+) -> Result<AmazonS3Builder, TierError> {
     use AmazonS3ConfigKey::Client;
-    let mut builder = allowed(AmazonS3Builder::from_env(), address)?;
+    let mut builder = allowed(from_environment(headers), address)?;
     // The library's timeout covers a whole request, also while bytes flow.
     if std::env::var_os("AWS_TIMEOUT").is_none() {
         builder = builder.with_config(Client(ClientConfigKey::Timeout), "7 days");
