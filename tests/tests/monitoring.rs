@@ -5,7 +5,9 @@ use std::process::Command;
 
 use regex::Regex;
 use serde_json::Value;
-use tidewire_tests::{CommandOutput, EPOCH, Groups, Peer, Server, root, text, until};
+use tidewire_tests::{
+    Child, CommandOutput, EPOCH, Groups, Peer, Server, TIMEOUT, root, text, tidewire, until,
+};
 
 const RULES: &str = "deploy/prometheus/alerts.yml";
 
@@ -88,6 +90,23 @@ fn a_tier_that_cannot_be_written_shows() {
     std::fs::remove_file(&tier).unwrap();
     until("the rows move", || value(&server, "work_bytes_total{work=\"tier_move\"}") > Some(0.0));
     until("the health passes", || health(&server).1["status"] == "pass");
+}
+
+#[test]
+fn a_bucket_that_is_down_shows_while_nothing_is_to_be_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    let object_store = Child::spawn(Peer::python("object_peer.py").args(["serve", "archive"]));
+    let mut serve =
+        tidewire(&["serve", "-d", text(dir.path()), "--json", "--tier", "s3://archive/plant=1s"]);
+    serve.env("AWS_ENDPOINT_URL", object_store.line(TIMEOUT));
+    serve.envs([("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
+    let server = Server::start(&mut serve);
+    server.write_lines(format!("old v=1 {EPOCH}"));
+    until("the row moves", || value(&server, "work_bytes_total{work=\"tier_move\"}") > Some(0.0));
+    assert_eq!(health(&server).1["status"], "pass");
+
+    drop(object_store);
+    until("the health warns", || health(&server).1["status"] == "warn");
 }
 
 #[test]

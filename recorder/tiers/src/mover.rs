@@ -112,7 +112,8 @@ fn run_once(
         let subject = format_args!("{rows} rows and {samples} samples are in {to} now");
         store.activity().report(Work::TierMove, began, moved.bytes, subject);
     }
-    Ok(())
+    // Queries need the store also while there is nothing to move.
+    place.probe()
 }
 
 /// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.

@@ -113,6 +113,19 @@ impl Bucket {
         builder.with_checksum_algorithm(Checksum::SHA256).build().map_err(|error| text(&error))
     }
 
+    /// Fails unless the store responds to a request for an object, which need not exist.
+    pub fn probe(&self) -> Result<(), String> {
+        let (store, path) = (self.store.clone(), self.path("probe")?);
+        let request = async move {
+            match store.head(&path).await {
+                // Without the permission to list, S3 denies access to a missing object.
+                Ok(_) | Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => Ok(()),
+                Err(error) => Err(error),
+            }
+        };
+        wait(within(STALL_TIMEOUT, request))
+    }
+
     fn upload(&self, store: AmazonS3, name: &str, bytes: Bytes) -> Result<(), String> {
         let path = self.path(name)?;
         let time = STALL_TIMEOUT + Duration::from_secs(bytes.len() as u64 / MIN_UPLOAD_RATE);

@@ -153,6 +153,14 @@ impl ObjectStorage {
         removed.map_err(self.failed("remove", name))
     }
 
+    /// Fails if the store of a bucket is down.
+    pub(crate) fn probe(&self) -> Result<(), TierError> {
+        match &self.kind {
+            Kind::Folder(_) => Ok(()),
+            Kind::Bucket(bucket) => bucket.probe().map_err(self.failed("reach", "")),
+        }
+    }
+
     fn failed(&self, doing: &'static str, name: &str) -> impl FnOnce(String) -> TierError {
         let object = self.of(name);
         move |what| TierError::Object { doing, object, what }
