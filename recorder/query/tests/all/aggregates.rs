@@ -57,3 +57,15 @@ fn sums_over_lists() {
     let built = "SELECT list_sum([1, NULL, 2]), list_avg([1, NULL, 2]), list_sum([]), list_sum(NULL), list_sum([0.5, 1])";
     assert_eq!(rows(&engine, built), json!([[3, 1.5, null, null, 1.5]]));
 }
+
+#[test]
+fn a_correlation_that_overflows_is_not_zero() {
+    let dir = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    for over in ["", "OVER (ORDER BY i ROWS BETWEEN 2 PRECEDING AND 2 FOLLOWING)"] {
+        let sql = format!(
+            "SELECT DISTINCT isnan(corr(i * 1e200, i) {over}) FROM generate_series(1, 3) AS t(i)"
+        );
+        assert_eq!(rows(&engine, &sql), json!([[true]]), "{over}");
+    }
+}

@@ -140,6 +140,9 @@ impl CoMoments {
         let product = self.x.squares * self.y.squares;
         if product.is_finite() {
             quotient(self.products, product.sqrt())
+        } else if self.x.squares.is_infinite() || self.y.squares.is_infinite() {
+            // The quotient would be 0, which says that the variables are unrelated.
+            Some(f64::NAN)
         } else {
             quotient(self.products, self.x.squares.sqrt() * self.y.squares.sqrt())
         }

@@ -80,8 +80,11 @@ impl ExprPlanner for Correlation {
         let squares_y = of_arguments(&self.squares_y);
         // One root gives exactly 1 for equal variables, but its argument can overflow.
         let product = squares_x.clone() * squares_y.clone();
+        let roots = sqrt(squares_x) * sqrt(squares_y);
         let divisor = when(product.clone().lt(lit(f64::INFINITY)), sqrt(product))
-            .otherwise(sqrt(squares_x) * sqrt(squares_y))?;
+            // The quotient would be 0, which says that the variables are unrelated.
+            .when(roots.clone().eq(lit(f64::INFINITY)), lit(f64::NAN))
+            .otherwise(roots)?;
         let correlation = of_arguments(&self.products) / nullif(divisor, lit(0.0));
         let name = of_arguments(&self.builtin).schema_name().to_string();
         Ok(PlannerResult::Planned(correlation.alias(name)))
