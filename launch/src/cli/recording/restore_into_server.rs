@@ -93,6 +93,7 @@ pub fn run(
         }
         None => sent?,
     }
+    warn_of_damage(&upload.client);
 
     if json {
         let mut report = object(backup);
@@ -104,6 +105,15 @@ pub fn run(
     let (url, names) = (plain(&server.server), listed(&upload.tables));
     output::say(&format!("restored {count} of backup {} in {url}: {names}", backup.id));
     Ok(())
+}
+
+/// Restored rows do not replace a damaged file, so queries of its table go on failing.
+fn warn_of_damage(client: &Client) {
+    let Ok(text) = client.get("/health") else { return };
+    let health: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    if health["damaged_files"].as_u64().is_some_and(|count| count > 0) {
+        output::note("the server still has damaged files: stop it and run `tidewire repair`");
+    }
 }
 
 /// Restores the backup into a folder, and opens the recording of each of its groups.
