@@ -58,7 +58,8 @@ fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<Repo
 fn describe(comparison: &Comparison) {
     let group = plain(&comparison.group);
     let replicas = output::number(comparison.compared.len() as u64, "replica");
-    let rows = output::number(comparison.rows, "row");
+    let unit = if comparison.differences.is_empty() { "row" } else { "other row" };
+    let rows = output::number(comparison.rows, unit);
     match comparison.compared.len() {
         0 => {}
         1 => output::say(&format!("group {group}: its {rows} were read on 1 replica alone")),
