@@ -27,6 +27,9 @@ const PERIOD_THRESHOLD: f64 = 1.25;
 /// The first threshold after a switch, over that at the start. It applies at every switch anew.
 const RELEARNED_THRESHOLD: f64 = 1.6;
 
+/// Noise reaches scores up to this now and then.
+const PLAIN_SCORE: f64 = 1.35;
+
 /// The result for one value.
 #[derive(Clone, Debug)]
 pub struct Scored {
@@ -276,8 +279,10 @@ impl Views {
 /// Users write rules against scores, so a plain fault scores the same however far the threshold was raised for the rate of rows.
 /// Scores near the threshold stay near 1.
 fn on_fixed_scale(score: f64, raised_by: f64) -> f64 {
-    if score <= 1.0 {
+    if score <= PLAIN_SCORE {
         return score;
     }
-    compress(score * raised_by.clamp(1.0, score * score)).max(score)
+    // The steep power joins the two scales without a step.
+    let gain = raised_by.clamp(1.0, (score / PLAIN_SCORE).powi(6));
+    compress(score * gain).max(score)
 }

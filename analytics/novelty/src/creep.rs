@@ -11,7 +11,7 @@ use crate::quantile::History;
 /// Creep is hidden in the noise of a few rows, and shows over this many means.
 const LONG_LAG: usize = 30;
 /// Noise changes as much over a long time as over a short one. A field that creeps changes this many times more.
-const MIN_GROWTH: f64 = 3.0;
+const MIN_GROWTH: f64 = 3.4;
 /// A field that moves by more than this many times its noise from one mean to the next follows its process, and does not creep.
 const MAX_PACE: f64 = 2.5;
 /// A mean that is this many usual changes away from the trail has got there by a jump.

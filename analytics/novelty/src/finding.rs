@@ -20,6 +20,18 @@ pub enum Kind {
     Silent,
 }
 
+impl Kind {
+    /// The word for it in incidents and anomalies.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Event => "event",
+            Self::State => "state",
+            Self::Stuck => "stuck",
+            Self::Silent => "silent",
+        }
+    }
+}
+
 /// An anomaly, from its first row to its last.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {

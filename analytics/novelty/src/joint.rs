@@ -7,10 +7,16 @@ use serde::{Deserialize, Serialize};
 use crate::covariance::{self, Covariance};
 use crate::finding::{CLOSE_AFTER_ROWS, Observation};
 use crate::level::{Level, MEAN_ROWS};
+use crate::motion::Motion;
 use crate::quota::Quota;
 
 /// Rows before the first score.
 const WARM_UP_ROWS: u64 = 400;
+
+/// The relations of a machine that moves freely are judged after this many rows, and with this margin, since they are
+/// not linear.
+const FREE_WARM_UP_ROWS: u64 = 4000;
+const FREE_MARGIN: f64 = 1.4;
 
 /// The level view applies from this many fields on, and to fewer if they have operating modes.
 const MIN_LEVEL_FIELDS: usize = 3;
@@ -32,6 +38,8 @@ const DEADBAND: f64 = 0.8;
 /// from this share of its peak on, or from this many times the threshold.
 const RECOVERY_ROWS: u32 = 200;
 const RECOVERY_SHARE: f64 = 0.05;
+/// Beside a model it may be larger, since the model still sees a fault that a controller has masked.
+const TRAINED_RECOVERY_SHARE: f64 = 0.2;
 const MAX_RECOVERY_FACTOR: f64 = 4.0;
 
 /// A change of level with this score is a switch to another mode.
@@ -53,11 +61,13 @@ struct Excursion {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Joint {
     level: Level,
+    motion: Motion,
     covariance: Option<Covariance>,
     /// The threshold is never below this.
     min_threshold: f64,
     /// A factor on the threshold.
-    pub tolerance: f64,
+    tolerance: f64,
+    recovery_share: f64,
     /// The rows are known to be healthy, so each excursion is a mode.
     is_taught: bool,
     quota: Option<Quota>,
@@ -78,9 +88,11 @@ impl Joint {
     pub fn new(fields: usize) -> Self {
         Self {
             level: Level::new(fields),
+            motion: Motion::default(),
             covariance: covariance::FIELDS.contains(&fields).then(|| Covariance::new(fields)),
             min_threshold: 1.0,
             tolerance: 1.0,
+            recovery_share: RECOVERY_SHARE,
             is_taught: false,
             quota: None,
             rows: 0,
@@ -97,6 +109,12 @@ impl Joint {
     pub fn set_alarms(&mut self, per_day: f64, min_threshold: f64) {
         self.quota = Some(Quota::of_what_lasts(per_day, 0.0));
         self.min_threshold = min_threshold;
+    }
+
+    /// Prepares it to run beside a model.
+    pub fn tolerate(&mut self, tolerance: f64) {
+        self.tolerance = tolerance;
+        self.recovery_share = TRAINED_RECOVERY_SHARE;
     }
 
     pub fn add_field(&mut self) {
@@ -143,8 +161,18 @@ impl Joint {
         let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
         let usual = adapted.max(self.min_threshold * self.tolerance);
         let threshold = usual * self.recovery.max(deadband);
-        let mut level = self.level.push(row);
-        let mut covariance = self.score_covariance(row, level < threshold, threshold);
+
+        self.motion.push(row);
+        let is_free = self.motion.is_free();
+        let mut level = if is_free {
+            self.level.push(&self.motion.resting_fields())
+        } else {
+            self.level.push(row)
+        };
+        let mut covariance = self.score_covariance(row, level < threshold && !is_free, threshold);
+        if is_free {
+            covariance = if self.rows > FREE_WARM_UP_ROWS { covariance / FREE_MARGIN } else { 0.0 };
+        }
         if row.len() < MIN_LEVEL_FIELDS && !has_modes {
             level = 0.0;
         }
@@ -154,7 +182,7 @@ impl Joint {
         if let Some(quota) = self.quota.as_mut().filter(|_| self.excursion.is_none()) {
             quota.push(time, QUOTA_SCALE * level.max(covariance).min(usual));
         }
-        let factor = (RECOVERY_SHARE * level / usual).min(MAX_RECOVERY_FACTOR);
+        let factor = (self.recovery_share * level / usual).min(MAX_RECOVERY_FACTOR);
         self.recovery = factor.max(if self.calm < RECOVERY_ROWS { self.recovery } else { 0.0 });
         let (level, covariance) = (level / threshold, covariance / threshold);
         self.attribute(level, covariance);

@@ -18,6 +18,7 @@ mod flag;
 mod fourier;
 mod joint;
 mod level;
+mod motion;
 mod period;
 mod quantile;
 mod quota;

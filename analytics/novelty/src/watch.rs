@@ -129,7 +129,7 @@ impl Watch {
 
     pub fn tolerate(&mut self, tolerance: Tolerance) {
         self.event_tolerance = tolerance.events.max(1.0);
-        self.joint.tolerance = tolerance.states.max(1.0);
+        self.joint.tolerate(tolerance.states.max(1.0));
     }
 
     /// Compares the spectrum of a field with these bands from now on.

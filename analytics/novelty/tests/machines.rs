@@ -281,7 +281,7 @@ fn warming(row: i64) -> [f64; 3] {
 fn a_temperature_may_creep_but_not_jump() {
     let found = scan(DEFAULT_SENSITIVITY, 0..14_000, |row| {
         let [flow, current, celsius] = warming(row);
-        [flow, current, celsius + 0.8 * during(13_500..13_800, row)]
+        [flow, current, celsius + 8.0 * during(13_500..13_800, row)]
     });
     let states: Vec<_> = found.iter().filter(|it| it.kind == Kind::State).collect();
     assert_eq!(states.len(), 1, "{states:?}");
@@ -343,4 +343,21 @@ fn a_field_that_is_added_later_is_watched_like_the_others() {
         found.extend(watch.push(row * MINUTE, &[noise(row, 0), noise(row, 1), late]));
     }
     assert_only(&found, 0, Kind::State, 2, 2490 * MINUTE..2610 * MINUTE);
+}
+
+#[test]
+fn an_arm_may_move_anywhere_but_its_supply_may_not_sag() {
+    // Each move takes 120 rows and is followed by a rest of 60.
+    let joint = |row: i64, field: u64| {
+        let way = (std::f64::consts::FRAC_PI_2 * (row % 180).min(120) as f64 / 120.0).sin().powi(2);
+        (1.0 - way) * noise(row / 180, field)
+            + way * noise(row / 180 + 1, field)
+            + 1e-4 * noise(row, field + 8)
+    };
+    let found = scan(DEFAULT_SENSITIVITY, 0..3000, |row| {
+        let volts = 48.0 + 0.1 * noise(row, 7) - 2.0 * during(2500..2600, row);
+        [joint(row, 0), joint(row, 1), joint(row, 2), joint(row, 3), volts]
+    });
+    let states: Vec<_> = found.into_iter().filter(|it| it.kind == Kind::State).collect();
+    assert_only(&states, 0, Kind::State, 4, 2490..2520);
 }

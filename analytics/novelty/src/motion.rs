@@ -1,0 +1,121 @@
+//! Recognises a machine that moves freely, such as a robot arm: most of its fields glide, and reach new poses all the time.
+//!
+//! Hundreds of its rows are one move, so it takes far more of them to know what is normal, and a new pose is no news.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+/// A pose is taken after so many rows.
+const POSE_ROWS: u64 = 10;
+/// A field glides if it gets this share of the way that its steps add up to. Its longest step does not count.
+const GLIDE_SHARE: f64 = 0.7;
+/// A machine moves if this share of its changing fields glides, and at least so many.
+const MOVING_SHARE: f64 = 0.4;
+const MIN_MOVING_FIELDS: usize = 3;
+/// A pose is new if it differs from each remembered one by this share of the range of some field.
+const NEW_POSE_SHARE: f64 = 0.15;
+const MAX_POSES: usize = 100;
+/// The last poses belong to the present move.
+const OWN_POSES: usize = 5;
+/// A machine moves freely if this share of its recent poses were new ones on the move.
+const FREE_SHARE: f64 = 0.15;
+const MEMORY_POSES: u64 = 500;
+/// A field takes part in the moves if it glides to this share of the poses.
+const PART_SHARE: f64 = 0.02;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Path {
+    last: f64,
+    /// The steps since the last pose: their sum, the sum of their lengths, and the longest.
+    progress: f64,
+    length: f64,
+    longest: f64,
+    lowest: f64,
+    highest: f64,
+    /// The share of the recent poses that it has glided to.
+    glide_share: f64,
+}
+
+impl Path {
+    const NEW: Self = Self {
+        last: f64::NAN,
+        progress: 0.0,
+        length: 0.0,
+        longest: 0.0,
+        lowest: f64::NAN,
+        highest: f64::NAN,
+        glide_share: 0.0,
+    };
+
+    fn push(&mut self, value: f64) {
+        let step = value - std::mem::replace(&mut self.last, value);
+        if !step.is_nan() {
+            self.progress += step;
+            self.length += step.abs();
+            self.longest = self.longest.max(step.abs());
+        }
+        self.lowest = self.lowest.min(value);
+        self.highest = self.highest.max(value);
+    }
+
+    fn glides(&self) -> bool {
+        self.progress.abs() - self.longest > GLIDE_SHARE * self.length
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Motion {
+    paths: Vec<Path>,
+    /// The poses on the move, newest first.
+    poses: VecDeque<Vec<f64>>,
+    rows: u64,
+    new_share: f64,
+}
+
+impl Motion {
+    pub fn is_free(&self) -> bool {
+        self.new_share >= FREE_SHARE
+    }
+
+    /// The last row without the fields that take part in the moves.
+    pub fn resting_fields(&self) -> Vec<f64> {
+        self.paths
+            .iter()
+            .map(|path| if path.glide_share < PART_SHARE { path.last } else { f64::NAN })
+            .collect()
+    }
+
+    pub fn push(&mut self, row: &[f64]) {
+        self.paths.resize(row.len(), Path::NEW);
+        self.paths.iter_mut().zip(row).for_each(|(path, value)| path.push(*value));
+        self.rows += 1;
+        if !self.rows.is_multiple_of(POSE_ROWS) {
+            return;
+        }
+        let changing = self.paths.iter().filter(|path| path.length > 0.0).count();
+        let gliding = self.paths.iter().filter(|path| path.glides()).count();
+        let is_moving =
+            gliding >= MIN_MOVING_FIELDS && gliding as f64 >= MOVING_SHARE * changing as f64;
+        let is_new = is_moving
+            && self.poses.len() > OWN_POSES
+            && self.poses.iter().skip(OWN_POSES).all(|pose| self.is_far_from(pose));
+        let memory = (self.rows / POSE_ROWS).min(MEMORY_POSES) as f64;
+        self.new_share += (f64::from(is_new) - self.new_share) / memory;
+        if is_moving {
+            self.poses.truncate(MAX_POSES - 1);
+            self.poses.push_front(row.to_vec());
+        }
+        for path in &mut self.paths {
+            path.glide_share += (f64::from(path.glides()) - path.glide_share) / memory;
+            *path = Path { progress: 0.0, length: 0.0, longest: 0.0, ..*path };
+        }
+    }
+
+    fn is_far_from(&self, pose: &[f64]) -> bool {
+        let mut gliding = self.paths.iter().zip(pose).filter(|(path, _)| path.glides());
+        gliding.any(|(path, value)| {
+            (path.last - value).abs() > NEW_POSE_SHARE * (path.highest - path.lowest)
+        })
+    }
+}
