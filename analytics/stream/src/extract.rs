@@ -55,8 +55,10 @@ use tidewire_idl::{
 use tidewire_types::line;
 
 use crate::StreamError;
-use crate::elements::is_number;
+use crate::elements::{is_number, is_scalar};
 use crate::line::Line;
+use crate::list::NumberList;
+use crate::slots::{FieldFilter, Slots};
 
 /// Reads chosen numeric fields and the sub-series key out of payloads of one type.
 ///
@@ -67,7 +69,7 @@ use crate::line::Line;
 pub struct Extractor {
     type_name: String,
     columns: Columns,
-    fields: Vec<String>,
+    slots: Slots,
     roles: Vec<Role>,
     sink: Sink,
     line: Option<Line>,
@@ -97,7 +99,7 @@ pub struct Extracted<'a> {
 impl Extractor {
     /// Chooses fields of a type: `None` takes every numeric one; a name takes that column or, for a
     /// struct or an array, all columns below it (`position` takes `position[0]`, `position[1]`,
-    /// ...). In a sequence, a name takes one number: `effort[2]`, `poses[0].position.x`.
+    /// ...). In a sequence, a name takes one number: `effort[2]`, `effort[knee]`, `poses[0].position.x`.
     /// The type of lines knows no fields: they have to be named.
     ///
     /// # Errors
@@ -122,6 +124,7 @@ impl Extractor {
         };
         let mut chosen: Vec<(Option<usize>, String)> = Vec::new();
         let mut elements = Vec::new();
+        let mut lists: Vec<NumberList> = Vec::new();
         match fields {
             None => chosen.extend(numeric.iter().map(|(i, n)| (Some(*i), n.to_string()))),
             Some(names) => {
@@ -144,6 +147,15 @@ impl Extractor {
                         let rest = name[columns.columns()[at].name.len()..].to_owned();
                         elements.push(Element { column: at, path: rest, slot: chosen.len() });
                         chosen.push((None, name.clone()));
+                    } else if let Some(at) = columns.columns().iter().position(has_it)
+                        && let Some(list) = NumberList::of(ty, columns.columns(), at)
+                        && list.has_names()
+                        && name.ends_with(']')
+                        && chosen.iter().all(|(_, own)| own != name)
+                    {
+                        lists.retain(|known| known.column != at);
+                        lists.push(list);
+                        chosen.push((None, name.clone()));
                     }
                     if chosen.len() == before {
                         return Err(StreamError::UnknownField {
@@ -158,6 +170,67 @@ impl Extractor {
         if chosen.is_empty() {
             return Err(StreamError::NoNumericField { type_name: ty.name.clone() });
         }
+        Ok(Self::of_columns(ty, columns, chosen, Sink { elements, lists, ..Sink::default() }))
+    }
+
+    /// Reads every number that passes a filter. The fields of lines and the elements of sequences are added as samples have them, so
+    /// rows get longer.
+    ///
+    /// # Errors
+    /// When the type has no numbers.
+    pub fn growing(ty: &TypeHandle, filter: FieldFilter) -> Result<Self, StreamError> {
+        let columns = Columns::new(ty);
+        let mut extractor = if ty.name == line::Row::TYPE_NAME {
+            Self::of_lines(columns, &[])
+        } else {
+            Self::of_numbers(ty, columns, filter)?
+        };
+        extractor.slots.filter = Some(filter);
+        Ok(extractor)
+    }
+
+    fn of_numbers(
+        ty: &TypeHandle,
+        columns: Columns,
+        is_wanted: FieldFilter,
+    ) -> Result<Self, StreamError> {
+        let mut chosen = Vec::new();
+        let mut sink = Sink::default();
+        let mut left_out = Vec::new();
+        let all = columns.columns();
+        for (at, column) in all.iter().enumerate().filter(|(_, column)| !column.key) {
+            let list = NumberList::of(ty, all, at);
+            if !is_numeric(column.ty) && list.is_none() {
+                if column.ty == ColumnType::Json && !is_scalar(ty, &format!("{}[0]", column.name)) {
+                    left_out.push(column.name.clone());
+                }
+            } else if !is_wanted(&column.name) {
+                left_out.push(column.name.clone());
+            } else if let Some(list) = list {
+                sink.lists.push(list);
+            } else {
+                chosen.push((Some(at), column.name.clone()));
+            }
+        }
+        if chosen.is_empty() && sink.lists.is_empty() {
+            if !all.iter().any(|column| !column.key && is_numeric(column.ty)) {
+                return Err(StreamError::NoNumericField { type_name: ty.name.clone() });
+            }
+            // A message with nothing but a stamp, such as a compressed image, can still fall silent. This field never has a value.
+            chosen.push((None, "samples".to_owned()));
+        }
+        let mut extractor = Self::of_columns(ty, columns, chosen, sink);
+        left_out.iter().for_each(|name| extractor.slots.leave_out(name));
+        Ok(extractor)
+    }
+
+    /// `chosen` has the name of each field, with its column unless `sink` reads it out of a sequence.
+    fn of_columns(
+        ty: &TypeHandle,
+        columns: Columns,
+        chosen: Vec<(Option<usize>, String)>,
+        mut sink: Sink,
+    ) -> Self {
         let mut roles = vec![Role::Skip; columns.columns().len()];
         for (i, column) in columns.columns().iter().enumerate() {
             if column.key {
@@ -165,32 +238,46 @@ impl Extractor {
                 roles[i] = if column.name == "point" && text { Role::Point } else { Role::Group };
             }
         }
-        for (slot, (i, _)) in chosen.iter().enumerate() {
-            if let Some(i) = i {
-                roles[*i] = Role::Value(slot);
+        let mut slots = Slots::default();
+        for (column, name) in chosen {
+            let slot = slots.add(&name);
+            if let Some(column) = column {
+                roles[column] = Role::Value(slot);
             }
         }
-        let fields: Vec<String> = chosen.into_iter().map(|(_, name)| name).collect();
-        let sink = Sink {
-            roles: roles.clone(),
-            elements,
-            values: vec![f64::NAN; fields.len()],
-            point: String::new(),
-            group: String::new(),
-        };
-        Ok(Self { type_name: ty.name.clone(), columns, fields, roles, sink, line: None })
+        sink.roles.clone_from(&roles);
+        Self { type_name: ty.name.clone(), columns, slots, roles, sink, line: None }
     }
 
     fn of_lines(columns: Columns, names: &[String]) -> Self {
-        let mut fields: Vec<String> = Vec::new();
-        for name in names {
-            if !fields.contains(name) {
-                fields.push(name.clone());
-            }
+        let mut extractor = Self {
+            type_name: line::Row::TYPE_NAME.to_owned(),
+            columns,
+            slots: Slots::default(),
+            roles: Vec::new(),
+            sink: Sink::default(),
+            line: Some(Line::default()),
+        };
+        extractor.continue_with(names);
+        extractor
+    }
+
+    /// Adds the fields that an earlier extractor of the same kind had come to know, so that they keep their places.
+    pub fn continue_with(&mut self, fields: &[String]) {
+        for name in fields {
+            self.slots.add(name);
         }
-        let line = Some(Line::new(fields.len()));
-        let (type_name, roles) = (line::Row::TYPE_NAME.to_owned(), Vec::new());
-        Self { type_name, columns, fields, roles, sink: Sink::default(), line }
+    }
+
+    /// The numbers and sequences that a [growing](Self::growing) extractor has met and does not read.
+    pub fn left_out(&self) -> impl ExactSizeIterator<Item = &String> {
+        self.slots.left_out.iter()
+    }
+
+    /// The unit that the type gives a field.
+    pub fn unit(&self, field: &str) -> Option<&str> {
+        let mut columns = self.columns.columns().iter();
+        columns.find(|column| is_at_or_below(field, &column.name))?.unit.as_deref()
     }
 
     /// The type's name, as DDS writes it.
@@ -200,7 +287,7 @@ impl Extractor {
 
     /// The chosen columns, in the order of a row's values.
     pub fn fields(&self) -> &[String] {
-        &self.fields
+        &self.slots.names
     }
 
     /// Samples may lack fields: then the last value counts, as [`WindowSpec::carry`] says.
@@ -225,15 +312,20 @@ impl Extractor {
             reason: e.to_string(),
         };
         if let Some(line) = &mut self.line {
-            return line.read(&self.fields, payload).map_err(failed);
+            return line.read(&mut self.slots, payload).map_err(failed);
         }
         self.sink.point.clear();
         self.sink.group.clear();
-        self.sink.values.fill(f64::NAN);
+        self.sink.values.clear();
+        self.sink.values.resize(self.slots.names.len(), f64::NAN);
+        self.sink.lists.iter_mut().for_each(NumberList::clear);
         self.columns.read(payload, &mut self.sink).map_err(failed)?;
+        for list in &self.sink.lists {
+            list.fill(&mut self.slots, &mut self.sink.values);
+        }
         let point = self.roles.contains(&Role::Point).then_some(self.sink.point.as_str());
         let Sink { group, values, .. } = &self.sink;
-        Ok(Extracted { point, group, values, concerned: true })
+        Ok(Extracted { point, group, values, concerned: !values.is_empty() })
     }
 }
 
@@ -260,6 +352,7 @@ struct Element {
 #[derive(Default)]
 struct Sink {
     elements: Vec<Element>,
+    lists: Vec<NumberList>,
     roles: Vec<Role>,
     values: Vec<f64>,
     point: String,
@@ -328,6 +421,7 @@ impl ColumnSink for Sink {
         if self.roles[col] == Role::Group {
             self.key(&v.to_json());
         }
+        self.lists.iter_mut().for_each(|list| list.take(col, v));
         for Element { path, slot, .. } in self.elements.iter().filter(|it| it.column == col) {
             self.values[*slot] = v.get(path).and_then(Value::as_f64).unwrap_or(f64::NAN);
         }

@@ -4,8 +4,10 @@ use tidewire_idl::CdrError;
 use tidewire_types::line::{RowRef, ScalarRef};
 
 use crate::Extracted;
+use crate::slots::Slots;
 
 /// Reads chosen fields out of samples of `tidewire::line::Row`.
+#[derive(Default)]
 pub(crate) struct Line {
     values: Vec<f64>,
     point: String,
@@ -13,14 +15,11 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    pub fn new(fields: usize) -> Self {
-        Self { values: vec![f64::NAN; fields], point: String::new(), tags: String::new() }
-    }
-
     /// The series are the sets of tags.
-    pub fn read(&mut self, fields: &[String], payload: &[u8]) -> Result<Extracted<'_>, CdrError> {
+    pub fn read(&mut self, slots: &mut Slots, payload: &[u8]) -> Result<Extracted<'_>, CdrError> {
         let row = RowRef::decode(payload)?;
-        self.values.fill(f64::NAN);
+        self.values.clear();
+        self.values.resize(slots.names.len(), f64::NAN);
         let mut concerned = false;
         for (name, value) in &row.fields {
             let value = match value {
@@ -30,10 +29,7 @@ impl Line {
                 ScalarRef::Flag(value) => f64::from(u8::from(*value)),
                 ScalarRef::Text(_) => continue,
             };
-            if let Some(slot) = fields.iter().position(|field| field == name) {
-                self.values[slot] = value;
-                concerned = true;
-            }
+            concerned |= slots.set(&mut self.values, name, value);
         }
         self.point.clear();
         self.point.push_str(&row.point);
