@@ -26,6 +26,13 @@ impl Source {
         topics.chain(tables).collect()
     }
 
+    /// The time of a table's last row on this disk. `None` for a topic, and if there is none.
+    pub fn last_row(&self, reader: &StoreReader) -> Option<i64> {
+        let Self::Table(name) = self else { return None };
+        let view = reader.tables().own().view(name, &(i64::MIN..=i64::MAX)).ok()??;
+        crate::rows::bounds(&view).map(|(_, last)| last)
+    }
+
     /// The name under which users find it: `cpu`, or `plant.cpu` for a table of another database.
     pub fn name(&self) -> String {
         match self {
