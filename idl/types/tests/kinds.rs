@@ -163,6 +163,7 @@ fn every_shipped_type_agrees_with_the_dynamic_codec() {
     agree_shipped::<market::Trade>();
     agree_shipped::<event::Anomaly>();
     agree_shipped::<event::Incident>();
+    agree_shipped::<event::IncidentExplanation>();
     agree_shipped::<event::IncidentReview>();
     agree_shipped::<event::Forecast>();
     agree_shipped::<event::Label>();
