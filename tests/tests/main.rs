@@ -41,6 +41,7 @@ mod interop_cyclone010;
 mod interop_fastdds;
 mod invalid_input;
 mod limits;
+mod machines;
 mod mcap_exchange;
 mod models;
 mod modules;

@@ -65,7 +65,28 @@ impl Anomalies {
 
 /// Anomalies that have opened and not closed.
 #[derive(Debug, Default)]
-struct OpenAnomalies(BTreeMap<(String, String, Guid, String), Anomaly>);
+struct OpenAnomalies(BTreeMap<Origin, Anomaly>);
+
+/// A detector has one anomaly at a time for each machine and topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Origin {
+    point: String,
+    topic: String,
+    writer: Guid,
+    model: String,
+    tags: String,
+}
+
+/// The tags of an anomaly's machine, which precede the name of each field: `oven=a/celsius`.
+fn tags_of(anomaly: &Anomaly) -> &str {
+    // A model of windows has other kinds, and one anomaly for all machines of a collection point.
+    let is_of_one_machine =
+        ["/event", "/state", "/stuck", "/silent"].iter().any(|kind| anomaly.model.ends_with(kind));
+    match anomaly.fields.first().and_then(|field| field.rsplit_once('/')) {
+        Some((tags, _)) if is_of_one_machine && tags.contains('=') => tags,
+        _ => "",
+    }
+}
 
 impl OpenAnomalies {
     /// Applies a sample. If it closes an anomaly, returns the open set just before, with that
@@ -73,7 +94,22 @@ impl OpenAnomalies {
     fn apply(&mut self, writer: Guid, anomaly: Anomaly) -> Option<ResultSet> {
         // The kind of the highest-scoring detector follows the last `/`, and may change.
         let model = anomaly.model.rsplit_once('/').map_or(&*anomaly.model, |(model, _)| model);
-        let key = (anomaly.point.clone(), anomaly.topic.clone(), writer, model.to_owned());
+        let mut key = Origin {
+            point: anomaly.point.clone(),
+            topic: anomaly.topic.clone(),
+            writer,
+            model: model.to_owned(),
+            tags: tags_of(&anomaly).to_owned(),
+        };
+        // Its leading field may have changed, and a slash in that field's name looks like a part of the tags.
+        let opened = self.0.iter().find(|(own, open)| {
+            open.start_ns == anomaly.start_ns
+                && open.fields.iter().all(|field| anomaly.fields.contains(field))
+                && **own == Origin { tags: own.tags.clone(), ..key.clone() }
+        });
+        if let Some((own, _)) = opened {
+            key = own.clone();
+        }
         let start = anomaly.start_ns;
         let before = self.0.insert(key.clone(), anomaly);
         before.filter(|before| before.start_ns == start).map(|_| {
@@ -86,16 +122,16 @@ impl OpenAnomalies {
     /// Closes the anomalies whose detector is gone. Returns whether there were any.
     fn close_orphans(&mut self, is_alive: impl Fn(&Guid) -> bool) -> bool {
         let before = self.0.len();
-        self.0.retain(|(_, _, writer, _), _| is_alive(writer));
+        self.0.retain(|origin, _| is_alive(&origin.writer));
         self.0.len() < before
     }
 
     fn result(&self) -> ResultSet {
-        ResultSet { columns: columns(), rows: self.0.values().map(row).collect() }
+        ResultSet { columns: columns(), rows: self.0.iter().map(row).collect() }
     }
 }
 
-/// The columns that rules on anomalies see: the same as in SQL.
+/// The columns that rules on anomalies see: those in SQL, and the machine's tags.
 pub(crate) fn columns() -> Vec<Column> {
     let columns = [
         ("point", Kind::Text),
@@ -106,11 +142,12 @@ pub(crate) fn columns() -> Vec<Column> {
         ("threshold", Kind::Number),
         ("fields", Kind::Formatted),
         ("model", Kind::Formatted),
+        ("tags", Kind::Text),
     ];
     columns.map(|(name, kind)| Column { name: name.to_owned(), kind }).into()
 }
 
-fn row(anomaly: &Anomaly) -> Vec<Value> {
+fn row((origin, anomaly): (&Origin, &Anomaly)) -> Vec<Value> {
     vec![
         anomaly.point.clone().into(),
         anomaly.topic.clone().into(),
@@ -120,6 +157,7 @@ fn row(anomaly: &Anomaly) -> Vec<Value> {
         anomaly.threshold.into(),
         anomaly.fields.join(", ").into(),
         anomaly.model.clone().into(),
+        origin.tags.clone().into(),
     ]
 }
 
@@ -134,6 +172,22 @@ mod tests {
 
     fn points(open: &OpenAnomalies) -> Vec<String> {
         open.result().rows.iter().map(|row| row[0].as_str().unwrap().to_owned()).collect()
+    }
+
+    #[test]
+    fn machines_of_one_point_fail_and_recover_on_their_own() {
+        let mut open = OpenAnomalies::default();
+        let mut tags_after = |fields: &[&str]| {
+            let fields = fields.iter().map(|it| it.to_string()).collect();
+            open.apply(
+                Guid::default(),
+                Anomaly { fields, ..anomaly("gateway", 10, 2.0, "novelty/state") },
+            );
+            Vec::from_iter(open.result().rows.into_iter().filter_map(|mut row| row.pop()))
+        };
+        assert_eq!(tags_after(&["kiln=1/celsius"]), ["kiln=1"]);
+        assert_eq!(tags_after(&["kiln=2/celsius"]), ["kiln=1", "kiln=2"]);
+        assert_eq!(tags_after(&["kiln=1/fan/rpm", "kiln=1/celsius"]), ["kiln=2"]);
     }
 
     #[test]

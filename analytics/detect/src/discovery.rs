@@ -6,7 +6,10 @@ use tidewire_bus::select::selects;
 use tidewire_bus::{Participant, RawReader, RawTopic};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::{History, Profile, Qos};
-use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Incident, IncidentReview, Step};
+use tidewire_types::event::{
+    Alert, Anomaly, FaultTruth, Forecast, Incident, IncidentExplanation, IncidentReview, Step,
+};
+use tidewire_types::line::Row;
 
 use crate::DetectError;
 
@@ -37,6 +40,30 @@ impl<'a> Discovery<'a> {
         profile: Option<&'a Profile>,
     ) -> Self {
         Self { topics, depth, types, profile, known: Vec::new() }
+    }
+
+    /// Subscribes to the lines of a table that the recording has, if it is wanted and has had no writer.
+    pub fn table_reader(
+        &mut self,
+        participant: &Participant,
+        table: &str,
+    ) -> Result<Option<RawReader>, DetectError> {
+        let is_wanted = self.topics.iter().any(|topic| topic == table || selects(topic, table));
+        if !is_wanted || self.known.iter().any(|(name, _)| name == table) {
+            return Ok(None);
+        }
+        self.known.push((table.to_owned(), MAX_TYPE_LOOKUPS));
+        let topic = RawTopic::new(table, Row::TYPE_NAME, true);
+        let qos = self.reader_qos(table, Qos::sensor_data());
+        tracing::info!(table, "watching");
+        Ok(Some(participant.raw_reader_of(&topic, &Row::descriptor(), &qos)?))
+    }
+
+    fn reader_qos(&self, topic: &str, default: Qos) -> Qos {
+        match self.profile {
+            Some(profile) => profile.reader_qos(topic),
+            None => Qos { history: History::KeepLast(self.depth), ..default },
+        }
     }
 
     /// Calls `open` with name and type of each new topic, and returns the results with their
@@ -93,14 +120,8 @@ impl<'a> Discovery<'a> {
                 (Ok(_), None) => continue,
             };
             let topic = RawTopic::new(&info.name, &info.type_name, info.keyed);
-            let qos = match self.profile {
-                Some(profile) => profile.reader_qos(&info.name),
-                None => Qos {
-                    history: History::KeepLast(self.depth),
-                    ownership: info.writers[0].qos.ownership,
-                    ..Qos::sensor_data()
-                },
-            };
+            let ownership = info.writers[0].qos.ownership;
+            let qos = self.reader_qos(&info.name, Qos { ownership, ..Qos::sensor_data() });
             tracing::info!(topic = info.name, "watching");
             found.push((opened, participant.raw_reader_of(&topic, &ty, &qos)?));
         }
@@ -113,6 +134,7 @@ pub(crate) fn is_data(type_name: &str) -> bool {
     let found_out = [
         Anomaly::TYPE_NAME,
         Incident::TYPE_NAME,
+        IncidentExplanation::TYPE_NAME,
         IncidentReview::TYPE_NAME,
         Forecast::TYPE_NAME,
         FaultTruth::TYPE_NAME,

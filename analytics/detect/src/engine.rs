@@ -194,6 +194,7 @@ impl Engine {
     ) -> Result<(), DetectError> {
         let before = out.len();
         for (input, lane) in self.lanes.iter_mut().enumerate() {
+            lane.hand_over(now, &mut self.scope, &self.stats, out)?;
             lane.tick(now, state(input), &self.stats, out)?;
         }
         for (topic, input) in self.fresh.iter_mut().zip(self.lanes.len()..) {
@@ -260,18 +261,18 @@ impl Engine {
         input: usize,
         out: &mut Vec<Detection>,
     ) -> postcard::Result<Vec<u8>> {
-        let Some(topic) = input.checked_sub(self.lanes.len()) else {
-            return self.lanes[input].save();
-        };
         let before = out.len();
-        self.fresh[topic].score_pending(out);
+        let saved = match input.checked_sub(self.lanes.len()) {
+            None => self.lanes[input].save(out),
+            Some(topic) => self.fresh[topic].save(out),
+        };
         tally(&self.stats, &out[before..]);
-        self.fresh[topic].save()
+        saved
     }
 
     pub(crate) fn restore(&mut self, input: usize, saved: &[u8]) -> postcard::Result<()> {
         match input.checked_sub(self.lanes.len()) {
-            None => self.lanes[input].restore(saved),
+            None => self.lanes[input].restore(saved, &mut self.scope),
             Some(topic) => self.fresh[topic].restore(saved, &mut self.scope),
         }
     }

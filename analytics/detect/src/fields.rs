@@ -1,30 +1,80 @@
-//! Chooses the fields that a detector watches.
+//! Chooses the fields that are watched, learned or forecast.
 
+use tidewire_bus::receipts::ARRIVAL_FIELD;
+use tidewire_csv::LABELS;
 use tidewire_idl::TypeHandle;
-use tidewire_qos::names::ros_type;
-use tidewire_stream::{Extractor, StreamError};
+use tidewire_stream::{Extractor, StreamError, is_bookkeeping};
 
-/// The time in a ROS 2 message is no measurement: a model would find every later one anomalous.
-const ROS_STAMP_PREFIX: &str = "header.stamp.";
+/// Whether a number says something about a machine. Labels, time stamps, sequence numbers and ROS 2's covariances do not.
+pub fn is_measurement(field: &str) -> bool {
+    let is_label = LABELS.iter().any(|label| label.eq_ignore_ascii_case(field));
+    !is_label && !is_bookkeeping(field) && field != ARRIVAL_FIELD && !field.ends_with(".covariance")
+}
 
-/// Reads the named fields, or else all numeric ones but the stamp of a ROS 2 header.
+/// Reads the named fields, or else all measurements, also those that only later samples have.
+pub(crate) fn growing_extractor(
+    ty: &TypeHandle,
+    named: &[String],
+) -> Result<Extractor, StreamError> {
+    if named.is_empty() {
+        Extractor::growing(ty, is_measurement)
+    } else {
+        Extractor::new(ty, Some(named))
+    }
+}
+
+/// Reads the named fields, or else the measurements outside sequences.
 pub(crate) fn extractor(ty: &TypeHandle, named: &[String]) -> Result<Extractor, StreamError> {
     if !named.is_empty() {
         return Extractor::new(ty, Some(named));
     }
     let all = Extractor::new(ty, None)?;
     let mut measured = all.fields().to_vec();
-    measured.retain(|field| !field.starts_with(ROS_STAMP_PREFIX));
+    measured.retain(|field| is_measurement(field));
     // A message with nothing but a stamp, such as a compressed image, can still fall silent.
-    if ros_type(&ty.name).is_none() || measured.is_empty() {
+    if measured.is_empty() {
         return Ok(all);
     }
+    say_left_out(&ty.name, all.fields().iter().filter(|field| !is_measurement(field)));
     Extractor::new(ty, Some(&measured))
+}
+
+pub(crate) fn say_left_out<'a>(topic: &str, fields: impl IntoIterator<Item = &'a String>) {
+    let names: Vec<&str> =
+        fields.into_iter().map(String::as_str).filter(|name| *name != ARRIVAL_FIELD).collect();
+    if !names.is_empty() {
+        tracing::warn!("{topic}: left out unless --field names them: {}", names.join(", "));
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn joints_keep_their_fields_in_any_order_and_a_scan_is_left_out() {
+        use tidewire_idl::{Encoding, Value, encode};
+
+        let ty = tidewire_types::registry().get("sensor_msgs/msg/JointState").unwrap();
+        let payload = |json| {
+            encode(&ty, &Value::from_json(&ty, &json).unwrap(), Encoding::default()).unwrap()
+        };
+        let first = payload(serde_json::json!({"name": ["hip", "knee"], "effort": [1, 2]}));
+        let second = payload(
+            serde_json::json!({"name": ["toe", "knee", "hip"], "effort": [5, 4, 3], "position": vec![0; 99]}),
+        );
+        let mut all = growing_extractor(&ty, &[]).unwrap();
+        assert_eq!(all.read(&first).unwrap().values, [1.0, 2.0]);
+        assert_eq!(all.read(&second).unwrap().values, [3.0, 4.0, 5.0]);
+        assert_eq!(all.fields(), ["effort[hip]", "effort[knee]", "effort[toe]"]);
+        assert_eq!(
+            Vec::from_iter(all.left_out()),
+            ["header.stamp.nanosec", "header.stamp.sec", "position"]
+        );
+
+        let mut named = growing_extractor(&ty, &all.fields()[..2]).unwrap();
+        assert_eq!(named.read(&second).unwrap().values, [3.0, 4.0]);
+    }
 
     #[test]
     fn the_stamp_of_a_ros_message_is_watched_only_by_name() {

@@ -57,7 +57,7 @@ impl<T: Rows> Topic<T> {
         }
         Ok(Self {
             name: name.into(),
-            extractor: Extractor::new(ty, Some(fields).filter(|fields| !fields.is_empty()))?,
+            extractor: crate::fields::extractor(ty, fields)?,
             every: every_ms.max(1).saturating_mul(1_000_000),
             empty,
             series: BTreeMap::new(),

@@ -38,12 +38,14 @@ pub mod score;
 mod state;
 pub mod stats;
 mod train;
+mod train_relations;
 
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use engine::Engine;
 pub use error::DetectError;
 pub use event::{Detection, Events, Phase};
+pub use fields::is_measurement;
 pub use forecast::{
     ForecastNodeOptions, ForecastSetup, GridSeries, forecast, forecast_recorded,
     forecast_recorded_between, forecast_recorded_with, forecast_sample, forecast_with,
@@ -52,8 +54,9 @@ pub use forecast::{
 pub use history::{scan, scan_explained, scan_incidents};
 pub use lane::Lane;
 pub use live::{LiveOptions, run, run_explained, run_with};
-pub use online::{Near, OnlineDetector, RowFinding, RowScan, scan_rows};
+pub use online::{Near, OnlineDetector, RowFinding, RowScan, scan_rows, short_number};
 pub use options::{DetectOptions, EventOptions, ModelRef, TrainOptions};
 pub use state::{StateDir, StateError};
 pub use stats::{DetectStats, LiveSnapshot, StatsSnapshot};
 pub use train::{Trained, learn, train};
+pub use train_relations::{TrainError, TrainedRelations, learn_relations};

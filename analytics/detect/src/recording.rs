@@ -4,17 +4,19 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidewire_csv::LABELS;
 use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::names;
 use tidewire_replay::{Damage, Selection, Source, Timeline};
+use tidewire_store::replication::shards::INTERNAL_DATABASE;
+use tidewire_store::rollups::Rollup;
 use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
 use tidewire_stream::RecordedPoints;
 use tidewire_types::line::Row;
 
 use crate::DetectError;
 use crate::discovery::is_data;
+use crate::fields::{is_measurement, say_left_out};
 
 /// An open recording, and the damage found in it.
 pub(crate) struct Recording<'a> {
@@ -138,7 +140,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// The numeric fields of a table: the selected ones, or all but labels.
+    /// The numeric fields of a table: the selected ones, or all measurements.
     pub fn fields(
         &mut self,
         table: &TableName,
@@ -159,9 +161,34 @@ impl<'a> Recording<'a> {
         if !wanted.is_empty() {
             return Ok(wanted.to_vec());
         }
-        let is_label = |name: &String| LABELS.iter().any(|label| label.eq_ignore_ascii_case(name));
-        let (labels, measured): (Vec<_>, Vec<_>) = known.into_iter().partition(is_label);
-        Ok(if measured.is_empty() { labels } else { measured })
+        let (measured, others): (Vec<_>, Vec<_>) =
+            known.into_iter().partition(|name| is_measurement(name));
+        if measured.is_empty() {
+            return Ok(others);
+        }
+        say_left_out(&table.to_string(), &others);
+        Ok(measured)
+    }
+
+    /// Catches up with its recorder, and returns the tables that clients write to.
+    pub fn refresh_tables(&mut self) -> Result<Vec<Source>, DetectError> {
+        self.reader.refresh()?;
+        self.sources = Source::all(&self.reader);
+        let topics = self.reader.topics();
+        let is_written_table = |source: &&Source| match source {
+            Source::Topic(_) => false,
+            Source::Table(table)
+                if table.database == INTERNAL_DATABASE || Rollup::is_one(table) =>
+            {
+                false
+            }
+            // A name that both have means the topic.
+            Source::Table(table) => {
+                table.database != DATABASE
+                    || topics.iter().all(|topic| topic.meta.name != table.name)
+            }
+        };
+        Ok(self.sources.iter().filter(is_written_table).cloned().collect())
     }
 
     /// The selected samples in time order, with the collection points that they had on the bus.

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidewire_idl::{TypeRegistry, TypeSupport};
+use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_models::{Kind, Model, ModelError, ModelSpec, Progress, TrainingSet};
 use tidewire_replay::{Selection, Source};
 use tidewire_stream::{
-    Carry, Extractor, Reorder, Resample, Row, SeriesKey, SeriesProfile, WindowSpec, Windows,
+    Carry, Extractor, Reorder, Resample, Row, SeriesKey, SeriesProfile, StreamError, WindowSpec,
+    Windows,
 };
 use tidewire_types::event::FaultTruth;
 use tidewire_types::line;
@@ -59,27 +60,14 @@ pub fn learn(
     let mut recording = Recording::open(dir, types)?;
     let source = recording.find(&options.topic, None)?.clone();
     let topic = source.name();
-    let mut extractor = extractor(&mut recording, &source, &options.fields)?;
-    let faults = Faults::read(&mut recording, options)?;
-
+    let mut extractor =
+        extractor(&mut recording, &source, &options.fields, crate::fields::extractor)?;
+    let is_sparse = extractor.is_sparse();
     let mut series: BTreeMap<SeriesKey, SeriesRows> = BTreeMap::new();
-    let mut skipped = 0;
-    let points = (!options.points.is_empty()).then(|| options.points.clone());
-    let (start, end) = (options.start, options.end);
-    recording.each(&Selection { sources: vec![source], points, start, end }, |sample| {
-        let Ok(row) = extractor.read(&sample.payload) else {
-            skipped += 1;
-            return;
-        };
-        let point = point::of_sample(&sample.info, row.point);
-        if !row.concerned || faults.overlap(&point, sample.info.source_time) {
-            return;
-        }
-        let key = SeriesKey::new(&topic, &point, row.group);
-        let values = row.values.to_vec();
-        let row = Row { time: sample.info.source_time, sequence: sample.info.sequence, values };
-        series.entry(key).or_insert_with(|| SeriesRows::new(extractor.is_sparse())).push(row);
-    })?;
+    let skipped =
+        read_healthy_rows(&mut recording, source, &mut extractor, options, |key, row| {
+            series.entry(key).or_insert_with(|| SeriesRows::new(is_sparse)).push(row);
+        })?;
     for gathering in series.values_mut() {
         gathering.finish();
     }
@@ -152,11 +140,41 @@ pub fn learn(
     Ok(Trained { model, damaged: recording.damage.count() })
 }
 
+/// Passes on the chosen rows in order of time, without those of known faults. Returns the number of samples that did not decode.
+pub(crate) fn read_healthy_rows(
+    recording: &mut Recording<'_>,
+    source: Source,
+    extractor: &mut Extractor,
+    options: &TrainOptions,
+    mut take: impl FnMut(SeriesKey, Row),
+) -> Result<u64, DetectError> {
+    let topic = source.name();
+    let faults = Faults::read(recording, options)?;
+    let points = (!options.points.is_empty()).then(|| options.points.clone());
+    let selection =
+        Selection { sources: vec![source], points, start: options.start, end: options.end };
+    let mut skipped = 0;
+    recording.each(&selection, |sample| {
+        let Ok(row) = extractor.read(&sample.payload) else {
+            skipped += 1;
+            return;
+        };
+        let point = point::of_sample(&sample.info, row.point);
+        let time = sample.info.source_time;
+        if row.concerned && !faults.overlap(&point, time) {
+            let key = SeriesKey::new(&topic, &point, row.group);
+            take(key, Row { time, sequence: sample.info.sequence, values: row.values.to_vec() });
+        }
+    })?;
+    Ok(skipped)
+}
+
 /// An extractor for the chosen fields of a topic or table, or for all.
-fn extractor(
+pub(crate) fn extractor(
     recording: &mut Recording<'_>,
     source: &Source,
     fields: &[String],
+    of_type: fn(&TypeHandle, &[String]) -> Result<Extractor, StreamError>,
 ) -> Result<Extractor, DetectError> {
     let topic = match source {
         Source::Topic(topic) => topic,
@@ -169,7 +187,7 @@ fn extractor(
     let type_name = recorded.map(|t| t.meta.type_name.clone()).unwrap_or_default();
     let ty = recording.type_of(topic, &type_name);
     let ty = ty.ok_or_else(|| DetectError::UnknownType { topic: topic.clone(), type_name })?;
-    Ok(crate::fields::extractor(&ty, fields)?)
+    Ok(of_type(&ty, fields)?)
 }
 
 /// Collects the rows of one series in time order.

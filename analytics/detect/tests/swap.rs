@@ -59,3 +59,33 @@ fn training_starts_from_the_model_of_a_similar_pump() {
     let error = learn(&few, &types, &one, &mut |_| {}).unwrap_err().to_string();
     assert!(error.contains("of 3 fields"), "{error}");
 }
+
+#[test]
+fn a_model_of_windows_and_one_of_relations_replace_each_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = trained(dir.path(), Kind::Pca);
+    let of_windows = Model::load(&file).unwrap();
+    let types = tidewire_types::registry();
+    let short = TrainOptions { end: Some(START + 450 * MS), ..train_options(Kind::Pca) };
+    let learned =
+        tidewire_detect::learn_relations(&dir.path().join("normal"), &types, &short, &mut |_| {});
+    let of_relations = learned.unwrap().trained.model;
+
+    let mut engine =
+        Engine::new(&options(file.clone()), &|_, name| types.get(name), Arc::default()).unwrap();
+    let mut out: Vec<Detection> = Vec::new();
+    for (at, value) in vibration("pump1", 6, 3, |at| at > 1000).iter().enumerate() {
+        let time = START + (60_000 + at as i64) * MS;
+        match at {
+            2000 => of_relations.save(&file).unwrap(),
+            4000 => of_windows.save(&file).unwrap(),
+            _ => {}
+        }
+        engine.refresh();
+        engine.tick(time, &|_| true, &mut out).unwrap();
+        engine.push(0, &sample(value, "pump1", time, at as u64 + 1), time, &mut out);
+    }
+    // Each closes its anomaly when the next takes over.
+    let models = out.iter().map(|found| found.anomaly.model.split(['-', '/']).nth(1).unwrap());
+    assert_eq!(Vec::from_iter(models), ["pca", "pca", "relations", "relations", "pca"]);
+}

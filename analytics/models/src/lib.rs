@@ -2,9 +2,8 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! This crate trains detectors on windows ([`Model::train`]), saves them in small files ([`model`])
-//! and scores windows with them ([`Scorer`]). [`bolt`] is a pretrained forecaster. Only it and
-//! [`network`] use Burn. Start reading at [`detector`].
+//! The default model is in [`relations`]. The other kinds are [`detector`]s, which are trained on windows ([`Model::train`]) and
+//! score them ([`Scorer`]). Both are saved as a [`model`]. [`bolt`] is a pretrained forecaster.
 //!
 //! ```
 //! use tidewire_models::Normaliser;
@@ -25,6 +24,7 @@ pub mod network;
 pub mod normalise;
 pub mod numeric;
 pub mod pca;
+pub mod relations;
 
 pub use detector::{Detector, Kind, Memory, Part, Progress, Score, Start, TrainingSet};
 pub use error::ModelError;

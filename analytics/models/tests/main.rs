@@ -4,5 +4,6 @@ mod bolt;
 mod common;
 mod detectors;
 mod files;
+mod relations;
 mod skab;
 mod training;

@@ -46,7 +46,7 @@ params::declare! {
         /// Without a model: only this field (repeatable)
         #[arg(long = "field", value_name = "FIELD")]
         pub fields: Vec<String> => optional(List(&Text)),
-        /// Without a model: target false alarms per day and collection point
+        /// Target false alarms per day and collection point
         #[arg(long = "sensitivity", value_name = "N", value_parser = alarms, default_value_t = FALSE_ALARMS)]
         pub false_alarms: f64 => optional(Float),
         /// Only this collection point (repeatable)
@@ -55,7 +55,7 @@ params::declare! {
         /// Topic for the anomalies
         #[arg(long, default_value = "anomaly")]
         pub output: String => optional(Text),
-        /// Recording to scan; with --live or --catch-up, to read missed samples from
+        /// Recording to scan; with --live or --catch-up, to read missed samples and rows of HTTP from
         #[arg(short, long, value_name = "DIR")]
         pub dir: Option<PathBuf> => optional(Path)
             .help("Recording to read missed samples from [default: the site's]"),

@@ -211,10 +211,10 @@ fn report_a_fault(office: &Host<'_>, robot: &Robot<'_>) -> String {
         robot.statuses().into_iter().skip(known).find(|it| is_warning(it) && is_fault(it))
     });
     let sql = format!(
-        "SELECT count(*) > 0 AS found FROM anomaly WHERE point = '{}' AND model LIKE '%/autoencoder'",
+        "SELECT count(*) > 0 AS found FROM anomaly WHERE point = '{}' AND model LIKE '%-relations/%'",
         robot.point()
     );
-    until("the autoencoder has found the fault", || office.query(&sql)[0]["found"] == true);
+    until("the model has found the fault", || office.query(&sql)[0]["found"] == true);
 
     let frame = before["frame"].as_u64().unwrap();
     let frames = frame - FRAMES_AROUND_FAULT..=frame + FRAMES_AROUND_FAULT;

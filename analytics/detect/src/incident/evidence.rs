@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tidewire_types::event::Anomaly;
 
+use super::explanation::Explanation;
+
 /// Scores are limited to this, since JSON has no infinity.
 const MAX_SCORE: f64 = 1e9;
 
@@ -27,6 +29,8 @@ pub struct Field {
     pub(super) excursion: f64,
     /// None if it has never led a finding.
     pub(super) symptoms: Symptoms,
+    #[serde(default, skip_serializing_if = "Explanation::is_empty")]
+    pub(super) explanation: Explanation,
 }
 
 /// The ways in which a field was anomalous.
@@ -66,6 +70,7 @@ impl Field {
         self.area = self.area.max(other.area);
         self.excursion = self.excursion.max(other.excursion);
         self.symptoms.0 |= other.symptoms.0;
+        self.explanation.merge(&other.explanation);
     }
 }
 
@@ -74,6 +79,8 @@ impl Field {
 pub(crate) struct Evidence {
     /// The `start_ns` of its anomaly.
     anomaly_start: i64,
+    /// The tags that set its machine apart from others of the collection point.
+    pub(super) tags: String,
     /// The interval between the rows of its series, ns.
     pub(super) step: i64,
     /// The highest score, and its time.
@@ -84,6 +91,15 @@ pub(crate) struct Evidence {
 impl Evidence {
     pub fn new(anomaly_start: i64, step: i64) -> Self {
         Self { anomaly_start, step, ..Self::default() }
+    }
+
+    pub fn of_machine(self, tags: &str) -> Self {
+        Self { tags: tags.to_owned(), ..self }
+    }
+
+    /// The explanation of a field, if that has been observed.
+    pub fn explanation(&mut self, name: &str) -> Option<&mut Explanation> {
+        Some(&mut self.fields.get_mut(name)?.explanation)
     }
 
     /// What an anomaly's sample alone says.
@@ -136,9 +152,9 @@ impl Evidence {
         let Some(Field { symptoms: Symptoms(bits), .. }) = self.fields.get_mut(name) else {
             return;
         };
-        *bits |= match kind {
-            "silent" | "stale" => Symptoms::SILENT,
-            "stuck" | "flatline" => Symptoms::STUCK,
+        *bits |= match super::kind_of(kind) {
+            "silent" => Symptoms::SILENT,
+            "stuck" => Symptoms::STUCK,
             _ => Symptoms::VALUES,
         };
         if *bits & (Symptoms::RISES | Symptoms::FALLS) == 0 && change.abs() > 0.0 {

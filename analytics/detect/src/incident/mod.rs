@@ -5,6 +5,7 @@
 
 mod evidence;
 mod excursion;
+mod explanation;
 mod record;
 mod tracker;
 
@@ -13,6 +14,7 @@ use tidewire_qos::{Profile, Qos};
 pub(crate) use evidence::Evidence;
 pub use evidence::Field;
 pub(crate) use excursion::Excursions;
+pub(crate) use explanation::Insight;
 pub use record::{Incident, Review, Similar, Verdict};
 pub use tracker::{Incidents, Notice};
 
@@ -24,7 +26,23 @@ pub fn review_topic(topic: &str) -> String {
     format!("{topic}_review")
 }
 
-/// The QoS of both topics. Late joiners must get their samples, so only the partition follows the
+/// The topic of their `IncidentExplanation` samples.
+pub fn explanation_topic(topic: &str) -> String {
+    format!("{topic}_explanation")
+}
+
+/// What happened, for the last part of an anomaly's `model`. A model of windows has the name of a detector there.
+fn kind_of(model: &str) -> &str {
+    match model.rsplit('/').next().unwrap_or_default() {
+        "autoencoder" | "shock" => "event",
+        "pca" | "drift" => "state",
+        "flatline" => "stuck",
+        "stale" => "silent",
+        kind => kind,
+    }
+}
+
+/// The QoS of these topics. Late joiners must get their samples, so only the partition follows the
 /// profile.
 pub fn qos(profile: Option<&Profile>, topic: &str) -> Qos {
     let partition = profile.map(|it| it.writer_qos(topic).partition).unwrap_or_default();

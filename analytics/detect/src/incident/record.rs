@@ -22,6 +22,8 @@ const MINOR_SCORE: f64 = 2.0;
 
 /// A sample lists at most this many fields.
 const MAX_PUBLISHED_FIELDS: usize = 64;
+/// A fault upsets the predictions of many fields, and only the leading ones tell what it is.
+const MAX_EXPLAINED_FIELDS: u32 = 3;
 
 /// Anomalies of one collection point that are close in time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -75,7 +77,7 @@ impl Review {
     /// An empty note keeps the incident's.
     pub fn new(incident: &Incident, verdict: Verdict, note: &str) -> Self {
         let note = if note.is_empty() { &incident.note } else { note }.to_owned();
-        Self(Incident { verdict, note, near: None, ..incident.clone() })
+        Self(Incident { verdict, note, ..incident.without_values() })
     }
 
     pub fn incident(&self) -> &Incident {
@@ -158,6 +160,32 @@ impl Incident {
             && other.duration() <= longest
             && other.fields.first().and_then(alike).is_some()
             && other.fields.iter().all(is_covered)
+    }
+
+    /// What its leading fields did, where a model or a new tone says so.
+    pub fn explanations(&self) -> Vec<event::IncidentExplanation> {
+        let explained = self.fields.iter().filter(|field| !field.explanation.is_empty());
+        let samples = explained.zip(0..MAX_EXPLAINED_FIELDS).map(|(field, rank)| {
+            let (times_ns, expected) = field.explanation.expected.iter().copied().unzip();
+            event::IncidentExplanation {
+                point: self.point.clone(),
+                id: self.id.clone(),
+                rank,
+                topic: field.topic.clone(),
+                field: field.name.clone(),
+                text: field.explanation.text.clone(),
+                times_ns,
+                expected,
+            }
+        });
+        samples.collect()
+    }
+
+    /// A copy without the values for charts, as it is saved.
+    pub(super) fn without_values(&self) -> Self {
+        let mut copy = Self { near: None, ..self.clone() };
+        copy.fields.iter_mut().for_each(|field| field.explanation.keep_text());
+        copy
     }
 
     pub fn to_sample(&self) -> event::Incident {

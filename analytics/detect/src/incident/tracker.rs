@@ -46,6 +46,8 @@ pub struct Incidents {
 #[derive(Debug)]
 struct Recent {
     incident: Incident,
+    /// A machine is a collection point with its tags.
+    tags: String,
     /// The longest pause between its anomalies, ns.
     gap: i64,
     /// The score of the anomaly that gave it its kind.
@@ -181,7 +183,7 @@ impl Incidents {
             let score = anomaly.score / anomaly.threshold;
             if score >= recent.strongest {
                 recent.strongest = score;
-                recent.incident.kind = anomaly.model.rsplit('/').next().unwrap_or_default().into();
+                recent.incident.kind = super::kind_of(&anomaly.model).into();
                 recent.incident.near = near.clone().or(recent.incident.near.take());
             }
             let is_reported = match detection.phase {
@@ -208,18 +210,26 @@ impl Incidents {
         let start = fields().map(|it| it.start_ns).fold(anomaly.start_ns, i64::min);
         let end = fields().map(|it| it.end_ns).fold(anomaly.end_ns, i64::max);
         let has_it = |recent: &Recent| recent.position(anomaly).is_some();
-        let is_close = |Recent { incident, open, gap: own, .. }: &Recent| {
+        let is_close = |Recent { incident, open, gap: own, tags, .. }: &Recent| {
             let gap = gap.max(*own);
-            (!open.is_empty() || start <= incident.end_ns.saturating_add(gap))
+            *tags == evidence.tags
+                && (!open.is_empty() || start <= incident.end_ns.saturating_add(gap))
                 && incident.start_ns <= end.saturating_add(gap)
         };
-        let own = all.iter().position(has_it).filter(|_| detection.phase == Phase::Closed);
+        let own = if detection.phase == Phase::Closed { all.iter().position(has_it) } else { None };
         if let Some(at) = own.or_else(|| all.iter().rposition(is_close)) {
             return at;
         }
-        all.retain(|recent| recent.incident.ongoing);
-        let key = [anomaly.point.clone(), anomaly.topic.clone(), anomaly.start_ns.to_string()];
-        let hash = fields_hash(&self.origin, &key);
+        all.retain(|recent| recent.incident.ongoing || recent.tags != evidence.tags);
+        let tags = evidence.tags.clone();
+        let mut key =
+            vec![anomaly.point.clone(), anomaly.topic.clone(), anomaly.start_ns.to_string()];
+        let mut hash = fields_hash(&self.origin, &key);
+        // Saved verdicts refer to ids without tags, so these count only for machines that fail at the same time.
+        if all.iter().any(|other| other.tags != tags && hash.ends_with(&other.incident.id)) {
+            key.push(tags.clone());
+            hash = fields_hash(&self.origin, &key);
+        }
         let incident = Incident {
             id: hash[hash.len() - ID_DIGITS..].to_owned(),
             point: anomaly.point.clone(),
@@ -229,7 +239,7 @@ impl Incidents {
         };
         let (open, withheld) = (Vec::new(), Vec::new());
         let (normal, reported) = (None, None);
-        all.push(Recent { incident, gap, strongest: 0.0, open, withheld, normal, reported });
+        all.push(Recent { incident, tags, gap, strongest: 0.0, open, withheld, normal, reported });
         all.len() - 1
     }
 
@@ -289,7 +299,7 @@ impl Incidents {
             }
             None => incident.most_similar(self.history.iter()),
         };
-        let kept = Incident { near: None, ..incident.clone() };
+        let kept = incident.without_values();
         match self.history.iter_mut().rfind(|known| known.id == incident.id) {
             Some(known) => *known = kept,
             None => self.history.push_back(kept),
@@ -302,7 +312,10 @@ impl Incidents {
 impl Recent {
     fn position(&self, anomaly: &Anomaly) -> Option<usize> {
         self.open.iter().position(|OpenAnomaly { anomaly: own, .. }| {
-            own.start_ns == anomaly.start_ns && own.topic == anomaly.topic
+            // Several machines of a collection point may fail at the same time. The names of their fields have their tags.
+            let is_same_machine = self.tags.is_empty()
+                || own.fields.iter().all(|field| anomaly.fields.contains(field));
+            own.start_ns == anomaly.start_ns && own.topic == anomaly.topic && is_same_machine
         })
     }
 

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{Guid, Sample, SampleInfo, TypeRegistry};
+use tidewire_idl::{Guid, Sample, SampleInfo, TypeRegistry, TypeSupport};
 use tidewire_replay::{Selection, Source};
+use tidewire_types::line::Row;
 
 use crate::DetectError;
 use crate::arrivals::{Delivery, Loss, Route};
@@ -120,6 +121,10 @@ impl<'a> Archive<'a> {
     pub fn new(dir: PathBuf, types: &'a TypeRegistry, topic: &str, type_name: &str) -> Self {
         let (topic, type_name) = (topic.to_owned(), type_name.to_owned());
         Self { dir, types, topic, type_name, open: None, reading: None, used: (i64::MIN, false) }
+    }
+
+    pub fn has_lines(&self) -> bool {
+        self.type_name == Row::TYPE_NAME
     }
 
     pub fn is_reading(&self) -> bool {

@@ -7,6 +7,7 @@ mod diagnostics;
 mod node_names;
 mod outputs;
 mod subscription;
+mod table_tail;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,9 +16,10 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{Participant, RawReader, RawTopic, now_ns};
-use tidewire_idl::{KeyReader, TypeRegistry};
+use tidewire_idl::{KeyReader, TypeRegistry, TypeSupport};
 use tidewire_qos::names::{is_called, ros_topic};
 use tidewire_qos::{History, Qos};
+use tidewire_types::line::Row;
 
 use crate::arrivals::InputState;
 use crate::discovery::Discovery;
@@ -33,6 +35,7 @@ use diagnostics::Diagnostics;
 use node_names::NodeNames;
 use outputs::Outputs;
 use subscription::{MAX_PASS_NS, Subscription};
+use table_tail::TailedRecording;
 
 /// How often staleness and the stop flag are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -161,6 +164,7 @@ pub fn run_with(
         awaited: awaited.collect(),
         incidents: live.incidents,
         checkpoints: live.state.map(|state| Checkpoints::open(state, stats.clone())),
+        tables: live.recording.clone().map(|dir| TailedRecording::new(dir, types)),
         recording: live.recording,
         types,
         stats,
@@ -210,6 +214,7 @@ pub fn run_with(
                 node.engine.watch(topic);
                 node.subscribe(node.inputs.len(), reader, &name, &ty.name);
             }
+            node.follow_tables(&mut search, participant, options)?;
             node.start_awaited_models(participant, options)?;
             node.find_sites();
         }
@@ -250,6 +255,7 @@ struct Node<'a> {
     incidents: Incidents,
     checkpoints: Option<Checkpoints>,
     recording: Option<PathBuf>,
+    tables: Option<TailedRecording<'a>>,
     types: &'a TypeRegistry,
     stats: &'a DetectStats,
     detections: Vec<Detection>,
@@ -292,6 +298,49 @@ impl Node<'_> {
             let input = self.engine.add_lane(lane);
             self.subscribe(input, reader, &topic, &ty.name);
         }
+        Ok(())
+    }
+
+    /// Looks for rows that have reached the recording without the bus.
+    fn follow_tables(
+        &mut self,
+        search: &mut Discovery<'_>,
+        participant: &Participant,
+        options: &DetectOptions,
+    ) -> Result<(), DetectError> {
+        // A detector of typed topics alone need not keep up with the recording.
+        let is_open =
+            |wanted: &String| !self.inputs.iter().any(|input| is_called(input.topic(), wanted));
+        if !options.topics.iter().any(is_open)
+            && !self.inputs.iter().any(Subscription::can_have_tail)
+        {
+            return Ok(());
+        }
+        let Some(mut tables) = self.tables.take() else { return Ok(()) };
+        let now = now_ns();
+        for source in tables.refresh() {
+            let name = source.name();
+            match search.table_reader(participant, &name) {
+                Ok(None) => {}
+                Ok(Some(reader)) => {
+                    self.engine.watch(OnlineDetector::new(
+                        &name,
+                        Row::descriptor(),
+                        &options.fields,
+                        options,
+                    )?);
+                    self.subscribe(self.inputs.len(), reader, &name, Row::TYPE_NAME);
+                }
+                Err(error) => tracing::warn!(%error, table = name, "not watched"),
+            }
+            for input in
+                self.inputs.iter_mut().filter(|it| it.can_have_tail() && it.topic() == name)
+            {
+                let tail = input.tail.get_or_insert_with(|| tables.tail(&source, now));
+                tables.open.iter().for_each(|recording| tail.begin(recording, now));
+            }
+        }
+        self.tables = Some(tables);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A full writer must not block detection: samples that it refuses are only counted.
 
+use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tidewire_bus::{BusError, Participant, Reader, Writer};
@@ -12,10 +13,14 @@ use crate::event::Detection;
 use crate::incident::{self, Incident};
 use crate::{DetectStats, point};
 
+/// It is created for the first explanation, since many detectors never have one.
+type ExplanationWriter = Option<Writer<event::IncidentExplanation>>;
+
 pub(super) struct Outputs {
     anomalies: Writer<Anomaly>,
     incidents: Option<Writer<event::Incident>>,
     reviews: Option<Reader<IncidentReview>>,
+    explanations: LazyCell<ExplanationWriter, Box<dyn FnOnce() -> ExplanationWriter>>,
 }
 
 impl Outputs {
@@ -29,13 +34,29 @@ impl Outputs {
         let anomalies = participant.writer(anomalies, &qos)?;
         // Permissions that allow only the topic of anomalies must not stop the detector.
         let (qos, reviews) = (incident::qos(profile, incidents), incident::review_topic(incidents));
+        let explanations = {
+            let participant = participant.clone();
+            let topic = incident::explanation_topic(incidents);
+            let qos = qos.clone();
+            move || {
+                let writer = participant.writer(&topic, &qos);
+                writer
+                    .inspect_err(|error| tracing::warn!(%error, "explanations are not published"))
+                    .ok()
+            }
+        };
         let incidents = participant.writer(incidents, &qos);
         let incidents =
             incidents.inspect_err(|error| tracing::warn!(%error, "incidents are not published"));
         let reviews = participant.reader(&reviews, &qos);
         let reviews = reviews
             .inspect_err(|error| tracing::warn!(%error, "reviews are not read from the bus"));
-        Ok(Self { anomalies, incidents: incidents.ok(), reviews: reviews.ok() })
+        Ok(Self {
+            anomalies,
+            incidents: incidents.ok(),
+            reviews: reviews.ok(),
+            explanations: LazyCell::new(Box::new(explanations)),
+        })
     }
 
     pub fn publish(&self, detection: &Detection, stats: &DetectStats) {
@@ -46,7 +67,19 @@ impl Outputs {
         if written.is_ok() { &stats.published } else { &stats.unpublished }.fetch_add(1, Relaxed);
     }
 
+    fn publish_explanations(&self, incident: &Incident) {
+        for mut explanation in incident.explanations() {
+            explanation.point = point::published(&incident.point);
+            if let Some(writer) = &*self.explanations
+                && let Err(error) = writer.write(&explanation)
+            {
+                tracing::warn!(%error, "explanation not published");
+            }
+        }
+    }
+
     pub fn publish_incident(&self, incident: &Incident, stats: &DetectStats) {
+        self.publish_explanations(incident);
         let is_written = self.incidents.as_ref().is_some_and(|writer| {
             let point = point::published(&incident.point);
             let written = writer.write(&event::Incident { point, ..incident.to_sample() });

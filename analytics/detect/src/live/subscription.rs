@@ -3,14 +3,15 @@
 //! A gap is a jump in a writer's sequence numbers. The samples after it are held back while the
 //! missing ones are read from the recording.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use tidewire_bus::{RawReader, now_ns};
-use tidewire_idl::{Guid, Sample};
+use tidewire_idl::{Guid, KeyHash, Sample};
 use tidewire_qos::names::ros_topic;
 
 use super::catch_up::{Archive, Counts, Cursor, Item, Range};
 use super::node_names::NodeNames;
+use super::table_tail::TableTail;
 use crate::arrivals::{Delivery, InputState, Loss, Route};
 
 /// If more time passes between two polls, the detector was held up, ns.
@@ -36,6 +37,10 @@ pub(super) struct Subscription<'a> {
     topic: String,
     reader: RawReader,
     archive: Option<Archive<'a>>,
+    /// For a topic of lines with a recording, the series that have come over the bus.
+    on_bus: Option<HashSet<KeyHash>>,
+    /// It delivers the other series.
+    pub tail: Option<TableTail>,
     cursors: HashMap<Guid, Cursor>,
     batch: Vec<Sample>,
     held: VecDeque<Sample>,
@@ -61,6 +66,8 @@ impl<'a> Subscription<'a> {
         Self {
             topic: topic.to_owned(),
             reader,
+            on_bus: archive.as_ref().is_some_and(Archive::has_lines).then(HashSet::new),
+            tail: None,
             archive,
             cursors: HashMap::new(),
             batch: Vec::new(),
@@ -77,6 +84,11 @@ impl<'a> Subscription<'a> {
 
     pub fn topic(&self) -> &str {
         &self.topic
+    }
+
+    /// Whether the recording may have rows of it that are not on the bus.
+    pub fn can_have_tail(&self) -> bool {
+        self.on_bus.is_some()
     }
 
     pub fn positions(&self) -> Positions {
@@ -101,6 +113,10 @@ impl<'a> Subscription<'a> {
 
     /// As of the last poll.
     pub fn state(&self) -> InputState {
+        if let Some(tail) = self.tail.as_ref().filter(|tail| tail.has_series()) {
+            let is_current = self.is_current && tail.is_current(self.current_at);
+            return if is_current { InputState::Live } else { InputState::Behind };
+        }
         match (self.is_current, self.has_writers) {
             (false, _) => InputState::Behind,
             (true, false) => InputState::Gone,
@@ -140,6 +156,9 @@ impl<'a> Subscription<'a> {
         let is_drained =
             self.held_bytes < MAX_HELD_BYTES && self.reader.take_into(&mut self.batch, max) < max;
         self.held_bytes += self.batch.iter().map(size).sum::<usize>();
+        if let Some(on_bus) = &mut self.on_bus {
+            on_bus.extend(self.batch.iter().map(|sample| sample.info.key));
+        }
         self.held.extend(self.batch.drain(..));
         let now = now_ns();
         let is_direct = self.is_current && now.saturating_sub(self.current_at) <= MAX_PASS_NS;
@@ -172,6 +191,17 @@ impl<'a> Subscription<'a> {
         self.is_current = is_drained && self.held.is_empty() && !self.is_catching_up();
         if self.is_current {
             self.current_at = polled;
+            read += self.read_tail(delivery, deliver);
+        }
+        read
+    }
+
+    fn read_tail(&mut self, delivery: Delivery, deliver: &mut dyn FnMut(Item<'_>)) -> usize {
+        let Some((tail, on_bus)) = self.tail.as_mut().zip(self.on_bus.as_ref()) else { return 0 };
+        let (read, new) = tail.read(MAX_SAMPLES_PER_TURN, on_bus);
+        for sample in &new {
+            self.cursors.entry(sample.info.writer).or_insert(Cursor::UNKNOWN).advance(&sample.info);
+            deliver(Item::Sample(sample, delivery));
         }
         read
     }

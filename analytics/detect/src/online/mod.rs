@@ -1,5 +1,6 @@
-//! Online detection without a model: each series is compared with its own history.
+//! Online detection: each series is compared with its own history, and with a model of relations if it has one.
 
+mod explain;
 mod rows;
 mod series;
 
@@ -8,16 +9,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeSupport};
+use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_models::Model;
 use tidewire_stream::{Extractor, fields_hash};
 use tidewire_types::event::Anomaly;
-use tidewire_types::line::Row;
 
 pub(crate) use crate::arrivals::MAX_CLOCK_SKEW_NS;
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState};
 use crate::event::Detection;
 use crate::incident::Evidence;
 use crate::{DetectError, DetectOptions, DetectStats, point};
+pub use explain::short_number;
 pub use rows::{RowFinding, RowScan, scan_rows};
 pub use series::Near;
 use series::{Context, Series};
@@ -25,18 +27,45 @@ use series::{Context, Series};
 /// Limits the watched fields, summed over all series, and so the memory.
 const MAX_FIELDS: usize = 5000;
 
-/// A detector for a topic or table that has no trained model.
+/// A detector for a topic or table, which needs no trained model.
 pub struct OnlineDetector {
-    topic: Arc<str>,
     ty: TypeHandle,
-    extractor: Extractor,
-    alarms: f64,
-    /// In ns of event time.
-    cool_down: i64,
+    setup: Setup,
+    /// It covers the fields that were known before the first sample.
+    fields_hash: String,
     series: BTreeMap<Key, Watched>,
     /// The highest event time.
     newest: i64,
     is_full: bool,
+    /// How many fields it has said to be left out.
+    said_left_out: usize,
+    /// How many series it has counted as unlike their model.
+    unfit: u64,
+}
+
+/// What all series of a topic share.
+struct Setup {
+    topic: Arc<str>,
+    extractor: Extractor,
+    model: Option<Arc<Model>>,
+    alarms: f64,
+    /// In ns of event time.
+    cool_down: i64,
+}
+
+impl Setup {
+    fn context<'a>(&'a self, (point, group): &'a Key) -> Context<'a> {
+        Context {
+            topic: &self.topic,
+            point,
+            group,
+            fields: self.extractor.fields(),
+            extractor: Some(&self.extractor),
+            model: self.model.as_deref(),
+            alarms: self.alarms,
+            cool_down: self.cool_down,
+        }
+    }
 }
 
 /// A collection point, and the group within it.
@@ -53,7 +82,7 @@ struct Watched {
 pub(crate) struct Scope {
     /// Collection points; empty: all.
     pub points: HashSet<String>,
-    /// The number of fields in all series without a model.
+    /// The number of fields in all series that are compared with their history.
     pub fields: usize,
 }
 
@@ -81,24 +110,60 @@ impl OnlineDetector {
         fields: &[String],
         options: &DetectOptions,
     ) -> Result<Self, DetectError> {
-        if ty.name == Row::TYPE_NAME && fields.is_empty() {
-            return Err(DetectError::Lines { topic: topic.into() });
-        }
-        let extractor = crate::fields::extractor(&ty, fields)?;
-        Ok(Self {
+        let extractor = crate::fields::growing_extractor(&ty, fields)?;
+        Ok(Self::reading(topic, ty, extractor, options))
+    }
+
+    pub(crate) fn reading(
+        topic: &str,
+        ty: TypeHandle,
+        extractor: Extractor,
+        options: &DetectOptions,
+    ) -> Self {
+        let fields_hash = fields_hash(&ty.name, extractor.fields());
+        let setup = Setup {
             topic: topic.into(),
-            ty,
             extractor,
+            model: None,
             alarms: options.false_alarms,
             cool_down: options.events.cool_down_ns(),
+        };
+        Self {
+            ty,
+            setup,
+            fields_hash,
             series: BTreeMap::new(),
             newest: i64::MIN,
             is_full: false,
-        })
+            said_left_out: 0,
+            unfit: 0,
+        }
+    }
+
+    /// Runs a model of relations of the same fields from now on.
+    pub(crate) fn set_model(&mut self, model: Arc<Model>) {
+        self.setup.model = Some(model);
+        for (key, watched) in &mut self.series {
+            watched.series.follow_model(&self.setup.context(key));
+        }
+    }
+
+    /// Counts the series that have differed from the model for so long that this is accepted.
+    pub(crate) fn count_unfit(&mut self, stats: &DetectStats) {
+        let unfit = self.series.values().filter(|it| it.series.is_unfit()).count() as u64;
+        stats.unfit.fetch_add(unfit.saturating_sub(self.unfit), Relaxed);
+        stats.unfit.fetch_sub(self.unfit.saturating_sub(unfit), Relaxed);
+        self.unfit = unfit;
+    }
+
+    /// Takes its series out of the counts.
+    pub(crate) fn release(self, scope: &mut Scope, stats: &DetectStats) {
+        scope.fields -= self.series.values().map(|it| it.series.width()).sum::<usize>();
+        stats.unfit.fetch_sub(self.unfit, Relaxed);
     }
 
     pub fn topic(&self) -> &str {
-        &self.topic
+        &self.setup.topic
     }
 
     pub fn ty(&self) -> &TypeHandle {
@@ -125,13 +190,13 @@ impl OnlineDetector {
                 }
             });
         }
-        let Ok(row) = self.extractor.read(&sample.payload) else {
+        let Ok(row) = self.setup.extractor.read(&sample.payload) else {
             stats.undecodable.fetch_add(1, Relaxed);
             return;
         };
         let point = point::of_sample(&sample.info, row.point);
         if !row.concerned || !scope.includes(&point) {
-            return;
+            return self.say_left_out();
         }
         let (time, now) = (sample.info.source_time, delivery.now);
         if time.saturating_sub(now) > MAX_CLOCK_SKEW_NS {
@@ -139,25 +204,33 @@ impl OnlineDetector {
             return;
         }
         let (key, values): (Key, _) = ((point.into(), row.group.into()), row.values.to_vec());
-        if !self.series.contains_key(&key) && !self.add_series(&key, scope) {
+        self.say_left_out();
+        if !self.series.contains_key(&key) && !self.add_series(&key, time, scope) {
             stats.unwatched.fetch_add(1, Relaxed);
             return;
         }
         let Some(Watched { series, arrivals }) = self.series.get_mut(&key) else { return };
-        let (topic, fields, cool_down) = (&*self.topic, self.extractor.fields(), self.cool_down);
-        let context = Context { topic, point: &key.0, group: &key.1, fields, cool_down };
+        let context = self.setup.context(&key);
+        if values.len() > series.width() {
+            if scope.admit(values.len() - series.width()) {
+                series.widen(values.len());
+            } else {
+                stats.unwatched.fetch_add(1, Relaxed);
+            }
+        }
         match arrivals.push(&sample.info, delivery) {
             Continuity::Duplicate => return,
             Continuity::Follows => {}
             Continuity::AfterLoss => series.lose_rows(&context, out),
             Continuity::StartsOver => {
                 tracing::warn!(
-                    topic,
-                    point = &*key.0,
+                    topic = context.topic,
+                    point = context.point,
                     "its times are before the saved ones: it warms up again"
                 );
                 series.finish(&context, now, out);
-                *series = Series::new(fields.len(), self.alarms);
+                let fields = &context.fields[..series.width()];
+                *series = Series::new(&Context { fields, ..context }, time);
                 self.newest = time;
             }
         }
@@ -170,10 +243,18 @@ impl OnlineDetector {
         series.push(&context, (time, &values), now, out);
     }
 
-    /// Returns whether the limit of fields allows it.
-    fn add_series(&mut self, key: &Key, scope: &mut Scope) -> bool {
-        let fields = self.extractor.fields().len();
-        if !scope.admit(fields) {
+    fn say_left_out(&mut self) {
+        let left_out = self.setup.extractor.left_out();
+        if left_out.len() > self.said_left_out {
+            self.said_left_out = left_out.len();
+            crate::fields::say_left_out(&self.setup.topic, left_out);
+        }
+    }
+
+    /// Adds a series whose first row has the time `first`. Returns whether the limit of fields allows it.
+    fn add_series(&mut self, key: &Key, first: i64, scope: &mut Scope) -> bool {
+        let fields = self.setup.extractor.fields().len();
+        while !scope.admit(fields) {
             // A saved series that has not come back makes way.
             let is_idle = |it: &Arrivals| it.is_restored() && it.awaited_since().is_none();
             let mut all = self.series.iter().take_while(|_| !self.is_full);
@@ -181,15 +262,15 @@ impl OnlineDetector {
             else {
                 if !std::mem::replace(&mut self.is_full, true) {
                     tracing::warn!(
-                        topic = &*self.topic,
+                        topic = self.topic(),
                         "it has more than {MAX_FIELDS} fields in all its series: the others are not watched"
                     );
                 }
                 return false;
             };
-            self.series.remove(&idle);
+            scope.fields -= self.series.remove(&idle).map_or(0, |it| it.series.width());
         }
-        let series = Series::new(fields, self.alarms);
+        let series = Series::new(&self.setup.context(key), first);
         self.series.insert(key.clone(), Watched { series, arrivals: Arrivals::default() });
         true
     }
@@ -201,9 +282,8 @@ impl OnlineDetector {
         mut visit: impl FnMut(&Context<'_>, &mut Watched, &mut Vec<Detection>),
     ) {
         let before = out.len();
-        let (topic, fields, cool_down) = (&*self.topic, self.extractor.fields(), self.cool_down);
-        for ((point, group), watched) in &mut self.series {
-            visit(&Context { topic, point, group, fields, cool_down }, watched, out);
+        for (key, watched) in &mut self.series {
+            visit(&self.setup.context(key), watched, out);
         }
         out[before..].sort_by_key(|detection| detection.noticed);
     }
@@ -242,10 +322,6 @@ impl OnlineDetector {
         });
     }
 
-    pub(crate) fn score_pending(&mut self, out: &mut Vec<Detection>) {
-        self.each(out, |context, watched, out| watched.series.score_pending(context, out));
-    }
-
     /// Ends the stream: closes the open events.
     pub(crate) fn finish(&mut self, now: i64, out: &mut Vec<Detection>) {
         self.each(out, |context, watched, out| watched.series.finish(context, now, out));
@@ -253,20 +329,26 @@ impl OnlineDetector {
 
     /// Saved series fit only a detector with the same fingerprint.
     pub(crate) fn fingerprint(&self) -> String {
-        let fields = fields_hash(&self.ty.name, self.extractor.fields());
-        format!("novelty {} {fields} {}", tidewire_novelty::STATE_VERSION, self.alarms)
+        format!(
+            "novelty {} {} {}",
+            tidewire_novelty::STATE_VERSION,
+            self.fields_hash,
+            self.setup.alarms
+        )
     }
 
-    /// What has been learned from the scored rows.
-    pub(crate) fn save(&self) -> postcard::Result<Vec<u8>> {
+    /// Scores the rows that wait, and returns what has been learned.
+    pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> postcard::Result<Vec<u8>> {
+        self.each(out, |context, watched, out| watched.series.score_pending(context, out));
         let all = self.series.iter().map(|((point, group), it)| (&**point, &**group, it));
-        postcard::to_allocvec(&all.collect::<Vec<_>>())
+        postcard::to_allocvec(&(self.setup.extractor.fields(), all.collect::<Vec<_>>()))
     }
 
     pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut Scope) -> postcard::Result<()> {
-        let all: Vec<(&str, &str, Watched)> = postcard::from_bytes(saved)?;
+        let (fields, all): (Vec<String>, Vec<(&str, &str, Watched)>) = postcard::from_bytes(saved)?;
+        self.setup.extractor.continue_with(&fields);
         for (point, group, mut watched) in all {
-            if scope.includes(point) && scope.admit(self.extractor.fields().len()) {
+            if scope.includes(point) && scope.admit(watched.series.width()) {
                 watched.arrivals.restore();
                 self.series.insert((point.into(), group.into()), watched);
             }

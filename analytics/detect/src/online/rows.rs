@@ -38,10 +38,18 @@ pub fn scan_rows<'a>(
     incidents: &mut Incidents,
 ) -> RowScan {
     let cool_down = options.events.cool_down_ns();
-    let context =
-        |at: usize| Context { topic: "", point: &points[at], group: "", fields, cool_down };
-    let new = |_| Series::new(fields.len(), options.false_alarms).keep_findings();
-    let mut all: Vec<Series> = points.iter().map(new).collect();
+    let context = |at: usize| Context {
+        topic: "",
+        point: &points[at],
+        group: "",
+        fields,
+        extractor: None,
+        model: None,
+        alarms: options.false_alarms,
+        cool_down,
+    };
+    let new = |at| Series::new(&context(at), i64::MIN).keep_findings();
+    let mut all: Vec<Series> = (0..points.len()).map(new).collect();
     // The incident of each reported anomaly, by collection point and start.
     let (mut reported, mut latest) = (HashMap::new(), BTreeMap::new());
     let mut out = Vec::new();

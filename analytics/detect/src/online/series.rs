@@ -1,12 +1,16 @@
-//! Scores the rows of one series without a model, and merges its findings into anomalies.
+//! Scores the rows of one series, and merges its findings into anomalies.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use tidewire_models::Model;
+use tidewire_models::relations::{Deviation, Relations, Residuals};
 use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
+use tidewire_stream::{Extractor, SeriesKey};
 use tidewire_types::event::Anomaly;
 
+use super::explain;
 use crate::event::{Detection, MAX_RECENT_EVENTS, Phase};
 use crate::incident::{Evidence, Excursions};
 
@@ -28,17 +32,37 @@ pub struct Near {
 }
 
 /// Identifies a series in anomalies, and says when these close.
+#[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
     pub topic: &'a str,
     pub point: &'a str,
     pub group: &'a str,
     pub fields: &'a [String],
+    /// `None` for the rows of a file.
+    pub extractor: Option<&'a Extractor>,
+    pub model: Option<&'a Model>,
+    /// The target rate of false alarms a day.
+    pub alarms: f64,
     /// In ns of event time.
     pub cool_down: i64,
 }
 
 impl Context<'_> {
-    fn name(&self, field: usize) -> Cow<'_, str> {
+    pub fn relations(&self) -> Option<&Relations> {
+        self.model?.relations()
+    }
+
+    /// The name of the series in a model.
+    fn series(&self) -> String {
+        SeriesKey::new(self.topic, self.point, self.group).name()
+    }
+
+    /// What sets its machine apart from others of the collection point. The keys of a topic name parts of one machine.
+    fn tags(&self) -> &str {
+        if self.extractor.is_some_and(Extractor::is_sparse) { self.group } else { "" }
+    }
+
+    pub fn name(&self, field: usize) -> Cow<'_, str> {
         match self.group {
             "" => self.fields[field].as_str().into(),
             group => format!("{group}/{}", self.fields[field]).into(),
@@ -50,6 +74,7 @@ impl Context<'_> {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Series {
     watch: Watch,
+    residuals: Option<Residuals>,
     /// Time of the last row.
     last: i64,
     /// The mean interval between rows, ns.
@@ -78,16 +103,43 @@ struct Events {
 }
 
 impl Series {
-    /// `alarms` is the target rate of false alarms a day.
-    pub fn new(fields: usize, alarms: f64) -> Self {
+    /// `first` is the time of its first row.
+    pub fn new(context: &Context<'_>, first: i64) -> Self {
+        let trained =
+            context.relations().map(|it| it.start(&context.series(), first, context.alarms));
+        let (watch, residuals) = trained.unzip();
+        let untrained = || {
+            Watch::new(context.fields.len(), FieldOptions::default()).with_alarms(context.alarms)
+        };
         Self {
-            watch: Watch::new(fields, FieldOptions::default()).with_alarms(alarms),
+            watch: watch.unwrap_or_else(untrained),
+            residuals,
             last: i64::MIN,
             step: 0.0,
             waiting: Vec::new(),
             arrivals: Vec::new(),
             events: Events::default(),
         }
+    }
+
+    /// Continues with the model of the context, which has changed.
+    pub fn follow_model(&mut self, context: &Context<'_>) {
+        self.residuals = context
+            .relations()
+            .map(|it| it.take_over(&context.series(), &mut self.watch, context.alarms));
+    }
+
+    pub fn is_unfit(&self) -> bool {
+        self.residuals.as_ref().is_some_and(Residuals::is_unfit)
+    }
+
+    /// The number of fields that it watches.
+    pub fn width(&self) -> usize {
+        self.watch.scores().len()
+    }
+
+    pub fn widen(&mut self, fields: usize) {
+        self.watch.widen(fields);
     }
 
     /// Keeps the findings from now on, for [`take_findings`](Self::take_findings).
@@ -114,6 +166,12 @@ impl Series {
         now: i64,
         out: &mut Vec<Detection>,
     ) {
+        if self.complete_last_row(time, values) {
+            return;
+        }
+        if self.waiting.len() >= MAX_BATCH_ROWS {
+            self.score_pending(context, out);
+        }
         if self.last > i64::MIN {
             let interval = time.saturating_sub(self.last) as f64;
             self.step = match self.step >= 1.0 {
@@ -124,17 +182,51 @@ impl Series {
         self.last = time;
         self.waiting.push((time, values.to_vec()));
         self.arrivals.push((now, self.step as i64));
-        if self.waiting.len() >= MAX_BATCH_ROWS {
-            self.score_pending(context, out);
+    }
+
+    /// Lines of one time with different fields are one row, as in their table. Returns whether this is such a line.
+    fn complete_last_row(&mut self, time: i64, values: &[f64]) -> bool {
+        let Some((last, row)) = self.waiting.last_mut() else { return false };
+        if *last != time || row.iter().zip(values).any(|(own, new)| !own.is_nan() && !new.is_nan())
+        {
+            return false;
         }
+        row.resize(values.len(), f64::NAN);
+        for (own, new) in row.iter_mut().zip(values).filter(|(own, _)| own.is_nan()) {
+            *own = *new;
+        }
+        true
+    }
+
+    /// What the model says of each waiting row and field. It is empty without a model.
+    fn deviations(&mut self, context: &Context<'_>) -> Vec<Vec<Deviation>> {
+        let Some((residuals, model)) = self.residuals.as_mut().zip(context.relations()) else {
+            return Vec::new();
+        };
+        let was_unfit = residuals.is_unfit();
+        let deviations = residuals.push_all(model, &self.waiting);
+        if residuals.is_unfit() && !was_unfit {
+            tracing::warn!(
+                topic = context.topic,
+                series = context.series(),
+                "it has differed from its model for so long that this is no longer reported: if it is healthy, train the model again"
+            );
+        }
+        deviations.unwrap_or_else(|error| {
+ tracing::error!(topic = context.topic, %error, "some rows are scored without the model");
+ Vec::new()
+ })
     }
 
     pub fn score_pending(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
         if self.waiting.is_empty() {
             return;
         }
+        let deviations = self.deviations(context);
+        let model_score =
+            |row: usize, field: usize| deviations.get(row).map_or(0.0, |row| row[field].score);
         let Self { watch, waiting, arrivals, events, .. } = self;
-        watch.push_all(waiting, |at, ended, watch| {
+        watch.push_all_beside(waiting, &model_score, |at, ended, watch| {
             let (time, (noticed, step)) = (waiting[at].0, arrivals[at]);
             let was_open = events.open.is_some();
             events.excursions.push(&waiting[at].1, was_open);
@@ -146,6 +238,15 @@ impl Series {
             }
             if watch.is_busy() {
                 events.observe(context, time, watch.scores());
+                if let Some(evidence) = events.evidence.back_mut() {
+                    explain::tones(context, watch.tones(), evidence);
+                    explain::deviations(
+                        context,
+                        time,
+                        deviations.get(at).map_or(&[], Vec::as_slice),
+                        evidence,
+                    );
+                }
             } else if time.saturating_sub(open.end_ns) >= context.cool_down {
                 events.close(noticed, out);
             }
@@ -196,6 +297,7 @@ impl Series {
     pub fn lose_rows(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
         self.score_pending(context, out);
         self.watch.lost_rows();
+        self.residuals.iter_mut().for_each(Residuals::splice);
     }
 
     /// Records that the source has left cleanly: the following pause is no silence.
@@ -260,15 +362,10 @@ impl Events {
 
     /// Opens an event for a finding, or merges it into the open one.
     fn add(&mut self, context: &Context<'_>, finding: &Finding, step: i64) {
-        let kind = match finding.kind {
-            Kind::Event => "event",
-            Kind::State => "state",
-            Kind::Stuck => "stuck",
-            Kind::Silent => "silent",
-        };
+        let kind = finding.kind.name();
         let Self { open, evidence, near, .. } = self;
         let open = open.get_or_insert_with(|| {
-            evidence.push_back(Evidence::new(finding.start, step));
+            evidence.push_back(Evidence::new(finding.start, step).of_machine(context.tags()));
             evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
             Anomaly {
                 point: context.point.into(),
@@ -297,7 +394,8 @@ impl Events {
                 near.push_back((open.start_ns, Near { field, like }));
                 near.drain(..near.len().saturating_sub(MAX_RECENT_EVENTS));
             }
-            open.model = format!("novelty/{kind}");
+            let detector = context.model.map_or("novelty", |model| &model.header().id);
+            open.model = format!("{detector}/{kind}");
         } else {
             let more = own.into_iter().filter(|field| !open.fields.contains(field));
             open.fields.extend(more.collect::<Vec<_>>());

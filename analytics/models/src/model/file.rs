@@ -15,7 +15,8 @@ use std::path::Path;
 use tidewire_log::files::{OsFiles, replace_via};
 
 use super::{Header, Model};
-use crate::{ModelError, detector};
+use crate::relations::Relations;
+use crate::{Kind, ModelError, detector};
 
 const MAGIC: &[u8; 8] = b"TWMODEL\n";
 
@@ -25,14 +26,40 @@ pub const FORMAT: u32 = 1;
 /// Bytes before the header.
 const HEAD: usize = 20;
 
+/// The header of a model of relations, which holds all of that.
+#[derive(serde::Serialize)]
+struct WithRelations<'a> {
+    #[serde(flatten)]
+    header: serde_json::Value,
+    relations: &'a Relations,
+}
+
+fn parse_header(json: &[u8]) -> serde_json::Result<(Header, Option<Relations>)> {
+    let mut header: serde_json::Map<_, _> = serde_json::from_slice(json)?;
+    let relations = header.remove("relations").map(serde_json::from_value).transpose()?;
+    if relations.is_some() {
+        header.insert("kind".into(), Kind::Autoencoder.name().into());
+    }
+    Ok((serde_json::from_value(header.into())?, relations))
+}
+
 impl Model {
+    fn header_json(&self) -> serde_json::Result<Vec<u8>> {
+        match &self.relations {
+            Some(relations) => {
+                serde_json::to_vec(&WithRelations { header: self.describe(), relations })
+            }
+            None => serde_json::to_vec(&self.header),
+        }
+    }
+
     /// The bytes of the model's file.
     ///
     /// # Errors
     /// When the header has no JSON form or exceeds 4 GiB.
     pub fn to_bytes(&self) -> Result<Vec<u8>, ModelError> {
         let bad = |what: String| ModelError::Corrupt { place: self.header.id.clone(), what };
-        let header = serde_json::to_vec(&self.header).map_err(|e| bad(e.to_string()))?;
+        let header = self.header_json().map_err(|e| bad(e.to_string()))?;
         let weights: usize = self.header.parts.iter().map(|p| p.weights.len()).sum();
         let length = |n: usize| u32::try_from(n).map_err(|_| bad(format!("{n} is too long")));
         let mut out = Vec::with_capacity(HEAD + header.len() + 4 * weights + 4);
@@ -79,8 +106,14 @@ impl Model {
             return Err(ModelError::Checksum { place, found, expected });
         }
         let corrupt = |what: String| ModelError::Corrupt { place: place.clone(), what };
-        let mut header: Header = serde_json::from_slice(&bytes[HEAD..weights_at])
-            .map_err(|e| corrupt(format!("header: {e}")))?;
+        let (mut header, relations) =
+            parse_header(&bytes[HEAD..weights_at]).map_err(|e| corrupt(format!("header: {e}")))?;
+        if let Some(relations) = relations {
+            if !relations.fits(header.fields.len()) {
+                return Err(corrupt("its relations are for another number of fields".into()));
+            }
+            return Ok(Self::of_relations(header, relations));
+        }
         let mut weights = bytes[weights_at..crc_at]
             .chunks_exact(4)
             .map(|b| f32::from_le_bytes([b[0], b[1], b[2], b[3]]));
@@ -95,7 +128,7 @@ impl Model {
         if detectors.is_empty() {
             return Err(corrupt("it holds no detector".into()));
         }
-        Ok(Self { header, detectors })
+        Ok(Self { header, detectors, relations: None })
     }
 
     /// Writes the model's file, by way of a temporary one beside it.

@@ -45,6 +45,7 @@ use tidewire_stream::{WindowSpec, fields_hash};
 
 use crate::detector::{self, Detector, Part, Start};
 use crate::network::FitOptions;
+use crate::relations::{self, Relations};
 use crate::{Kind, ModelError, Progress, TrainingSet};
 
 pub use file::FORMAT;
@@ -105,6 +106,8 @@ pub struct TrainingRange {
 pub struct Model {
     header: Header,
     detectors: Vec<Box<dyn Detector>>,
+    /// A model of relations has no detectors of windows.
+    relations: Option<Relations>,
 }
 
 impl Model {
@@ -148,7 +151,27 @@ impl Model {
             training,
             parts: detectors.iter().map(|d| d.save()).collect::<Result<_, _>>()?,
         };
-        Ok(Self { header, detectors })
+        Ok(Self { header, detectors, relations: None })
+    }
+
+    /// A model of relations. [`Kind`] is closed, so the `kind` of its header means nothing: [`Self::describe`] has the right one.
+    pub fn of_relations(header: Header, relations: Relations) -> Self {
+        Self { header, detectors: Vec::new(), relations: Some(relations) }
+    }
+
+    pub fn relations(&self) -> Option<&Relations> {
+        self.relations.as_ref()
+    }
+
+    /// Its header as JSON.
+    pub fn describe(&self) -> serde_json::Value {
+        let mut header = serde_json::json!(self.header);
+        header["kind"] = self.kind_name().into();
+        header
+    }
+
+    pub fn kind_name(&self) -> &'static str {
+        if self.relations.is_some() { relations::KIND } else { self.header.kind.name() }
     }
 
     /// The model's metadata.
@@ -164,7 +187,7 @@ impl Model {
         let other = |what: String| ModelError::NoStart { id: self.header.id.clone(), what };
         let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder);
         let part =
-            part.ok_or_else(|| other(format!("it is a {}, not an autoencoder", self.header.kind)))?;
+            part.ok_or_else(|| other(format!("it is a {}, not an autoencoder", self.kind_name())))?;
         let own = (self.header.fields.len(), self.header.window.length);
         if own != (fields, length) {
             return Err(other(format!(
@@ -177,6 +200,9 @@ impl Model {
 
     /// The outcome of the warm start, if one was tried.
     pub fn start(&self) -> Option<Start> {
+        if let Some(relations) = &self.relations {
+            return relations.comparison();
+        }
         let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder)?;
         serde_json::from_value(part.params["statistic"]["start"].clone()).ok()
     }

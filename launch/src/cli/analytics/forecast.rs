@@ -15,8 +15,8 @@ use super::series::{self, Table};
 use crate::base::output::{self, count};
 use crate::base::time::Range;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
+use crate::cli::analytics::machines;
 use crate::cli::foreground::{self, TimeLimit};
-use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast;
 
@@ -367,7 +367,7 @@ fn object(next: &Forecast) -> Json {
 fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
     let (times, options, setup) = (args.range.times()?, args.options(), args.setup()?);
-    let dir = &import_cache::folder(dir, json)?;
+    let dir = &machines::recording(dir, json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
     let all =

@@ -121,7 +121,7 @@ fn previous(model: &Path) -> PathBuf {
 
 fn print_active(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
     if json {
-        return output::json(&json!({ "file": file, "model": model.header() }));
+        return output::json(&json!({ "file": file, "model": model.describe() }));
     }
     output::say(&format!("{} is {} now", file.display(), model.header().id));
     output::note("running detectors load it within a second");
@@ -140,7 +140,7 @@ fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
             forecasters.push((dir, about));
         } else {
             let model = Model::load(file)?;
-            all.push(json!({ "file": file.to_string_lossy(), "model": model.header() }));
+            all.push(json!({ "file": file.to_string_lossy(), "model": model.describe() }));
             detectors.push((file.as_path(), model));
         }
     }

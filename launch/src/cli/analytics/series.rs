@@ -6,10 +6,12 @@ use std::io::Read;
 use std::path::Path;
 
 use anyhow::Context;
-use tidewire_csv::{Cell, CsvError, Kind, LABELS, Line};
+use tidewire_csv::{Cell, CsvError, Kind, Line};
+use tidewire_detect::is_measurement;
 use tidewire_files::rows::{Imported, Rejected};
 use tidewire_forecast::Zone;
 
+use super::machines;
 use crate::base::output;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast::time_zone;
@@ -70,7 +72,13 @@ pub fn is_folder(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads the `wanted` columns, or all but labels, of the collection points in `only`, or of all. Invalid rows are reported and skipped.
+/// The column `point`, or that of a historian's tag names.
+pub(super) fn point_column(source: &tidewire_csv::Reading) -> Option<usize> {
+    let named = source.columns().iter().position(|it| it.name.eq_ignore_ascii_case(POINT));
+    named.or(source.series_column())
+}
+
+/// Reads the `wanted` columns, or all measurements, of the collection points in `only`, or of all. Invalid rows are reported and skipped.
 pub fn read(
     file: &Path,
     reading: &CsvFormat,
@@ -84,14 +92,16 @@ pub fn read(
     );
     let failed = || format!("cannot scan {}", file.display());
     let mut source = tidewire_csv::Reading::open(file, &reading.options()).with_context(failed)?;
-    let of_points = source.columns().iter().position(|it| it.name.eq_ignore_ascii_case(POINT));
-    let of_points = of_points.or(source.series_column());
+    let mut name_columns = machines::name_columns(file, &reading.options());
+    name_columns.retain(|name| !wanted.contains(name));
+    let mut of_points = Vec::from_iter(point_column(&source));
+    of_points.extend(name_columns.iter().filter_map(|name| source.column(name)));
+    of_points.sort_unstable();
     of_points.iter().for_each(|at| source.take_as_tag(*at));
     let columns = source.columns().to_vec();
-    let is_label = |name: &str| LABELS.iter().any(|label| label.eq_ignore_ascii_case(name));
     let numbers = (0..columns.len()).filter(|at| columns[*at].kind != Kind::Text);
     let (labels, mut fields): (Vec<usize>, Vec<usize>) =
-        numbers.partition(|at| is_label(&columns[*at].name));
+        numbers.partition(|at| !is_measurement(&columns[*at].name));
     if !wanted.is_empty() {
         let all = [&fields[..], &labels].concat();
         let place = |name: &String| {
@@ -124,11 +134,15 @@ pub fn read(
                 return Ok(());
             }
         };
-        let point = match of_points.map(|at| &row.cells[at]) {
-            Some(Cell::Text(point)) => point.as_str(),
+        let names = of_points.iter().map(|at| match &row.cells[*at] {
+            Cell::Text(name) => name.as_str(),
             _ => "",
-        };
-        if !only.is_empty() && !only.iter().any(|only| only == point) {
+        });
+        let names: Vec<&str> = names.collect();
+        let point = &*names.join("/");
+        if !only.is_empty()
+            && !only.iter().any(|only| only == point || names.contains(&only.as_str()))
+        {
             others.insert(point.to_owned());
             return Ok(());
         }
@@ -152,7 +166,7 @@ pub fn read(
     wrong.rejected_notes(output::number).iter().for_each(|note| output::note(note));
     if rows.is_empty() {
         let file = file.display();
-        anyhow::ensure!(of_points.is_some(), "{file} has no column `point`: leave out --point");
+        anyhow::ensure!(!of_points.is_empty(), "{file} has no column `point`: leave out --point");
         anyhow::bail!(
             "{file} has no row of that point; choose from: {}",
             Vec::from_iter(others).join(", ")
@@ -163,7 +177,14 @@ pub fn read(
     rows.iter().enumerate().for_each(|(at, row)| places[row.point].push(at));
     let mut notes = source.guesses().to_vec();
     notes.extend(source.notes().into_iter().chain(below));
-    let texts = columns.iter().enumerate().filter(|(at, _)| Some(*at) != of_points);
+    if !name_columns.is_empty() {
+        notes.push(machines::note(&name_columns));
+    }
+    if wanted.is_empty() && !labels.is_empty() {
+        let names: Vec<&str> = labels.iter().map(|at| &*columns[*at].name).collect();
+        notes.push(format!("left out unless --field names them: {}", names.join(", ")));
+    }
+    let texts = columns.iter().enumerate().filter(|(at, _)| !of_points.contains(at));
     let texts = texts.filter(|(_, column)| column.kind == Kind::Text);
     let texts: Vec<&str> = texts.map(|(_, column)| &*column.name).collect();
     if !texts.is_empty() {

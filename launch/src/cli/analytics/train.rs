@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_detect::{TrainOptions, Trained};
+use tidewire_detect::{TrainOptions, Trained, TrainedRelations};
 use tidewire_models::bolt::Checkpoint;
+use tidewire_models::{Kind, Model, relations};
 
+use super::training_report::TrainingReport;
 use crate::base::time::{Range, instant, millis};
 use crate::base::{Progress, Usage, error, output};
-use crate::cli::recording::import_cache;
-
-const DEFAULT_KIND: &str = "autoencoder";
+use crate::cli::analytics::machines;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -31,13 +31,14 @@ pub struct Args {
     /// Model file to write; a folder for a forecaster
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
-    /// Main detector: autoencoder, pca, drift or shock; rules for stuck and silent sensors are added
-    #[arg(long, default_value = DEFAULT_KIND)]
-    pub kind: String,
+    /// relations predicts each field from the others; autoencoder, pca, drift and shock judge windows of rows [default: relations;
+    /// autoencoder with --window, --hop, --decimate or such a --base]
+    #[arg(long)]
+    pub kind: Option<String>,
     /// Name that anomalies carry [default: <TOPIC>-<KIND>]
     #[arg(long)]
     pub id: Option<String>,
-    /// Field to train on [default: every numeric one] (repeatable)
+    /// Field to train on [default: every measurement] (repeatable)
     #[arg(long, value_name = "FIELD")]
     pub field: Vec<String>,
     /// Only this collection point (repeatable)
@@ -119,10 +120,31 @@ impl Args {
         }
     }
 
+    /// The kind of a model of windows, or `None` for a model of relations.
+    fn window_kind(&self, base: Option<&Path>) -> anyhow::Result<Option<Kind>> {
+        let has_windows = self.window > 0 || self.hop > 0 || self.decimate > 0;
+        match self.kind.as_deref() {
+            Some(relations::KIND) if has_windows => {
+                let what = "a model of relations takes rows as they are: leave out --window, --hop and --decimate";
+                Err(Usage(what.into()).into())
+            }
+            Some(relations::KIND) => Ok(None),
+            Some(kind) => Ok(Some(
+                kind.parse().map_err(|what| Usage(format!("{what}, {}", relations::KIND)))?,
+            )),
+            None => {
+                let base = base.map(Model::load).transpose()?;
+                let is_of_windows =
+                    has_windows || base.is_some_and(|base| base.relations().is_none());
+                Ok(is_of_windows.then_some(Kind::Autoencoder))
+            }
+        }
+    }
+
     /// The first option given that applies to anomaly models only.
     pub(super) fn detector_option(&self) -> Option<&'static str> {
         let options = [
-            ("--kind", self.kind != DEFAULT_KIND),
+            ("--kind", self.kind.as_ref().is_some_and(|kind| kind != Kind::Autoencoder.name())),
             ("--id", self.id.is_some()),
             ("--window", self.window > 0),
             ("--hop", self.hop > 0),
@@ -142,6 +164,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let what = "--every is for fine-tuning a forecaster with --base: for an anomaly model use --decimate";
         return Err(Usage(what.into()).into());
     }
+    let window_kind = args.window_kind(base)?;
     let mut options = TrainOptions {
         topic: args.topic.clone(),
         id: args.id.clone().unwrap_or_default(),
@@ -149,7 +172,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         points: args.point.clone(),
         start,
         end,
-        kind: args.kind.parse().map_err(Usage)?,
+
         window: args.window,
         hop: args.hop,
         decimate: args.decimate,
@@ -160,19 +183,34 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     options.fit.epochs = args.epochs;
     options.fit.seed = args.seed;
     let types = crate::base::bus::registry(&args.types)?;
-    let dir = import_cache::folder(&args.dir, json)?;
+    let dir = machines::recording(&args.dir, json)?;
     let mut line = Progress::new(json);
-    let trained = tidewire_detect::learn(&dir, &types, &options, &mut |p| {
-        line.show(|| format!("{}: pass {} of {}, loss {:.5}", p.kind, p.epoch, p.epochs, p.loss));
-    });
+    let trained = if let Some(kind) = window_kind {
+        let trained =
+            tidewire_detect::learn(&dir, &types, &TrainOptions { kind, ..options }, &mut |p| {
+                line.show(|| {
+                    format!("{}: pass {} of {}, loss {:.5}", p.kind, p.epoch, p.epochs, p.loss)
+                });
+            });
+        trained.map(|trained| (trained, None)).map_err(Into::into)
+    } else {
+        line.show(|| format!("reading {}", args.topic));
+        let trained = tidewire_detect::learn_relations(&dir, &types, &options, &mut |done| {
+            line.show(|| format!("training: {:.0} %", 100.0 * done));
+        });
+        trained.map(|TrainedRelations { trained, trial }| (trained, trial))
+    };
     line.clear();
-    let Trained { model, damaged } =
+    let (Trained { model, damaged }, trial) =
         trained.with_context(|| format!("cannot train on {}", args.dir.display()))?;
     model.save(&args.output)?;
     let bytes = std::fs::metadata(&args.output).map_or(0, |m| m.len());
     let header = model.header();
+    let report = TrainingReport::of(&model, trial);
     if json {
-        output::json(&json!({ "file": args.output, "bytes": bytes, "model": header }))?;
+        output::json(
+            &json!({ "file": args.output, "bytes": bytes, "model": model.describe(), "report": report }),
+        )?;
         return error::left_out(damaged, &args.dir);
     }
     output::say(&format!(
@@ -183,6 +221,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         header.fields.join(", "),
         output::bytes(bytes)
     ));
+    report.iter().for_each(TrainingReport::print);
     if let Some(start) = model.start() {
         let (error, own) = (start.error, start.own_error);
         output::say(&match start.from_other {

@@ -27,7 +27,12 @@ const VERSION: u32 = 7;
 
 /// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and cached.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
-    let Cached { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
+    folder_with_tags(path, &[], json)
+}
+
+/// The same, with these columns of a file as tags.
+pub fn folder_with_tags(path: &Path, tags: &[String], json: bool) -> anyhow::Result<PathBuf> {
+    let Cached { folder, notes, is_new } = kept_with_tags(path, tags, &mut Progress::new(json))?;
     if let Some(own) = folder.parent().filter(|_| is_new) {
         output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
     }
@@ -44,19 +49,24 @@ pub struct Cached {
 
 /// As [`folder`], without printing.
 pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
+    kept_with_tags(path, &[], progress)
+}
+
+fn kept_with_tags(path: &Path, tags: &[String], progress: &mut Progress) -> anyhow::Result<Cached> {
     let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
     if !path.is_file() && !is_bag() {
         return Ok(Cached { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
     let cache = cache()?;
-    let own = cache.join(name(path).with_context(|| format!("cannot read {}", path.display()))?);
+    let own =
+        cache.join(name(path, tags).with_context(|| format!("cannot read {}", path.display()))?);
     let (recording, notes) = (own.join("recording"), own.join("notes"));
     let is_new = !own.exists();
     if is_new {
         fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
         clean(&cache, &own);
         let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
-        let notes_text = make(path, &part.path().join("recording"), progress)?;
+        let notes_text = make(path, tags, &part.path().join("recording"), progress)?;
         fs::write(part.path().join("notes"), notes_text)?;
         // Another command may have been quicker.
         if let Err(error) = fs::rename(part.path(), &own)
@@ -72,10 +82,16 @@ pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
 }
 
 /// Imports a file into a new recording, and returns the notes.
-fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Result<String> {
+fn make(
+    path: &Path,
+    tags: &[String],
+    recording: &Path,
+    progress: &mut Progress,
+) -> anyhow::Result<String> {
     let store = Store::open(recording, StoreOptions::default())?;
-    let report =
-        import::take(path, &store, &Settings::default(), &Import::default(), None, progress);
+    let mut settings = Settings::default();
+    settings.options.tags = tags.to_vec();
+    let report = import::take(path, &store, &settings, &Import::default(), None, progress);
     let report = report.require_data(path, output::number);
     let file = path.display().to_string();
     let has_options = Kind::of(path).is_ok()
@@ -96,10 +112,10 @@ fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Resul
 }
 
 /// The cache key of a file or folder: its path, and the sizes and modification times of its files.
-fn name(path: &Path) -> std::io::Result<String> {
+fn name(path: &Path, tags: &[String]) -> std::io::Result<String> {
     let path = path.canonicalize()?;
     let mut hasher = DefaultHasher::new();
-    (VERSION, &path).hash(&mut hasher);
+    (VERSION, &path, tags).hash(&mut hasher);
     let place = hasher.finish();
     let mut files: Vec<PathBuf> = match path.is_dir() {
         true => fs::read_dir(&path)?.flatten().map(|entry| entry.path()).collect(),

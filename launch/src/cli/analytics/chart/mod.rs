@@ -72,16 +72,7 @@ impl Chart {
 }
 
 /// A number in few characters.
-pub fn short(value: f64) -> String {
-    let size = value.abs();
-    match size {
-        _ if value == 0.0 => "0".into(),
-        _ if !(1e-3..1e7).contains(&size) => format!("{value:.2e}"),
-        _ if size >= 1000.0 => format!("{value:.0}"),
-        _ if size >= 10.0 => format!("{value:.1}"),
-        _ => format!("{value:.3}"),
-    }
-}
+pub use tidewire_detect::short_number as short;
 
 /// Formats a time with the precision that suits an axis of `span` ns.
 fn format_time(time: i64, span: i64) -> String {

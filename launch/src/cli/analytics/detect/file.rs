@@ -96,7 +96,7 @@ fn row(it: &Finding, table: &Table) -> Vec<String> {
     vec![
         output::time(it.start),
         format_duration(it.end.saturating_sub(it.start)),
-        word(it.kind).to_owned(),
+        it.kind.name().to_owned(),
         format!("{:.1}", it.score),
         output::time(it.peak),
         names(it, table).join(", "),
@@ -111,7 +111,7 @@ fn object(it: &Finding, incident: &str, table: &Table) -> Json {
     let fields = names(it, table);
     let like = it.like.as_ref().zip(fields.first()).map(|(it, field)| like(field, it));
     json!({
-        "kind": word(it.kind), "start_ns": it.start, "end_ns": it.end, "peak_ns": it.peak,
+        "kind": json_word(it.kind), "start_ns": it.start, "end_ns": it.end, "peak_ns": it.peak,
         "score": it.score, "fields": fields, "like_ns": it.like.as_ref().map(|like| like.time),
         "like": like, "incident": incident,
     })
@@ -132,7 +132,7 @@ fn anomalous_fields(found: &[Finding]) -> Vec<usize> {
 fn overview(table: &Table, field: usize, found: &[Finding]) -> Chart {
     let own = found.iter().filter(|it| it.fields.contains(&field));
     let marks = own.map(|it| {
-        let text = format!("{}, {}, score {:.1}", output::time(it.start), word(it.kind), it.score);
+        let text = format!("{}, {}, score {:.1}", output::time(it.start), it.kind.name(), it.score);
         Mark { start: it.start, end: it.end, text }
     });
     let title = table.name(field);
@@ -156,9 +156,9 @@ fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
     let about = match &it.like {
         Some(like) => {
             let then = output::time(like.time);
-            format!("{}; dashed: nearest match, at {then}", word(it.kind))
+            format!("{}; dashed: nearest match, at {then}", it.kind.name())
         }
-        None => word(it.kind).to_owned(),
+        None => it.kind.name().to_owned(),
     };
     let title = format!(
         "{} at {}, score {:.1}",
@@ -189,7 +189,8 @@ fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
     }
 }
 
-fn word(kind: Kind) -> &'static str {
+/// Programs know the findings of a CSV file by these words.
+fn json_word(kind: Kind) -> &'static str {
     match kind {
         Kind::Event => "unusual",
         Kind::State => "another state",

@@ -47,7 +47,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             output::say(&object.to_string());
         }
         Notice::Incident(incident) if json && args.incidents => {
-            output::say(&show::object(&incident.to_sample()).to_string());
+            output::say(
+                &show::explained_object(&incident.to_sample(), &incident.explanations())
+                    .to_string(),
+            );
         }
         Notice::Incident(incident) if !json => say(&incident, &mut announced.borrow_mut()),
         _ => {}
@@ -79,6 +82,7 @@ fn say(incident: &Incident, announced: &mut HashSet<String>) {
     let mut about = format!("score {score:.1}: {}", show::fields(&sample));
     about.extend(show::first(&sample).map(|first| format!("; first {first}")));
     about.extend(incident.similar.as_ref().map(|similar| format!("; like {}", similar.id)));
+    about.extend(incident.explanations().first().map(|it| format!("; {}", it.text)));
     if !incident.ongoing {
         if announced.remove(id) {
             let (time, lasted) = (output::time(*end_ns), end_ns.saturating_sub(*start_ns));

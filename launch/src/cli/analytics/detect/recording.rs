@@ -11,8 +11,8 @@ use tidewire_detect::{DetectOptions, DetectStats, Phase};
 use super::{Args, results};
 use crate::base::error;
 use crate::base::output::{self, count};
+use crate::cli::analytics::machines;
 use crate::cli::analytics::series::is_table;
-use crate::cli::recording::import_cache;
 
 pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
     let models = args.params.models.iter().filter(|path| !is_table(path));
@@ -31,7 +31,7 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         ..DetectOptions::default()
     };
     let times = args.range.times()?;
-    let dir = &import_cache::folder(dir, json)?;
+    let dir = &machines::recording(dir, json)?;
     let types = args.bus.registry()?;
     let stats = Arc::new(DetectStats::default());
     let (mut anomalies, mut incidents) = (Vec::new(), BTreeMap::new());

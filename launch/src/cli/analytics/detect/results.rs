@@ -44,7 +44,12 @@ pub fn like(field: &str, like: &Likeness) -> Value {
 }
 
 pub fn print_json(incidents: &[Incident]) -> anyhow::Result<()> {
-    output::json(&incidents.iter().map(|it| show::object(&it.to_sample())).collect::<Vec<_>>())
+    output::json(
+        &incidents
+            .iter()
+            .map(|it| show::explained_object(&it.to_sample(), &it.explanations()))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Prints the incidents that are not normal, or those with the highest scores, and then a summary
@@ -60,7 +65,7 @@ pub fn print(incidents: &[Incident], all: bool, scanned: &str) {
     shown.sort_by_key(|it| it.start_ns);
     if !shown.is_empty() {
         let samples: Vec<_> = shown.iter().map(|it| it.to_sample()).collect();
-        output::print(&format!("{}{}", show::table(&samples), beside(&shown)));
+        output::print(&format!("{}{}{}", show::table(&samples), explained(&shown), beside(&shown)));
     }
     let mut summary = format!("{scanned}: {} found", number(found as u64, "incident"));
     if !normal.is_empty() {
@@ -70,6 +75,16 @@ pub fn print(incidents: &[Incident], all: bool, scanned: &str) {
     if shown.len() < found {
         output::note(&format!("showing the {MAX_SHOWN} highest scores: --all shows all"));
     }
+}
+
+/// A table with a sentence for each incident that has one.
+fn explained(incidents: &[&Incident]) -> String {
+    let leading = incidents.iter().filter_map(|it| it.explanations().into_iter().next());
+    let rows: Vec<_> = leading.map(|it| vec![it.id, it.text]).collect();
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("\n{}", output::table(&["ID", "AT ITS WORST"], rows))
 }
 
 /// A table that compares each incident's values with the most similar earlier ones.

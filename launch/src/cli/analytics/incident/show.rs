@@ -1,7 +1,7 @@
 //! Incidents as text and as JSON.
 
 use serde_json::{Value, json};
-use tidewire_types::event::{Incident, IncidentField, Verdict};
+use tidewire_types::event::{Incident, IncidentExplanation, IncidentField, Verdict};
 
 use crate::base::output;
 
@@ -29,6 +29,18 @@ pub fn object(it: &Incident) -> Value {
         "similarity": has_similar.then_some(it.similarity),
         "verdict": verdict(it.verdict), "note": it.note,
     })
+}
+
+/// The same, with what its fields did.
+pub fn explained_object(incident: &Incident, explanations: &[IncidentExplanation]) -> Value {
+    let mut object = object(incident);
+    let all = explanations.iter().map(|it| {
+ json!({"topic": it.topic, "field": it.field, "text": it.text, "times_ns": it.times_ns, "expected": it.expected})
+ });
+    if !explanations.is_empty() {
+        object["explanations"] = all.collect();
+    }
+    object
 }
 
 pub fn format_duration(ns: i64) -> String {

@@ -14,7 +14,7 @@ use crate::kinds::csv::CsvFormat;
 use crate::kinds::params::Declared;
 
 /// Topics that the other nodes write.
-const TAKEN_TOPICS: [&str; 3] = ["anomaly", "incident", "incident_review"];
+const TAKEN_TOPICS: [&str; 4] = ["anomaly", "incident", "incident_explanation", "incident_review"];
 
 const MAX_TOPIC_BYTES: usize = 40;
 

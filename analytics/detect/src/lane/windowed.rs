@@ -1,15 +1,13 @@
-//! Runs one trained model on one topic.
+//! Runs a model of windows, such as an autoencoder, on the series of one topic.
 
 use std::collections::{HashMap, HashSet};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::SystemTime;
 
-use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_idl::{InstanceState, Sample};
 use tidewire_models::model::Calibration;
 use tidewire_models::{Model, Scorer};
-use tidewire_stream::{Extractor, Row, SeriesKey, StreamError, StreamStats, Window, Windows};
+use tidewire_stream::{Extractor, Row, SeriesKey, StreamStats, Window, Windows};
 use tidewire_types::event::Anomaly;
 
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
@@ -17,12 +15,10 @@ use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
 use crate::online::{Near, Scope};
 use crate::past::RecentRows;
-use crate::{DetectError, DetectOptions, DetectStats, ModelRef, point};
+use crate::{DetectError, DetectOptions, DetectStats, point};
 
-/// One model on one topic.
-pub struct Lane {
+pub(super) struct WindowDetector {
     topic: Arc<str>,
-    ty: TypeHandle,
     extractor: Extractor,
     windows: Windows,
     scorer: Scorer,
@@ -34,28 +30,9 @@ pub struct Lane {
     silent: HashSet<SeriesKey>,
     counted: StreamStats,
     newest: i64,
-    /// The model's file, with its stamp and checksum when it was read.
-    file: PathBuf,
-    stamp: Stamp,
-    checksum: u32,
     drifts: HashMap<SeriesKey, Drift>,
     excursions: HashMap<SeriesKey, Excursions>,
     recent_rows: HashMap<SeriesKey, RecentRows>,
-}
-
-/// A file's modification time and length.
-type Stamp = Option<(SystemTime, u64)>;
-
-fn stamp(file: &Path) -> Stamp {
-    let known = std::fs::metadata(file).ok()?;
-    Some((known.modified().ok()?, known.len()))
-}
-
-/// Of the bytes in reverse: all files that end with their own CRC have the same CRC.
-fn checksum(file: &Path) -> u32 {
-    let mut bytes = std::fs::read(file).unwrap_or_default();
-    bytes.reverse();
-    crc32fast::hash(&bytes)
 }
 
 /// Tracks model drift: the recent share of a series' windows above the threshold.
@@ -75,44 +52,21 @@ const DRIFT_SHARES: (f64, f64) = (0.2, 0.5);
 /// Series per topic whose recent rows are kept, to show beside an anomaly. Each takes about 0.2 MB.
 const MAX_SERIES_WITH_HISTORY: usize = 500;
 
-/// Looks up a type, in a recording's own catalogue or in the registry.
-pub type FindType<'a> = dyn Fn(&str, &str) -> Option<TypeHandle> + 'a;
-
-impl Lane {
-    pub(crate) fn new(
-        chosen: &ModelRef,
+impl WindowDetector {
+    pub fn new(
+        topic: &str,
+        model: &Arc<Model>,
+        extractor: Extractor,
         options: &DetectOptions,
-        find: &FindType<'_>,
     ) -> Result<Self, DetectError> {
-        // IMPORTANT: stamp before reading, so that a file replaced meanwhile is reloaded.
-        let stamp = stamp(&chosen.file);
-        let model = Arc::new(Model::load(&chosen.file)?);
         let header = model.header();
-        let topic = chosen.topic.as_deref().unwrap_or(&header.topic);
-        let ty = find(topic, &header.type_name).ok_or_else(|| DetectError::UnknownType {
-            topic: topic.into(),
-            type_name: header.type_name.clone(),
-        })?;
-        // Report a wrong type as such, before its missing fields.
-        if ty.name != header.type_name {
-            let fields = match Extractor::new(&ty, None) {
-                Ok(all) => all.fields().to_vec(),
-                // Line protocol rows carry their own field names.
-                Err(StreamError::NoNumericField { .. }) => Vec::new(),
-                Err(error) => return Err(error.into()),
-            };
-            model.check_schema(&ty.name, &fields)?;
-        }
-        let extractor = Extractor::new(&ty, Some(&header.fields))?;
-        model.check_schema(extractor.type_name(), extractor.fields())?;
         let windows = Windows::new(header.window.clone())?;
         let events = Events::new(&header.id, &header.fields, options.events.clone());
         Ok(Self {
             topic: topic.into(),
-            ty,
             extractor,
             windows,
-            scorer: Scorer::new(model),
+            scorer: Scorer::new(model.clone()),
             events,
             series: HashMap::new(),
             pending: Vec::new(),
@@ -120,42 +74,14 @@ impl Lane {
             silent: HashSet::new(),
             counted: StreamStats::default(),
             newest: i64::MIN,
-            file: chosen.file.clone(),
-            stamp,
-            checksum: checksum(&chosen.file),
             drifts: HashMap::new(),
             excursions: HashMap::new(),
             recent_rows: HashMap::new(),
         })
     }
 
-    /// Reloads the model if its file has changed. If the new one does not fit, the old one stays.
-    pub(crate) fn refresh(&mut self, stats: &DetectStats) {
-        let changed = stamp(&self.file);
-        if changed.is_none() || changed == self.stamp {
-            return;
-        }
-        self.stamp = changed;
-        let file = self.file.clone();
-        let new = Model::load(&file).and_then(|model| {
-            model.check_schema(&self.ty.name, &self.model().header().fields)?;
-            Ok(model)
-        });
-        match new.map_err(DetectError::from).and_then(|model| self.swap(model)) {
-            Ok(()) => {
-                self.checksum = checksum(&file);
-                let model = &self.model().header().id;
-                tracing::info!(file = %file.display(), model, "model reloaded");
-                stats.swapped.fetch_add(1, Relaxed);
-            }
-            Err(error) => {
-                tracing::warn!(file = %file.display(), %error, "the file has changed, but the previous model stays in use")
-            }
-        }
-    }
-
     /// Swaps in another model. The state of the series and their open events are kept.
-    fn swap(&mut self, model: Model) -> Result<(), DetectError> {
+    pub fn swap(&mut self, model: Arc<Model>) -> Result<(), DetectError> {
         let header = model.header();
         if header.window != *self.windows.spec() {
             self.windows = Windows::new(header.window.clone())?;
@@ -163,11 +89,11 @@ impl Lane {
         }
         self.events.rename(&header.id);
         self.drifts.clear();
-        self.scorer = Scorer::new(model.into());
+        self.scorer = Scorer::new(model);
         Ok(())
     }
 
-    pub(crate) fn near(&self, anomaly: &Anomaly) -> Option<Near> {
+    pub fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         let (id, kind) = anomaly.model.rsplit_once('/')?;
         let header = self.scorer.model().header();
         // A stale series has no values to show.
@@ -185,33 +111,21 @@ impl Lane {
         Some(Near { field: field.clone(), like })
     }
 
-    pub fn topic(&self) -> &str {
-        &self.topic
-    }
-
-    pub fn ty(&self) -> &TypeHandle {
-        &self.ty
-    }
-
-    pub fn model(&self) -> &Arc<Model> {
-        self.scorer.model()
-    }
-
-    pub(crate) fn newest(&self) -> i64 {
+    pub fn newest(&self) -> i64 {
         self.newest
     }
 
-    pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
+    pub fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
         self.events.evidence(anomaly)
     }
 
     /// The arrivals of each series, with its collection point.
-    pub(crate) fn arrivals(&mut self) -> impl Iterator<Item = (&str, &mut Arrivals)> {
+    pub fn arrivals(&mut self) -> impl Iterator<Item = (&str, &mut Arrivals)> {
         self.series.iter_mut().map(|((point, _), (_, arrivals))| (&**point, arrivals))
     }
 
     /// Takes a sample; its windows wait for [`score`](Self::score).
-    pub(crate) fn push(
+    pub fn push(
         &mut self,
         sample: &Sample,
         delivery: Delivery,
@@ -283,7 +197,7 @@ impl Lane {
     }
 
     /// Idle series stop waiting for late rows, stale series are reported, and calm events close.
-    pub(crate) fn tick(
+    pub fn tick(
         &mut self,
         now: i64,
         input: InputState,
@@ -311,7 +225,7 @@ impl Lane {
     }
 
     /// The stream has ended: scores what is left and closes every event.
-    pub(crate) fn finish(
+    pub fn finish(
         &mut self,
         now: i64,
         stats: &DetectStats,
@@ -325,20 +239,15 @@ impl Lane {
         Ok(())
     }
 
-    /// Saved series fit only a lane with the same fingerprint.
-    pub(crate) fn fingerprint(&self) -> String {
-        format!("model {} {:08x}", self.model().header().id, self.checksum)
-    }
-
     /// What has been learned since training.
-    pub(crate) fn save(&self) -> postcard::Result<Vec<u8>> {
+    pub fn save(&self) -> postcard::Result<Vec<u8>> {
         let all = self.series.values().map(|(key, arrivals)| {
             (&*key.point, &*key.group, arrivals, self.scorer.calibration(key))
         });
         postcard::to_allocvec(&all.collect::<Vec<_>>())
     }
 
-    pub(crate) fn restore(&mut self, saved: &[u8]) -> postcard::Result<()> {
+    pub fn restore(&mut self, saved: &[u8]) -> postcard::Result<()> {
         let all: Vec<(&str, &str, Arrivals, Calibration)> = postcard::from_bytes(saved)?;
         for (point, group, mut arrivals, calibration) in all {
             let key = SeriesKey::new(&self.topic, point, group);
@@ -349,7 +258,7 @@ impl Lane {
         Ok(())
     }
 
-    pub(crate) fn score(
+    pub fn score(
         &mut self,
         clock: &dyn Fn() -> i64,
         stats: &DetectStats,

@@ -1,0 +1,67 @@
+//! What a model keeps of each series that it was trained on.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tidewire_novelty::{KnownBands, Watch};
+
+use super::TimedRow;
+
+/// The detector without training remembers no more rows than this.
+const MAX_KEPT_ROWS: usize = 4000;
+/// Fewer rows would spare it no warm-up.
+const MIN_KEPT_ROWS: usize = 100;
+/// At more than 100 rows a second, the warm-up is over before rows from a file would be of use.
+const MIN_KEPT_INTERVAL_NS: i64 = 10_000_000;
+/// The kept rows show the machine as it is for one part in so many of the time of training. Later, its levels may have moved.
+const FRESH_PARTS: i64 = 20;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Experience {
+    /// The mean of each kind of residual, in the order of the model's limits.
+    pub offsets: Vec<f32>,
+    /// The bands of the fast signals, by field.
+    pub bands: BTreeMap<usize, KnownBands>,
+    /// The last healthy rows. They are kept in place of the detector's state, which changes with every release.
+    rows: Vec<(i64, Vec<Option<f64>>)>,
+    fresh_for_ns: i64,
+}
+
+impl Experience {
+    /// It keeps at most `max_rows` of the rows.
+    pub fn of(rows: &[TimedRow], offsets: Vec<f32>, max_rows: usize) -> Self {
+        let fields = rows.first().map_or(0, |(_, row)| row.len());
+        let bands = (0..fields).filter_map(|field| {
+            Some((field, KnownBands::of(rows.iter().map(|(time, row)| (*time, row[field])))?))
+        });
+        let span =
+            rows.first().zip(rows.last()).map_or(0, |(first, last)| last.0.saturating_sub(first.0));
+        let mut count = rows.len().min(max_rows).min(MAX_KEPT_ROWS);
+        if count < MIN_KEPT_ROWS || span / (rows.len() as i64 - 1) < MIN_KEPT_INTERVAL_NS {
+            count = 0;
+        }
+        let kept = rows[rows.len() - count..].iter().map(|(time, row)| {
+            (*time, row.iter().map(|value| value.is_finite().then_some(*value)).collect())
+        });
+        Self {
+            offsets,
+            bands: bands.collect(),
+            rows: kept.collect(),
+            fresh_for_ns: span / FRESH_PARTS,
+        }
+    }
+
+    /// Teaches a new watch the kept rows before the time `first`, unless they are too long before it.
+    pub fn teach(&self, watch: &mut Watch, first: i64) {
+        let earlier = &self.rows[..self.rows.partition_point(|(time, _)| *time < first)];
+        if earlier.last().is_none_or(|(last, _)| first.saturating_sub(*last) > self.fresh_for_ns) {
+            return;
+        }
+        let rows = earlier.iter().map(|(time, row)| {
+            (*time, row.iter().map(|value| value.unwrap_or(f64::NAN)).collect())
+        });
+        watch.teach(&rows.collect::<Vec<TimedRow>>());
+        // The pause between training and detection is no silence.
+        watch.leave();
+    }
+}

@@ -1,0 +1,236 @@
+//! Trains a model of relations on healthy rows.
+
+use std::ops::Range;
+
+use tidewire_novelty::Tolerance;
+
+use super::experience::Experience;
+use super::limits::{HEALTHY_SHARE, Limits, statistics_of};
+use super::matrix::Matrix;
+use super::predictor::Predictor;
+use super::ridge::OwnPast;
+use super::signals::{ExampleReader, Signal, example_width};
+use super::{Fleet, KIND, Relations, TimedRow};
+use crate::numeric::{mean_std, quantile};
+use crate::{FitOptions, ModelError, Start};
+
+/// The cost of the regressions grows with the cube of the fields.
+pub const MAX_FIELDS: usize = 500;
+/// Fewer rows say nothing about the limits.
+pub const MIN_ROWS: usize = 32;
+/// Of a longer history, evenly spaced runs of rows are learned.
+const MAX_EXAMPLES: usize = 60_000;
+const RUN_ROWS: usize = 500;
+/// This bounds the kept rows of all series, and so the file and the time that a detector takes to start.
+const MAX_KEPT_VALUES: usize = 200_000;
+/// The detector without training takes some seconds for so many values.
+const MAX_WATCHED_VALUES: usize = 300_000;
+/// A base model knows conditions that a short history lacks, so it is kept unless its errors are this many times as large.
+const MAX_BASE_ERROR: f64 = 1.5;
+
+/// The examples of all series.
+struct Examples {
+    inputs: Matrix,
+    /// For each example and field, whether the row had a value.
+    is_present: Vec<bool>,
+    /// The examples of each series.
+    ranges: Vec<Range<usize>>,
+}
+
+impl Examples {
+    fn of(fleet: &Fleet, signals: &[Signal]) -> Result<Self, ModelError> {
+        let stride = fleet.values().map(Vec::len).sum::<usize>().div_ceil(MAX_EXAMPLES);
+        let mut all = Self {
+            inputs: Matrix::zeros(0, example_width(signals.len())),
+            is_present: Vec::new(),
+            ranges: Vec::new(),
+        };
+        for rows in fleet.values() {
+            let start = all.inputs.height();
+            let mut reader = ExampleReader::new(signals.len());
+            for (at, example) in rows.iter().filter_map(|row| reader.read(signals, row)).enumerate()
+            {
+                if (at / RUN_ROWS).is_multiple_of(stride) {
+                    all.inputs.values.extend(example.inputs);
+                    all.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
+                }
+            }
+            all.ranges.push(start..all.inputs.height());
+        }
+        let windows = all.inputs.height();
+        if windows < MIN_ROWS {
+            return Err(ModelError::TooLittleData {
+                kind: KIND,
+                windows,
+                length: 2,
+                needed: MIN_ROWS,
+            });
+        }
+        Ok(all)
+    }
+
+    /// Those of some examples whose rows had a value of a field.
+    fn with_value(&self, field: usize, rows: Range<usize>) -> impl Iterator<Item = usize> + '_ {
+        let fields = self.inputs.width / 2;
+        rows.filter(move |row| self.is_present[row * fields + field])
+    }
+}
+
+fn mean_of(residuals: &Matrix, field: usize, rows: impl Iterator<Item = usize>) -> f32 {
+    let values: Vec<f64> = rows.map(|row| residuals.row(row)[field].into()).collect();
+    mean_std(&values).0 as f32
+}
+
+/// Predictors, and what their residuals in the healthy rows are.
+struct Candidate {
+    signals: Vec<Signal>,
+    spreads: Vec<f32>,
+    predictors: [Predictor; 2],
+    limits: Vec<Limits>,
+    /// For each series its offsets; none if it had too few examples.
+    offsets: Vec<Option<Vec<f32>>>,
+}
+
+impl Candidate {
+    fn from_scratch(
+        fleet: &Fleet,
+        fields: usize,
+        options: &FitOptions,
+        progress: &mut dyn FnMut(f64),
+    ) -> Result<Self, ModelError> {
+        let signals: Vec<Signal> = (0..fields).map(|field| Signal::fit(fleet, field)).collect();
+        let examples = Examples::of(fleet, &signals)?;
+        let (lasting, lasting_residuals) = Predictor::fit(
+            &examples.inputs,
+            &examples.ranges,
+            OwnPast::Hidden,
+            options,
+            &mut |done| progress(done / 2.0),
+        )?;
+        let (sudden, sudden_residuals) = Predictor::fit(
+            &examples.inputs,
+            &examples.ranges,
+            OwnPast::Seen,
+            options,
+            &mut |done| progress(0.5 + done / 2.0),
+        )?;
+        Self::calibrate(
+            signals,
+            [lasting, sudden],
+            &examples,
+            [lasting_residuals, sudden_residuals],
+        )
+    }
+
+    fn from_base(fleet: &Fleet, base: &Relations) -> Result<Self, ModelError> {
+        let examples = Examples::of(fleet, &base.signals)?;
+        let [lasting, sudden] = &base.predictors;
+        let residuals = [lasting.residuals(&examples.inputs)?, sudden.residuals(&examples.inputs)?];
+        let mut candidate =
+            Self::calibrate(base.signals.clone(), base.predictors.clone(), &examples, residuals)?;
+        candidate.spreads.clone_from(&base.spreads);
+        for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
+            own.raise_to(*of_base);
+        }
+        Ok(candidate)
+    }
+
+    fn calibrate(
+        signals: Vec<Signal>,
+        predictors: [Predictor; 2],
+        examples: &Examples,
+        unseen: [Matrix; 2],
+    ) -> Result<Self, ModelError> {
+        let fields = signals.len();
+        let mut offsets: Vec<_> =
+            examples.ranges.iter().map(|own| (own.len() >= MIN_ROWS).then(Vec::new)).collect();
+        let mut limits = Vec::new();
+        let mut highest_scores = vec![0.0f64; examples.inputs.height()];
+        for (predictor, unseen) in predictors.iter().zip(&unseen) {
+            let fitted = predictor.residuals(&examples.inputs)?;
+            for field in 0..fields {
+                let mut centred = Vec::new();
+                for (range, offsets) in examples.ranges.iter().zip(&mut offsets) {
+                    let rows = || examples.with_value(field, range.clone());
+                    let mean = mean_of(unseen, field, rows());
+                    centred.extend(rows().map(|row| unseen.row(row)[field] - mean));
+                    if let Some(offsets) = offsets {
+                        offsets.push(mean_of(&fitted, field, rows()));
+                    }
+                }
+                let own = Limits::fit(&centred);
+                for (row, statistics) in
+                    examples.with_value(field, 0..unseen.height()).zip(statistics_of(&centred))
+                {
+                    highest_scores[row] =
+                        highest_scores[row].max(own.excess(&statistics).score.into());
+                }
+                limits.push(own);
+            }
+        }
+        // Each of many fields exceeds its limits now and then, but a healthy row should exceed none.
+        let factor = quantile(&highest_scores, HEALTHY_SHARE).max(1.0);
+        limits.iter_mut().for_each(|limits| limits.widen(factor as f32));
+        let within_series = examples.inputs.clone().centred(&examples.ranges, fields);
+        let spreads = (0..fields).map(|field| within_series.rms(field)).collect();
+        Ok(Self { signals, spreads, predictors, limits, offsets })
+    }
+
+    /// The geometric mean of the errors of the more exact predictor, each in the unit of its field.
+    fn error(&self) -> f64 {
+        let fields = self.signals.len();
+        let errors = self.limits[fields..].iter().zip(&self.signals);
+        let logarithms =
+            errors.map(|(limits, signal)| (f64::from(limits.unit()) * signal.scale).ln());
+        (logarithms.sum::<f64>() / fields as f64).exp()
+    }
+}
+
+impl Relations {
+    /// Learns healthy rows, which all have the same fields. A `base` model of such machines has them too. `progress` gets the share
+    /// that is done.
+    ///
+    /// # Errors
+    /// There are too few rows, or the tensor library fails.
+    pub fn fit(
+        fleet: &Fleet,
+        base: Option<&Self>,
+        options: &FitOptions,
+        progress: &mut dyn FnMut(f64),
+    ) -> Result<Self, ModelError> {
+        let longest = fleet.values().max_by_key(|rows| rows.len()).map_or(&[][..], Vec::as_slice);
+        let fields = longest.first().map_or(0, |(_, row)| row.len());
+        let mut chosen = Candidate::from_scratch(fleet, fields, options, progress)?;
+        let mut start = None;
+        if let Some(base) = base {
+            let transferred = Candidate::from_base(fleet, base)?;
+            let error = transferred.error();
+            let own_error = chosen.error();
+            let from_other = error <= MAX_BASE_ERROR * own_error;
+            if from_other {
+                chosen = transferred;
+            }
+            start = Some(Start { from_other, error, own_error });
+        }
+
+        let Candidate { signals, spreads, predictors, limits, offsets } = chosen;
+        let kept_rows = MAX_KEPT_VALUES / (fields * fleet.len());
+        let series = fleet.iter().zip(offsets).filter_map(|((name, rows), offsets)| {
+            Some((name.clone(), Experience::of(rows, offsets?, kept_rows)))
+        });
+        let tolerance = Tolerance::of(last_rows(longest, MAX_WATCHED_VALUES / fields));
+        Ok(Self {
+            signals,
+            spreads,
+            predictors,
+            limits,
+            tolerance,
+            series: series.collect(),
+            start,
+        })
+    }
+}
+
+pub fn last_rows(rows: &[TimedRow], count: usize) -> &[TimedRow] {
+    &rows[rows.len().saturating_sub(count)..]
+}

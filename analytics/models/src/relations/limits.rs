@@ -1,0 +1,169 @@
+//! The statistics of a field's last residuals, and how large they get in healthy rows.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::numeric::{effective_size, mean_std, quantile};
+
+/// Residuals are watched over these numbers of rows: a strong fault shows at once, and a weak one in the mean of many.
+const WIDTHS: [usize; 4] = [1, 4, 16, 48];
+const LONGEST: usize = WIDTHS[WIDTHS.len() - 1];
+/// A limit is this quantile of the healthy statistic, so that a few faulty rows in training do not decide it.
+pub const HEALTHY_SHARE: f64 = 0.995;
+/// It is also at least this many deviations, which is more for normal noise.
+pub const MIN_DEVIATIONS: f64 = 3.5;
+/// Few independent rows have not shown how far a statistic goes. Its limit grows by this over their number.
+const SHORT_TRAINING_MARGIN: f64 = 10.0;
+/// Residuals below this share of a field's deviation are no fault, however exact a relation was.
+const MIN_UNIT: f64 = 0.01;
+/// A statistic counts as at most this multiple of the last few residuals, so that an alarm ends with its cause.
+const MAX_AFTERGLOW: f32 = 2.0;
+/// A fault has ended when the last few residuals are this share of the earlier ones.
+const RECOVERED_SHARE: f32 = 0.35;
+/// The number of independent rows is estimated from at most so many.
+const MAX_CORRELATED_ROWS: usize = 1000;
+
+/// The mean and the root mean square over each of [`WIDTHS`].
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Statistics {
+    means: [f32; WIDTHS.len()],
+    sizes: [f32; WIDTHS.len()],
+}
+
+/// The last residuals of a field, newest first.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RecentResiduals(VecDeque<f32>);
+
+impl RecentResiduals {
+    pub fn push(&mut self, residual: f32) {
+        self.0.truncate(LONGEST - 1);
+        self.0.push_front(residual);
+    }
+
+    /// Forgets the residuals of a fault that has ended, which would keep the long statistics high.
+    pub fn forget_fault(&mut self, statistics: &Statistics) {
+        let [_, recent, longer @ ..] = statistics.sizes;
+        if longer.iter().any(|size| recent < RECOVERED_SHARE * size) {
+            self.0.truncate(WIDTHS[1]);
+        }
+    }
+
+    /// The statistics of the residuals less an offset. Those before the first count as 0.
+    pub fn statistics(&self, offset: f32) -> Statistics {
+        let mut statistics = Statistics::default();
+        let mut sum = 0.0;
+        let mut squares = 0.0;
+        let mut taken = 0;
+        for (at, width) in WIDTHS.into_iter().enumerate() {
+            let end = width.min(self.0.len());
+            for residual in self.0.range(taken..end) {
+                sum += residual - offset;
+                squares += (residual - offset) * (residual - offset);
+            }
+            taken = end;
+            statistics.means[at] = sum / width as f32;
+            statistics.sizes[at] = (squares / width as f32).sqrt();
+        }
+        statistics
+    }
+
+    /// Their mean and their deviation from it.
+    pub fn moments(&self) -> (f32, f32) {
+        let (mean, deviation) = mean_std(&Vec::from_iter(self.0.iter().copied().map(f64::from)));
+        (mean as f32, deviation as f32)
+    }
+}
+
+/// The statistic that is highest against its limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Excess {
+    /// The limit is 1.
+    pub score: f32,
+    /// The size of the residuals, if they lie on both sides of the prediction.
+    pub scatter: Option<f32>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Limits {
+    /// The root mean square of the healthy residuals.
+    unit: f32,
+    highest: Statistics,
+}
+
+impl Limits {
+    pub fn fit(residuals: &[f32]) -> Self {
+        let all = statistics_of(residuals);
+        let unit = rms(&Vec::from_iter(residuals.iter().copied().map(f64::from))) + MIN_UNIT;
+        let mut highest = Statistics::default();
+        for (at, width) in WIDTHS.into_iter().enumerate() {
+            let means: Vec<f64> = all.iter().map(|it| it.means[at].into()).collect();
+            let sizes: Vec<f64> = all.iter().map(|it| it.sizes[at].into()).collect();
+            let margin = 1.0 + SHORT_TRAINING_MARGIN / independent_rows(&means);
+
+            let noise = (unit / (width as f64).sqrt()).max(rms(&means) + MIN_UNIT);
+            let distances: Vec<f64> = means.iter().map(|mean| mean.abs()).collect();
+            let mean = quantile(&distances, HEALTHY_SHARE).max(MIN_DEVIATIONS * noise);
+            highest.means[at] = (margin * mean) as f32;
+
+            let of_noise = unit * (1.0 + MIN_DEVIATIONS / (2.0 * width as f64).sqrt());
+            highest.sizes[at] =
+                (margin * quantile(&sizes, HEALTHY_SHARE).max(of_noise).max(mean)) as f32;
+        }
+        Self { unit: unit as f32, highest }
+    }
+
+    pub fn unit(&self) -> f32 {
+        self.unit
+    }
+
+    fn each(&mut self) -> impl Iterator<Item = &mut f32> {
+        self.highest.means.iter_mut().chain(&mut self.highest.sizes)
+    }
+
+    pub fn widen(&mut self, factor: f32) {
+        self.each().for_each(|limit| *limit *= factor);
+    }
+
+    pub fn raise_to(&mut self, mut other: Self) {
+        self.each().zip(other.each()).for_each(|(own, other)| *own = own.max(*other));
+    }
+
+    pub fn excess(&self, statistics: &Statistics) -> Excess {
+        let Statistics { means, sizes } = statistics;
+        let mut excess = Excess::default();
+        for at in 0..WIDTHS.len() {
+            // The long statistics end with that of four rows, and this one with the last row.
+            let recent = usize::from(at > 1);
+            let mean = means[at].abs().min(MAX_AFTERGLOW * means[recent].abs());
+            let size = sizes[at].min(MAX_AFTERGLOW * sizes[recent]);
+            let score = f32::max(mean / self.highest.means[at], size / self.highest.sizes[at]);
+            if score > excess.score {
+                let is_scattered =
+                    score > mean / self.highest.means[at] && 2.0 * means[at].abs() < sizes[at];
+                excess = Excess { score, scatter: is_scattered.then_some(sizes[at]) };
+            }
+        }
+        excess
+    }
+}
+
+/// The statistics after each residual.
+pub fn statistics_of(residuals: &[f32]) -> Vec<Statistics> {
+    let mut recent = RecentResiduals::default();
+    let all = residuals.iter().map(|residual| {
+        recent.push(*residual);
+        recent.statistics(0.0)
+    });
+    all.collect()
+}
+
+fn rms(values: &[f64]) -> f64 {
+    let (mean, deviation) = mean_std(values);
+    mean.hypot(deviation)
+}
+
+fn independent_rows(values: &[f64]) -> f64 {
+    let stride = values.len().div_ceil(MAX_CORRELATED_ROWS).max(1);
+    effective_size(&Vec::from_iter(values.iter().copied().step_by(stride))).max(1.0)
+}

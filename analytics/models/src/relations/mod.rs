@@ -1,0 +1,172 @@
+//! The default model: it predicts each field from the others, and watches the residuals.
+//!
+//! `signals` turns rows into examples. A `predictor` is a `ridge` regression, and a `network` that learns what that leaves. `limits`
+//! says how large healthy residuals get, and [`Residuals`] scores a series against them. The model runs beside the detector without
+//! training, which starts with the model's `experience`. `docs/decisions/0041-model-of-relations.md` has the reasons.
+//!
+//! ```
+//! use tidewire_models::FitOptions;
+//! use tidewire_models::relations::{Fleet, Relations};
+//!
+//! // The current follows the load, until the motor runs idle at row 900.
+//! let row = |at: i64| {
+//!     let load = (at * at % 101) as f64;
+//!     (at * 1_000_000_000, vec![load, if at < 900 { load / 10.0 } else { 2.0 }])
+//! };
+//! let healthy = Fleet::from([("motor".to_owned(), (0..800).map(row).collect())]);
+//! let model = Relations::fit(&healthy, None, &FitOptions::default(), &mut |_| {})?;
+//! let found = model.scan("motor", &Vec::from_iter((800..910).map(row)), 0.3)?;
+//! assert!(found.iter().any(|finding| finding.start == row(900).0));
+//! # Ok::<(), tidewire_models::ModelError>(())
+//! ```
+
+mod experience;
+mod fit;
+mod limits;
+mod matrix;
+mod network;
+mod predictor;
+mod residuals;
+mod ridge;
+mod signals;
+mod trial;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tidewire_novelty::{FieldOptions, Finding, Tolerance, Watch};
+
+use crate::{ModelError, Start};
+use experience::Experience;
+pub use fit::{MAX_FIELDS, MIN_ROWS};
+use limits::Limits;
+use predictor::Predictor;
+pub use residuals::{Deviation, Residuals};
+use signals::{Signal, Treatment};
+pub use trial::{FalseAlarms, Trial};
+
+/// The name of this kind of model.
+pub const KIND: &str = "relations";
+
+/// A field follows the others if they explain this share of its variance.
+const MIN_EXPLAINED: f32 = 0.25;
+const BATCH_ROWS: usize = 256;
+
+/// A time in ns, and a value for each field. NaN is a missing value.
+pub type TimedRow = (i64, Vec<f64>);
+
+/// The rows of each series in order of time, by the name of the series.
+pub type Fleet = BTreeMap<String, Vec<TimedRow>>;
+
+/// IMPORTANT: its JSON is part of the model file, and has to stay readable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Relations {
+    signals: Vec<Signal>,
+    /// The deviation of each standardised signal within a series.
+    spreads: Vec<f32>,
+    /// The first does not see a field's own past, so a lasting fault stays visible. The second does, and is the more exact.
+    predictors: [Predictor; 2],
+    /// For each predictor, those of each field.
+    limits: Vec<Limits>,
+    tolerance: Tolerance,
+    series: BTreeMap<String, Experience>,
+    start: Option<Start>,
+}
+
+impl Relations {
+    /// Begins to watch a series whose first row has the time `first`, with `per_day` false alarms allowed.
+    pub fn start(&self, series: &str, first: i64, per_day: f64) -> (Watch, Residuals) {
+        let mut watch =
+            Watch::new(self.signals.len(), FieldOptions::default()).with_alarms(per_day);
+        if let Some(experience) = self.series.get(series) {
+            experience.teach(&mut watch, first);
+        }
+        let residuals = self.take_over(series, &mut watch, per_day);
+        (watch, residuals)
+    }
+
+    /// Continues with the watch of another model, which keeps what it has learned.
+    pub fn take_over(&self, series: &str, watch: &mut Watch, per_day: f64) -> Residuals {
+        let experience = self.series.get(series);
+        watch.tolerate(self.tolerance);
+        for (field, bands) in experience.iter().flat_map(|it| &it.bands) {
+            watch.set_bands(*field, bands.clone());
+        }
+        let offsets = experience.map(|it| &it.offsets[..]);
+        Residuals::new(self, offsets, per_day, watch.strictness())
+    }
+
+    /// What it finds in the rows of a series, together with the detector without training.
+    ///
+    /// # Errors
+    /// The tensor library fails.
+    pub fn scan(
+        &self,
+        series: &str,
+        rows: &[TimedRow],
+        per_day: f64,
+    ) -> Result<Vec<Finding>, ModelError> {
+        let mut found = Vec::new();
+        let open = self.follow(series, rows, per_day, &mut |ended, _| found.extend(ended))?;
+        found.extend(open);
+        Ok(found)
+    }
+
+    /// Calls `each` after each row, with the findings that have ended. Returns those that are open at the end.
+    ///
+    /// # Errors
+    /// The tensor library fails.
+    pub fn follow(
+        &self,
+        series: &str,
+        rows: &[TimedRow],
+        per_day: f64,
+        each: &mut dyn FnMut(Vec<Finding>, &Watch),
+    ) -> Result<Vec<Finding>, ModelError> {
+        let Some((first, _)) = rows.first() else { return Ok(Vec::new()) };
+        let (mut watch, mut residuals) = self.start(series, *first, per_day);
+        for batch in rows.chunks(BATCH_ROWS) {
+            let deviations = residuals.push_all(self, batch)?;
+            let score = |row: usize, field: usize| deviations[row][field].score;
+            watch.push_all_beside(batch, &score, |_, ended, watch| each(ended, watch));
+        }
+        Ok(watch.end())
+    }
+
+    /// The share of a field's variance that the other fields explain, if it follows them.
+    pub fn explained(&self, field: usize) -> Option<f32> {
+        let share = 1.0 - (self.limits[field].unit() / self.spreads[field]).powi(2);
+        let varies = self.signals[field].treatment != Treatment::Constant;
+        (varies && share >= MIN_EXPLAINED).then_some(share)
+    }
+
+    /// The few fields that a field mostly follows, the strongest first. It is empty if they are many.
+    pub fn leaders(&self, field: usize) -> Vec<usize> {
+        self.predictors[0].leaders(field)
+    }
+
+    /// Whether the rate of a field is predicted in place of its value.
+    pub fn is_counter(&self, field: usize) -> bool {
+        self.signals[field].treatment == Treatment::Counter
+    }
+
+    /// Whether it knows the spectrum of a field.
+    pub fn has_bands(&self, field: usize) -> bool {
+        self.series.values().any(|series| series.bands.contains_key(&field))
+    }
+
+    /// How a base model compared with training from scratch, if there was one.
+    pub(crate) fn comparison(&self) -> Option<Start> {
+        self.start
+    }
+
+    /// Whether all its parts are for this many fields, which a file may not be.
+    pub(crate) fn fits(&self, fields: usize) -> bool {
+        fields > 0
+            && self.signals.len() == fields
+            && self.spreads.len() == fields
+            && self.limits.len() == self.predictors.len() * fields
+            && self.predictors.iter().all(|predictor| predictor.fits(fields))
+            && self.series.values().all(|series| series.offsets.len() == self.limits.len())
+    }
+}

@@ -1,0 +1,75 @@
+//! The ridge regressions of all fields on the others, from the inverse of one matrix.
+
+use burn::tensor::Device;
+use tidewire_novelty::invert;
+
+use super::matrix::Matrix;
+use crate::ModelError;
+
+/// The penalty is this times the inputs per example, but at least the second number.
+const PENALTY: f64 = 0.3;
+const MIN_PENALTY: f64 = 1e-3;
+/// The penalty is relative to an input's variance, which counts as at least this.
+const MIN_VARIANCE: f64 = 1e-3;
+/// Each of so many consecutive parts of the examples is predicted from the others.
+const FOLDS: usize = 4;
+
+/// Whether a field is predicted from its own previous value too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OwnPast {
+    Hidden,
+    Seen,
+}
+
+/// The weights that turn an example into the residual of each field.
+pub fn fit(examples: &Matrix, own_past: OwnPast) -> Result<Matrix, ModelError> {
+    let precision = precision(examples)?;
+    let fields = examples.width / 2;
+    let mut weights = Matrix::zeros(examples.width, fields);
+    for field in 0..fields {
+        let now = &precision[field];
+        let before = &precision[fields + field];
+        // One step of Gaussian elimination takes an input out of a precision matrix.
+        let eliminated = match own_past {
+            OwnPast::Hidden => now[fields + field] / before[fields + field],
+            OwnPast::Seen => 0.0,
+        };
+        let own = now[field] - eliminated * before[field];
+        for (input, (now, before)) in now.iter().zip(before).enumerate() {
+            weights.row_mut(input)[field] = ((now - eliminated * before) / own) as f32;
+        }
+    }
+    Ok(weights)
+}
+
+fn precision(examples: &Matrix) -> Result<Vec<Vec<f64>>, ModelError> {
+    let count = examples.height() as f64;
+    let tensor = examples.tensor(&Device::flex());
+    let products = Matrix::of(tensor.clone().transpose().matmul(tensor))?;
+    let penalty = MIN_PENALTY.max(PENALTY * examples.width as f64 / count);
+    let mut moments = Vec::with_capacity(examples.width);
+    for input in 0..examples.width {
+        let mut row: Vec<f64> =
+            products.row(input).iter().map(|sum| f64::from(*sum) / count).collect();
+        row[input] += penalty * row[input].max(MIN_VARIANCE);
+        moments.push(row);
+    }
+    Ok(invert(moments))
+}
+
+pub fn residuals(weights: &Matrix, examples: &Matrix) -> Result<Matrix, ModelError> {
+    let device = Device::flex();
+    Matrix::of(examples.tensor(&device).matmul(weights.tensor(&device)))
+}
+
+/// The residuals of all examples, each from a fit that has not seen it.
+pub fn cross_validate(examples: &Matrix, own_past: OwnPast) -> Result<Matrix, ModelError> {
+    let count = examples.height();
+    let mut all = Matrix::zeros(0, examples.width / 2);
+    for fold in 0..FOLDS {
+        let held_back = fold * count / FOLDS..(fold + 1) * count / FOLDS;
+        let others = examples.select((0..count).filter(|row| !held_back.contains(row)));
+        all.values.extend(residuals(&fit(&others, own_past)?, &examples.select(held_back))?.values);
+    }
+    Ok(all)
+}

@@ -1,0 +1,100 @@
+//! The model of relations on a simulated fan, whose power is a curve of its speed.
+
+use std::ops::Range;
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tidewire_models::FitOptions;
+use tidewire_models::relations::{Fleet, Relations, TimedRow, Trial};
+
+const MINUTE: i64 = 60_000_000_000;
+const POWER: usize = 1;
+const METER: usize = 2;
+
+/// The speed, the power, a meter of revolutions that wraps around, and a temperature that rises for ever. `top` is the highest speed.
+fn fan(rows: Range<i64>, top: f64) -> Vec<TimedRow> {
+    let mut random = StdRng::seed_from_u64(rows.start as u64);
+    let mut meter = 0.0;
+    let all = rows.map(|row| {
+        let speed: f64 = random.random_range(1.0..top);
+        let power = speed.powi(3) + random.random_range(-4.0..4.0);
+        meter = (meter + speed + random.random_range(0.0..0.1)) % 2000.0;
+        let celsius = 40.0 + row as f64 / 2000.0 + random.random_range(-0.05..0.05);
+        (row * MINUTE, vec![speed, power, meter, celsius])
+    });
+    all.collect()
+}
+
+fn one(name: &str, rows: Vec<TimedRow>) -> Fleet {
+    Fleet::from([(name.to_owned(), rows)])
+}
+
+fn fit(fleet: &Fleet, base: Option<&Relations>) -> Relations {
+    let options = FitOptions { epochs: 5, ..FitOptions::default() };
+    Relations::fit(fleet, base, &options, &mut |_| {}).unwrap()
+}
+
+/// The indexes of the rows in which the model alone has a field in alarm.
+fn alarms(model: &Relations, series: &str, rows: &[TimedRow], per_day: f64) -> Vec<usize> {
+    let (_, mut residuals) = model.start(series, rows[0].0, per_day);
+    let deviations = residuals.push_all(model, rows).unwrap();
+    (0..rows.len()).filter(|row| deviations[*row].iter().any(|it| it.score >= 1.0)).collect()
+}
+
+fn add_power(rows: &mut [TimedRow], watts: f64) {
+    rows.iter_mut().for_each(|(_, row)| row[POWER] += watts);
+}
+
+#[test]
+fn a_fault_smaller_than_the_bend_of_the_curve_is_found_among_gaps_and_resets() {
+    let model = fit(&one("fan", fan(0..3000, 10.0)), None);
+    assert!(model.is_counter(METER) && model.explained(POWER) > Some(0.99));
+
+    let mut later = fan(20_000..21_500, 10.0);
+    later.drain(300..400);
+    later[500].1[POWER] = f64::NAN;
+    // A straight line would be off by 110 on average.
+    add_power(&mut later[1000..1100], 60.0);
+    let found = alarms(&model, "fan", &later, 0.3);
+    assert!(found.len() > 80 && found.iter().all(|row| (1000..1110).contains(row)), "{found:?}");
+    assert!(alarms(&model, "fan", &later, 1e-6).len() < found.len());
+}
+
+#[test]
+fn a_base_model_knows_the_speeds_that_a_short_history_lacks() {
+    let fleet = fit(&one("old", fan(0..3000, 10.0)), None);
+    let mut short = fan(5000..5300, 6.0);
+    let mut later = fan(5300..6000, 10.0);
+    // The new fan takes more power at every speed.
+    add_power(&mut short, 50.0);
+    add_power(&mut later, 50.0);
+    add_power(&mut later[600..], 150.0);
+    let short = one("new", short);
+
+    for model in [&fit(&short, Some(&fleet)), &fleet] {
+        let found = alarms(model, "new", &later, 0.3);
+        assert!(found.len() > 80 && found[0] >= 600, "{found:?}");
+    }
+    assert!(alarms(&fit(&short, None), "new", &later, 0.3)[0] < 50);
+}
+
+#[test]
+fn a_deviation_that_lasts_is_accepted_and_hides_no_later_one() {
+    let model = fit(&one("fan", fan(0..800, 2.0)), None);
+    let mut later = fan(800..3800, 2.0);
+    add_power(&mut later, 15.0);
+    add_power(&mut later[2800..], 40.0);
+    let found = alarms(&model, "fan", &later, 0.3);
+    assert_eq!([1000, 2500, 2900].map(|row| found.contains(&row)), [true, false, true]);
+}
+
+#[test]
+fn a_trial_counts_what_is_new_in_the_last_rows() {
+    let trial =
+        |rows| Trial::run(&one("fan", rows), None, &FitOptions::default(), &mut |_| {}).unwrap();
+    let mut rows = fan(0..1000, 10.0);
+    assert_eq!(trial(rows.clone()).map(|it| (it.rows, it.trained.rows)), Some((200, 0)));
+    add_power(&mut rows[900..950], 2000.0);
+    assert!(trial(rows).unwrap().trained.rows >= 50);
+    assert_eq!(trial(fan(0..36, 10.0)), None);
+}

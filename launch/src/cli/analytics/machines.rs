@@ -1,0 +1,253 @@
+//! Finds the columns of a CSV file that name its machines, so that their rows are not mixed into one series.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+
+use tidewire_csv::{Cell, CsvError, Kind, Line, Options, Reading};
+use tidewire_detect::is_measurement;
+
+use super::series::{is_table, point_column};
+use crate::base::output;
+use crate::cli::recording::import_cache;
+
+/// A column with more different values names no machines.
+const MAX_NAMES: usize = 10_000;
+/// On average a machine has at least so many rows.
+const MIN_ROWS: usize = 5;
+/// Rows share their times by design if one in so many does.
+const SHARED_TIMES_ONE_IN: usize = 4;
+/// The levels of so many numeric columns are compared.
+const MAX_COMPARED: usize = 8;
+/// Rows are of different machines if their values move this many times less once they are apart.
+const MIN_CALMING: f64 = 5.0;
+
+/// A logger that writes whole seconds may number the rows within each in such a column.
+const FRACTIONS: [&str; 9] =
+    ["ms", "msec", "millis", "millisecond", "milliseconds", "us", "ns", "sample", "index"];
+/// The names of machines leave at most one in so many of the shared times.
+const LEFT_ONE_IN: usize = 10;
+
+/// The recording at a path. A CSV file is imported with its machines' names as tags.
+pub fn recording(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
+    let is_csv = path.is_file() && is_table(path) && !import_cache::is_other(path);
+    let tags = if is_csv { name_columns(path, &Options::default()) } else { Vec::new() };
+    if !tags.is_empty() {
+        output::note(&note(&tags));
+    }
+    import_cache::folder_with_tags(path, &tags, json)
+}
+
+pub fn note(columns: &[String]) -> String {
+    format!("each {} is a series of its own", output::plain(&columns.join(" and ")))
+}
+
+/// The columns that tell machines apart, other than `point`. Reading the file itself reports its errors.
+pub fn name_columns(file: &Path, options: &Options) -> Vec<String> {
+    // A pipe cannot be read twice.
+    if !file.is_file() {
+        return Vec::new();
+    }
+    Survey::read(file, options).map(Survey::name_columns).unwrap_or_default()
+}
+
+/// A column of texts or of integers.
+struct Candidate {
+    place: usize,
+    name: String,
+    is_text: bool,
+    known: HashMap<String, usize>,
+    /// For each row, the number of its value.
+    codes: Vec<usize>,
+}
+
+impl Candidate {
+    /// Returns whether it may still name machines.
+    fn push(&mut self, cell: &Cell) -> bool {
+        let text = match cell {
+            Cell::Text(text) => text.clone(),
+            Cell::Number(number) if number.fract() == 0.0 => number.to_string(),
+            _ => return false,
+        };
+        let next = self.known.len();
+        self.codes.push(*self.known.entry(text).or_insert(next));
+        self.known.len() <= MAX_NAMES
+    }
+
+    /// The series of each row, once the present series are divided by this column.
+    fn divide(&self, series: &[usize]) -> Vec<usize> {
+        let mut known = HashMap::new();
+        let divided = series.iter().zip(&self.codes).map(|pair| {
+            let next = known.len();
+            *known.entry(pair).or_insert(next)
+        });
+        divided.collect()
+    }
+}
+
+struct Survey {
+    /// The time and the index of each row, in order of time.
+    order: Vec<(i64, usize)>,
+    point: Option<usize>,
+    candidates: Vec<Candidate>,
+    /// Some numeric columns, with their places.
+    compared: Vec<(usize, Vec<f64>)>,
+}
+
+/// How mixed up some series are.
+struct Disorder {
+    series: usize,
+    /// The rows that have the time of the row before them.
+    shared_times: usize,
+    /// For each compared column, the sum of its steps from row to row.
+    steps: Vec<f64>,
+}
+
+impl Survey {
+    fn read(file: &Path, options: &Options) -> Result<Self, CsvError> {
+        let mut source = Reading::open(file, options)?;
+        let point = point_column(&source);
+        point.iter().for_each(|at| source.take_as_tag(*at));
+        let mut survey =
+            Self { order: Vec::new(), point, candidates: Vec::new(), compared: Vec::new() };
+        for (place, column) in source.columns().iter().enumerate() {
+            let is_text = column.kind == Kind::Text;
+            survey.candidates.push(Candidate {
+                place,
+                name: column.name.clone(),
+                is_text,
+                known: HashMap::new(),
+                codes: Vec::new(),
+            });
+            if column.kind == Kind::Number && survey.compared.len() < MAX_COMPARED {
+                survey.compared.push((place, Vec::new()));
+            }
+        }
+        survey.candidates.retain(|it| {
+            is_measurement(&it.name) && !FRACTIONS.contains(&&*it.name.to_lowercase())
+        });
+        source.each(&mut |line| {
+            if let Line::Row(row, _) = line {
+                survey.push(row.time_ns, &row.cells);
+            }
+            Ok::<_, CsvError>(())
+        })?;
+        survey.order.sort_unstable();
+        Ok(survey)
+    }
+
+    fn push(&mut self, time: i64, cells: &[Cell]) {
+        self.order.push((time, self.order.len()));
+        self.candidates.retain_mut(|column| column.push(&cells[column.place]));
+        for (place, values) in &mut self.compared {
+            values.push(if let Cell::Number(value) = cells[*place] { value } else { f64::NAN });
+        }
+    }
+
+    fn name_columns(mut self) -> Vec<String> {
+        let point = self.candidates.iter().find(|column| Some(column.place) == self.point);
+        let mut series =
+            point.map_or_else(|| vec![0; self.order.len()], |point| point.codes.clone());
+        let mut names = Vec::new();
+        let mut certain = 0;
+        let shared_times = self.disorder(&series).shared_times;
+        while let Some((best, parts_levels)) = self.best_candidate(&series) {
+            let column = self.candidates.remove(best);
+            series = column.divide(&series);
+            names.push(column.name);
+            // Any column parts some rows by chance, such as the side of a trade.
+            if parts_levels || LEFT_ONE_IN * self.disorder(&series).shared_times <= shared_times {
+                certain = names.len();
+            }
+        }
+        names.truncate(certain);
+        names
+    }
+
+    /// The column that brings the most order into these series, and whether its values have levels of their own.
+    fn best_candidate(&self, series: &[usize]) -> Option<(usize, bool)> {
+        let before = self.disorder(series);
+        let at_once = self.order.chunk_by(|one, other| one.0 == other.0).map(<[_]>::len).max()?;
+        let shares_times = SHARED_TIMES_ONE_IN * before.shared_times >= series.len();
+        let mut fitting = Vec::new();
+        for (at, column) in
+            self.candidates.iter().enumerate().filter(|(_, it)| it.is_text || shares_times)
+        {
+            let after = self.disorder(&column.divide(series));
+            // A measurement may differ among the rows of a time too, so an integer has to tell all of them apart.
+            let left = if column.is_text { before.shared_times * 3 / 4 } else { 0 };
+            let parts_times =
+                shares_times && after.shared_times <= left && after.series <= 2 * at_once;
+            // A text that only spells out a number, such as a state, leaves no steps at all.
+            let mut steps = before.steps.iter().zip(&after.steps);
+            let parts_levels = column.is_text
+                && steps.any(|(before, after)| *after > 0.0 && *before > MIN_CALMING * after)
+                && self.alternates(column);
+            if (parts_times || parts_levels) && MIN_ROWS * after.series <= series.len() {
+                fitting.push((!column.is_text, after.shared_times, at, parts_levels));
+            }
+        }
+        fitting.into_iter().min().map(|(.., at, parts_levels)| (at, parts_levels))
+    }
+
+    /// Whether a column changes from row to row, unlike the name of an operating mode.
+    fn alternates(&self, column: &Candidate) -> bool {
+        let changes =
+            self.order.windows(2).filter(|pair| column.codes[pair[0].1] != column.codes[pair[1].1]);
+        MIN_ROWS * changes.count() >= self.order.len()
+    }
+
+    fn disorder(&self, series: &[usize]) -> Disorder {
+        let mut last = vec![None; series.iter().max().map_or(0, |highest| highest + 1)];
+        let mut disorder =
+            Disorder { series: last.len(), shared_times: 0, steps: vec![0.0; self.compared.len()] };
+        for &(time, row) in &self.order {
+            let Some((time_before, before)) = last[series[row]].replace((time, row)) else {
+                continue;
+            };
+            disorder.shared_times += usize::from(time == time_before);
+            for (sum, (_, values)) in disorder.steps.iter_mut().zip(&self.compared) {
+                // The step to a missing value is NaN, which `max` ignores.
+                *sum += (values[row] - values[before]).abs().max(0.0);
+            }
+        }
+        disorder
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `row` gives the second and the other cells of each row.
+    fn found(header: &str, row: impl Fn(usize) -> (usize, String)) -> Vec<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("plant.csv");
+        let lines = (0..240)
+            .map(row)
+            .map(|(second, cells)| format!("{},{cells}\n", 1_790_000_000 + second));
+        std::fs::write(&file, format!("time,{header}\n{}", String::from_iter(lines))).unwrap();
+        name_columns(&file, &Options::default())
+    }
+
+    #[test]
+    fn machines_are_found_by_shared_times_or_by_their_levels() {
+        assert_eq!(found("silo,t", |at| (at / 3, format!("s{},{at}.5", at % 3))), ["silo"]);
+        assert_eq!(found("t,silo", |at| (at % 120, format!("{at},{}", at / 120 + 7))), ["silo"]);
+        assert_eq!(
+            found("silo,t", |at| (at, format!("s{0},{0}0.{1}", at % 2 + 1, at % 7))),
+            ["silo"]
+        );
+        let two_sites = |at| (at / 6, format!("p{},s{},1.5", at / 3 % 2, at % 3));
+        assert_eq!(found("site,silo,t", two_sites), ["silo", "site"]);
+    }
+
+    #[test]
+    fn modes_and_labels_are_no_machines() {
+        let modes = |at| (at, format!("m{0},{0}000.{1}", at / 40 % 2 + 1, at % 7));
+        assert!(found("mode,rpm", modes).is_empty());
+        assert!(found("ms,volts", |at| (at / 10, format!("{}00,1.5", at % 10))).is_empty());
+        assert!(found("side,price", |at| (at / 4, format!("s{},{at}.5", at % 2))).is_empty());
+        assert!(found("side,price", |at| (at, format!("s{},{at}.5", at % 2))).is_empty());
+        assert!(found("point,site,t", |at| (at / 2, format!("p{0},s{0},1.5", at % 2))).is_empty());
+    }
+}

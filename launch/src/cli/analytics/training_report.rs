@@ -1,0 +1,108 @@
+//! What `tidewire train` says about a model of relations: what it has learned, and whether that is worth having.
+
+use serde::Serialize;
+use tidewire_models::Model;
+use tidewire_models::relations::{FalseAlarms, Trial};
+
+use crate::base::output;
+
+const MAX_SHOWN_RELATIONS: usize = 10;
+
+#[derive(Serialize)]
+pub struct TrainingReport<'a> {
+    /// The closest comes first.
+    relations: Vec<Relation<'a>>,
+    /// The fields whose spectrum it knows.
+    spectra: Vec<&'a str>,
+    held_back: Option<Trial>,
+    adds_nothing: bool,
+}
+
+#[derive(Serialize)]
+struct Relation<'a> {
+    field: &'a str,
+    /// The share of its variance.
+    explained: f32,
+    /// It is empty if they are many.
+    follows: Vec<&'a str>,
+}
+
+impl<'a> TrainingReport<'a> {
+    /// `None` for another kind of model.
+    pub fn of(model: &'a Model, held_back: Option<Trial>) -> Option<Self> {
+        let learned = model.relations()?;
+        let fields = &model.header().fields;
+        let mut relations = Vec::new();
+        let mut spectra = Vec::new();
+        for (at, field) in fields.iter().enumerate() {
+            if let Some(explained) = learned.explained(at) {
+                let follows =
+                    learned.leaders(at).into_iter().map(|other| &*fields[other]).collect();
+                relations.push(Relation { field, explained, follows });
+            }
+            if learned.has_bands(at) {
+                spectra.push(field.as_str());
+            }
+        }
+        relations.sort_by(|one, other| other.explained.total_cmp(&one.explained));
+        let is_quieter = held_back.is_some_and(|trial| trial.trained.rows < trial.untrained.rows);
+        let adds_nothing = relations.is_empty() && spectra.is_empty() && !is_quieter;
+        Some(Self { relations, spectra, held_back, adds_nothing })
+    }
+
+    pub fn print(&self) {
+        if !self.relations.is_empty() {
+            let rows = self.relations.iter().take(MAX_SHOWN_RELATIONS).map(Relation::cells);
+            output::print(&format!(
+                "\n{}",
+                output::table(&["FIELD", "FOLLOWS", ">EXPLAINED"], rows)
+            ));
+        }
+        if self.relations.len() > MAX_SHOWN_RELATIONS {
+            output::say(&format!("and {} more", self.relations.len() - MAX_SHOWN_RELATIONS));
+        }
+        if !self.spectra.is_empty() {
+            output::say(&format!(
+                "it knows the spectrum of {}",
+                output::plain(&self.spectra.join(", "))
+            ));
+        }
+        match &self.held_back {
+            Some(trial) => print_trial(trial),
+            None => {
+                output::note("there are too few rows to try the model on some that it has not seen")
+            }
+        }
+        if self.adds_nothing {
+            output::say(
+                "no field follows the others: the model adds nothing to `tidewire detect` but a start without warm-up",
+            );
+        }
+    }
+}
+
+impl Relation<'_> {
+    fn cells(&self) -> Vec<String> {
+        let follows =
+            if self.follows.is_empty() { "the others".to_owned() } else { self.follows.join(", ") };
+        vec![self.field.to_owned(), follows, format!("{:.1} %", 100.0 * self.explained)]
+    }
+}
+
+fn print_trial(trial: &Trial) {
+    let both = [("with the model", trial.trained), ("untrained", trial.untrained)];
+    let rows = both.map(|(detector, FalseAlarms { alarms, rows })| {
+        let share = 100.0 * rows as f64 / trial.rows as f64;
+        vec![detector.to_owned(), alarms.to_string(), format!("{share:.1} %")]
+    });
+    let title = format!("ON {} HELD-BACK ROWS", output::count(trial.rows as u64));
+    output::print(&format!(
+        "\n{}",
+        output::table(&[&title, ">FALSE ALARMS", ">ROWS IN ALARM"], rows)
+    ));
+    if trial.trained.rows > trial.untrained.rows {
+        output::note(
+            "the last rows are unlike the earlier ones: if the machine was healthy, train on a longer time",
+        );
+    }
+}

@@ -1,0 +1,94 @@
+//! Each machine is a series of its own, in a file and over HTTP, with and without a model.
+
+use std::ops::Range;
+use std::path::Path;
+
+use serde_json::Value;
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, Server, TIMEOUT, cli, text, tidewire, until};
+
+const START_SECONDS: u64 = 1_790_000_000;
+
+/// Between 0 and 1.
+fn noise(row: u64, field: u64) -> f64 {
+    ((row as f64 * 12.9898 + field as f64 * 78.233).sin() * 43_758.545).rem_euclid(1.0)
+}
+
+/// Two pumps whose flow follows their speed. The second leaks from row 600 on.
+fn write_pumps(file: &Path, rows: Range<u64>) {
+    let mut table = "time,pump,seq,rpm,flow\n".to_owned();
+    for (row, pump) in rows.flat_map(|row| [(row, 1), (row, 2)]) {
+        let rpm = 1000.0 * pump as f64 + 400.0 * noise(row, pump);
+        let leak = if pump == 2 && row >= 600 { 25.0 } else { 0.0 };
+        let flow = rpm / 10.0 + noise(row, pump + 2) - leak;
+        table += &format!("{},p{pump},{row},{rpm:.1},{flow:.2}\n", START_SECONDS + 60 * row);
+    }
+    std::fs::write(file, table).unwrap();
+}
+
+#[test]
+fn the_pumps_of_a_file_are_learned_and_forecast_apart_and_a_leak_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("pumps.csv");
+    let model = dir.path().join("pumps.twm");
+    write_pumps(&file, 0..450);
+    let forecasts = cli(&["forecast", text(&file), "--field", "flow", "--json"]).succeeds().json();
+    let hundreds = |pump: usize| (forecasts[pump]["values"][0].as_f64().unwrap() / 100.0).floor();
+    assert_eq!([hundreds(0), hundreds(1)], [1.0, 2.0]);
+
+    let train = ["train", "-d", text(&file), "--topic", "pumps", "-o", text(&model)];
+    let lone = cli(&[&train[..], &["--field", "rpm"]].concat()).succeeds().out;
+    assert!(lone.contains("adds nothing"), "{lone}");
+    let trained =
+        cli(&[&train[..], &["--json"]].concat()).succeeds().stderr_contains(&["seq"]).json();
+    assert_eq!(trained["model"]["kind"], "relations");
+    assert_eq!(trained["report"]["held_back"]["trained"]["alarms"], 0, "{trained}");
+
+    write_pumps(&file, 450..650);
+    let found = cli(&["detect", text(&model), "-d", text(&file), "--json", "--incidents"])
+        .succeeds()
+        .json();
+    let [incident] = &found.as_array().unwrap()[..] else { panic!("{found}") };
+    let sentence = regex::Regex::new(r"pump=p2/flow is 2\d\.\d below what rpm predicts").unwrap();
+    assert!(sentence.is_match(&incident["explanations"].to_string()), "{incident}");
+    assert_eq!(incident["kind"], "state");
+}
+
+#[test]
+fn a_live_detector_gives_each_machine_that_writes_over_http_its_incident() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::serve(dir.path());
+    let line = |kiln: &str, fields: &str, row: u64| {
+        format!("kiln,name={kiln} {fields} {}000000000\n", START_SECONDS + 60 * row)
+    };
+    server.write_lines(line("east", "door=0", 0));
+    let domain = free_domain().to_string();
+    let live = [
+        "-v",
+        "detect",
+        "--live",
+        "kil*",
+        "-d",
+        text(dir.path()),
+        "--domain",
+        &domain,
+        "--json",
+        "--incidents",
+    ];
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let detector = Child::spawn(tidewire(&live).stderr(log.reopen().unwrap()));
+    until("it follows the table", || std::fs::read_to_string(log.path()).unwrap().contains("kiln"));
+
+    // The field is new to it, and both kilns overheat in the same row.
+    let rows = (1..400).flat_map(|row| {
+        let celsius = 900.0 + noise(row, 0) + if row == 350 { 80.0 } else { 0.0 };
+        ["east", "west"].map(|kiln| line(kiln, &format!("celsius={celsius}"), row))
+    });
+    server.write_lines(String::from_iter(rows));
+    let ids = ["east", "west"].map(|kiln| {
+        let line =
+            detector.line_where(TIMEOUT, |line| line.contains(&format!("name={kiln}/celsius")));
+        serde_json::from_str::<Value>(&line).unwrap()["id"].clone()
+    });
+    assert_ne!(ids[0], ids[1]);
+}
