@@ -76,4 +76,28 @@ async def test_marks_that_overlap_are_no_darker(page, folder):
     assert opacities[0] == opacities[1] > opacities[2] == 0, opacities
 
 
+async def test_a_model_explains_an_incident_and_its_chart_has_the_expected_values(page, folder):
+    noise = random.Random(3)
+    rows = ["time,point,speed,flow"]
+    for row in range(900):
+        speed = noise.uniform(10, 20)
+        flow = 3 * speed + noise.gauss(0, 0.1) - (25 if 700 <= row < 760 else 0)
+        rows.append(f"{START // 10**9 + row},pump4,{speed:.3f},{flow:.3f}")
+    (folder / "pump.csv").write_text("\n".join(rows[:501]) + "\n")
+    tidewire("train", "-d", folder / "pump.csv", "--topic", "pump", "-o", folder / "pump.twm")
+    (folder / "pump.csv").write_text("\n".join(rows) + "\n")
+    tidewire("import", folder / "pump.csv", "-d", folder / "source")
+    server = Server(folder / "run", *BUS, command="record")
+    spawn("detect", folder / "pump.twm", *BUS)
+    assert any("anomaly" in tidewire("topic", "list", *BUS) for _ in range(30))
+    tidewire("replay", "-d", folder / "source", "--rate", "200", "--keep-timestamps", "--wait", "60", *BUS)
+
+    await page.open(server, "incidents")
+    await page.shows("open pump4 .*flow")
+    await page.click_on("document.querySelector('td a')")
+    await page.shows(r"At its worst .*flow is 2\d\.\d below what speed predicts")
+    await page.shows("flow .*expected", ".incident > .signal-charts")
+    await page.check_accessibility()
+
+
 run(globals())

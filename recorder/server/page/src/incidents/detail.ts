@@ -7,10 +7,12 @@ import { errorMessage } from "../base/server.js";
 import { formatTime, now, type Range, SECOND } from "../base/time.js";
 import { setTitle } from "../base/title.js";
 import { markLabel } from "../charts/marks.js";
+import { expectedLine, type Explanation, queryExplanations } from "../data/explanations.js";
 import { type Incident, incidentUrl, queryIncidents, review, type Verdict } from "../data/incidents.js";
 import { around, incidentMark, queryMarks } from "../data/marks.js";
 import { findSignal } from "../data/signals.js";
 import { Panel } from "../panels/panel.js";
+import type { SeriesData } from "../panels/series.js";
 import { viewUrl } from "../view/url.js";
 import { EMPTY_VIEW, type PanelSpec } from "../view/view.js";
 import { describeSnapshot } from "./snapshots.js";
@@ -36,6 +38,8 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
   const explore = el("a", {}, "Open in Explore");
   const [charts, similarCharts] = [new SignalCharts(MAX_CHARTED_SIGNALS, signal), new SignalCharts(1, signal)];
   const similar = el("section", { class: "card" }, el("h3", {}, "Similar earlier incident"), similarHead, similarCharts.element);
+  const sentences = el("div", {});
+  const explanationCard = el("section", { class: "card", hidden: true }, el("h3", {}, "At its worst"), sentences);
   const snapshotList = el("div", {});
   const snapshotCard = el("section", { class: "card", hidden: true }, el("h3", {}, "Snapshots"), snapshotList);
   const note = el("textarea", { rows: "2", "aria-label": "Note", placeholder: "Note" });
@@ -50,7 +54,7 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
     note.value = note.value === shownNote ? incident.note : note.value;
     shownNote = incident.note;
   };
-  const side = el("div", {}, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), snapshotCard, reviewForm(id, note, show, signal), similar);
+  const side = el("div", {}, explanationCard, el("section", { class: "card" }, el("h3", {}, "Signals, by their share"), ranks, explore), snapshotCard, reviewForm(id, note, show, signal), similar);
   const layout = el("div", { class: "incident", hidden: true }, side, charts.element);
   root.replaceChildren(head, errorBox, layout);
   poll(REFRESH_INTERVAL_MS, async () => {
@@ -64,7 +68,10 @@ export function showIncident(root: HTMLElement, id: string, signal: AbortSignal)
       show(incident);
       snapshotCard.hidden = snapshots.length === 0;
       patch(snapshotList, ...snapshots.map(describeSnapshot));
-      const panels = await charts.show(incident);
+      const explanations = await queryExplanations(id, signal);
+      explanationCard.hidden = explanations.length === 0;
+      patch(sentences, ...explanations.map(({ text }) => el("p", {}, text)));
+      const panels = await charts.show(incident, explanations);
       explore.href = viewUrl({ ...EMPTY_VIEW, time: rangeOf(incident), panels });
       const earlier = incident.similar ? await load(incident.similar, signal) : undefined;
       patch(similarHead, ...describeSimilar(incident, earlier));
@@ -119,6 +126,16 @@ function reviewForm(id: string, note: HTMLTextAreaElement, show: (incident: Inci
   return el("section", { class: "card review" }, el("h3", {}, "Review"), note, el("div", { class: "controls" }, ...buttons), status, errorBox);
 }
 
+/** Adds the expected values to a line panel that has just loaded its signal. */
+function drawExpected(panel: Panel | undefined, explanation: Explanation | undefined, range: Range): void {
+  const data = panel?.data as SeriesData | undefined;
+  const measured = data?.numbers.lines[0];
+  if (panel && measured && explanation) {
+    const both: SeriesData = { ...data, numbers: { ...data.numbers, lines: [measured, expectedLine(measured, explanation)] } };
+    panel.show(both, range);
+  }
+}
+
 /** A chart for each of an incident's strongest signals. */
 class SignalCharts {
   readonly element = el("div", { class: "signal-charts" });
@@ -131,11 +148,11 @@ class SignalCharts {
     private readonly signal: AbortSignal,
   ) {}
 
-  async show(incident: Incident | undefined): Promise<PanelSpec[]> {
+  async show(incident: Incident | undefined, explanations: Explanation[] = []): Promise<PanelSpec[]> {
     const found = await Promise.all((incident?.fields ?? []).slice(0, this.limit).map((it) => findSignal(it, incident?.point ?? "")));
     const specs = found.filter((it) => it !== undefined).map((ref): PanelSpec => ({ type: "line", series: [ref] }));
     const range = incident && rangeOf(incident);
-    const next = { specs: JSON.stringify([specs, incident?.id]), range: JSON.stringify(range) };
+    const next = { specs: JSON.stringify([specs, incident?.id]), range: JSON.stringify([range, explanations]) };
     if (next.specs !== this.shown.specs) {
       this.lifetime?.abort();
       const { signal } = (this.lifetime = childController(this.signal));
@@ -147,6 +164,9 @@ class SignalCharts {
     if (incident && range && (next.specs !== this.shown.specs || next.range !== this.shown.range)) {
       const own = incidentMark(incident);
       const [all] = await Promise.all([queryMarks(range, this.signal), ...this.panels.map((panel) => panel.load(range))]);
+      incident.fields.filter((_, at) => found[at]).forEach(({ topic, name }, at) => {
+        drawExpected(this.panels[at], explanations.find((it) => it.topic === topic && it.field === name), range);
+      });
       this.panels.forEach((panel) => { panel.setMarks([{ ...own, ...all.find(({ url }) => url === own.url), strength: Number.MAX_VALUE }, ...all.filter(({ url }) => url !== own.url)]); });
     }
     this.shown = next;
