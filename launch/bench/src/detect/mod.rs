@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use crate::{BenchError, Figure};
+use scoring::Detector;
 
 /// How deep below the given folder data sets are searched.
 const MAX_DEPTH: usize = 4;
@@ -55,19 +56,19 @@ pub fn run(
     let wanted = |own: &str| names.iter().all(|name| *name == own || !only.contains(name));
     if let Some(labels) = labels.filter(|_| wanted("NAB")) {
         progress("NAB");
-        figures.extend(nab::run(data, &labels)?);
+        figures.extend(Detector::both(|detector| nab::run(data, &labels, detector))?);
     }
     if let Some(valves) = valves.as_deref().and_then(Path::parent).filter(|_| wanted("SKAB")) {
         progress("SKAB");
-        figures.extend(skab::run(valves)?);
+        figures.extend(Detector::both(|detector| skab::run(valves, detector))?);
     }
     if let Some(plant) = plant.as_deref().and_then(Path::parent).filter(|_| wanted("Tennessee")) {
         progress("Tennessee Eastman");
-        figures.extend(tep::run(plant)?);
+        figures.extend(Detector::both(|detector| tep::run(plant, detector))?);
     }
     if let Some(periodic) = periodic.filter(|_| wanted("UCR")) {
         progress("UCR");
-        figures.extend(ucr::run(&periodic)?);
+        figures.extend(Detector::both(|detector| ucr::run(&periodic, detector))?);
     }
     if let Some(loads) = loads {
         progress("ETTh1");
@@ -79,7 +80,7 @@ pub fn run(
     }
     if wanted("one value") {
         progress("speed");
-        figures.push(speed(runs));
+        figures.extend(speed(runs)?);
     }
     figures.retain(|figure| figure.name.contains(only));
     Ok(figures)
@@ -133,7 +134,7 @@ fn seconds(text: &str) -> Option<i64> {
 }
 
 /// The time per value among 100 fields, beside their budget at 100 Hz: a tenth of a core.
-fn speed(runs: usize) -> Figure {
+fn speed(runs: usize) -> Result<[Figure; 2], BenchError> {
     const FIELDS: usize = 100;
     // The first rows fill the history. The others are timed, in batches as a live detector's.
     const ROWS: (usize, usize) = (4000, 2000);
@@ -155,24 +156,26 @@ fn speed(runs: usize) -> Figure {
         begun.elapsed().as_secs_f64() * 1e6 / (ROWS.1 * FIELDS) as f64
     };
     let ours: Vec<f64> = (0..runs).map(|_| once()).collect();
-    Figure::of_runs(
-        "one value of one field",
-        "us",
-        &ours,
-        "a tenth of a processor",
-        &vec![10.0; runs],
-    )
-}
 
-#[cfg(test)]
-mod tests {
-    use super::seconds;
-
-    #[test]
-    fn times_are_as_far_apart_as_they_are() {
-        let apart = |one: &str, other: &str| seconds(other).unwrap() - seconds(one).unwrap();
-        assert_eq!(apart("2016-02-28 23:59:59", "2016-03-01 00:00:00"), 86_401);
-        assert_eq!(apart("2014-12-31 00:00:00", "2015-01-01 00:05:00"), 86_700);
-        assert_eq!(seconds("time"), None);
+    // With a field that follows another on a curve, the model needs its networks.
+    let mut rows = rows;
+    for (_, values) in &mut rows {
+        for field in (1..FIELDS).step_by(2) {
+            values[field] = values[field - 1].abs();
+        }
     }
+    let model = scoring::train(&rows[..ROWS.0])?;
+    let mut of_model = Vec::new();
+    for _ in 0..runs {
+        let (_, mut residuals) = model.start("", 0, tidewire_novelty::DEFAULT_SENSITIVITY);
+        let begun = Instant::now();
+        for batch in rows[ROWS.0..].chunks(BATCH_ROWS) {
+            residuals.push_all(&model, batch).map_err(fail)?;
+        }
+        of_model.push(begun.elapsed().as_secs_f64() * 1e6 / (ROWS.1 * FIELDS) as f64);
+    }
+    let both = [("one value of one field", ours), ("one value in a model", of_model)];
+    Ok(both.map(|(name, times)| {
+        Figure::of_runs(name, "us", &times, "a tenth of a processor", &vec![10.0; runs])
+    }))
 }

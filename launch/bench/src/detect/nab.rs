@@ -8,7 +8,7 @@ use std::path::Path;
 
 use tidewire_novelty::Kind;
 
-use super::scoring::{SECOND, watch};
+use super::scoring::{Detector, SECOND};
 use super::{fail, find, read, seconds};
 use crate::{BenchError, Figure};
 
@@ -29,7 +29,7 @@ struct Series {
     windows: Vec<(usize, usize)>,
 }
 
-pub fn run(data: &Path, labels: &Path) -> Result<Vec<Figure>, BenchError> {
+pub fn run(data: &Path, labels: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
     let labels: BTreeMap<String, Vec<(String, String)>> = serde_json::from_str(&read(labels)?)
         .map_err(|error| fail(format!("{}: {error}", labels.display())))?;
     let mut all = Vec::new();
@@ -39,7 +39,8 @@ pub fn run(data: &Path, labels: &Path) -> Result<Vec<Figure>, BenchError> {
         let Some(folder) = find(data, folder, super::MAX_DEPTH) else { continue };
         all.push(series(&folder.join(file), windows)?);
     }
-    let alarms: Vec<Vec<bool>> = all.iter().map(|own| alarms(&own.rows)).collect();
+    let alarms: Vec<Vec<bool>> =
+        all.iter().map(|own| alarms(own, detector)).collect::<Result<_, _>>()?;
     let windows = all.iter().map(|own| own.windows.len()).sum::<usize>() as f64;
     let figures = PROFILES.map(|(profile, vain, missed, peer)| {
         let own = all.iter().zip(&alarms).map(|(own, alarms)| own.score(alarms, vain, missed));
@@ -71,13 +72,15 @@ fn series(file: &Path, windows: &[(String, String)]) -> Result<Series, BenchErro
 }
 
 /// The rows at which `tidewire detect` reports the beginning of a finding of any kind.
-fn alarms(rows: &[(i64, f64)]) -> Vec<bool> {
-    let mut watch = watch(1);
-    let alarms = rows.iter().map(|(time, value)| {
-        let ended = watch.push(time * SECOND, &[*value]);
-        watch.begun().next().is_some() || ended.iter().any(|it| it.kind == Kind::Silent)
-    });
-    alarms.collect()
+fn alarms(series: &Series, detector: Detector) -> Result<Vec<bool>, BenchError> {
+    let rows: Vec<_> =
+        series.rows.iter().map(|(time, value)| (time * SECOND, vec![*value])).collect();
+    let mut alarms = Vec::new();
+    detector.follow(&rows, series.probation() as usize, &mut |ended, watch| {
+        alarms
+            .push(watch.begun().next().is_some() || ended.iter().any(|it| it.kind == Kind::Silent));
+    })?;
+    Ok(alarms)
 }
 
 /// NAB's scaled sigmoid: 1 well before a window's end, 0 at it, and -1 well after it.
@@ -86,9 +89,12 @@ fn early(place: f64) -> f64 {
 }
 
 impl Series {
+    fn probation(&self) -> f64 {
+        (PROBATION.0 * self.rows.len() as f64).floor().min(PROBATION.1)
+    }
+
     fn score(&self, alarms: &[bool], vain: f64, missed: f64) -> f64 {
-        let count = self.rows.len() as f64;
-        let start = (PROBATION.0 * count).floor().min(PROBATION.1);
+        let start = self.probation();
         let mut best = vec![-missed; self.windows.len()];
         let mut cost = 0.0;
         for (row, _) in

@@ -1,6 +1,11 @@
 //! Runs the detector of `tidewire detect`, and counts its verdicts against labels.
 
-use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Watch};
+use tidewire_models::FitOptions;
+use tidewire_models::relations::{Fleet, Relations, TimedRow};
+use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Finding, Watch};
+
+use super::fail;
+use crate::{BenchError, Figure};
 
 pub const SECOND: i64 = 1_000_000_000;
 
@@ -9,17 +14,72 @@ pub fn watch(fields: usize) -> Watch {
     Watch::new(fields, FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY)
 }
 
-/// For rows that are `interval` ns apart, whether each lies within a finding.
-pub fn flagged(rows: &[Vec<f64>], interval: i64) -> Vec<bool> {
-    let mut watch = watch(rows.first().map_or(0, Vec::len));
-    let mut found: Vec<_> =
-        rows.iter().zip(0..).flat_map(|(values, row)| watch.push(row * interval, values)).collect();
-    found.extend(watch.end());
-    let mut flagged = vec![false; rows.len()];
-    for it in found {
-        flagged[(it.start / interval) as usize..=(it.end / interval) as usize].fill(true);
+/// The default model of `tidewire train`, for a series without a name.
+pub fn train(rows: &[TimedRow]) -> Result<Relations, BenchError> {
+    let fleet = Fleet::from([(String::new(), rows.to_vec())]);
+    Relations::fit(&fleet, None, &FitOptions::default(), &mut |_| {}).map_err(fail)
+}
+
+/// Gives rows times that are `interval` ns apart.
+pub fn timed(rows: impl IntoIterator<Item = Vec<f64>>, interval: i64) -> Vec<TimedRow> {
+    (0..).map(|row| row * interval).zip(rows).collect()
+}
+
+#[derive(Clone, Copy)]
+pub enum Detector {
+    Untrained,
+    /// With a model of the first rows of each series.
+    Trained,
+}
+
+impl Detector {
+    /// The figures without training, and then those with it beside them.
+    pub fn both(
+        measure: impl Fn(Self) -> Result<Vec<Figure>, BenchError>,
+    ) -> Result<Vec<Figure>, BenchError> {
+        let untrained = measure(Self::Untrained)?;
+        let trained = measure(Self::Trained)?.into_iter().zip(&untrained).map(|(own, other)| {
+            Figure::of_runs(
+                format!("{}, trained", own.name),
+                own.unit,
+                &[own.ours],
+                "untrained",
+                &[other.ours],
+            )
+        });
+        Ok([untrained.clone(), trained.collect()].concat())
     }
-    flagged
+
+    /// Calls `each` after each row with the findings that have ended, and returns those that are left. A model may learn the
+    /// first `healthy` rows.
+    pub fn follow(
+        self,
+        rows: &[TimedRow],
+        healthy: usize,
+        each: &mut dyn FnMut(Vec<Finding>, &Watch),
+    ) -> Result<Vec<Finding>, BenchError> {
+        match self {
+            Self::Trained => train(&rows[..healthy.min(rows.len())])?
+                .follow("", rows, DEFAULT_SENSITIVITY, each)
+                .map_err(fail),
+            Self::Untrained => {
+                let mut watch = watch(rows.first().map_or(0, |(_, values)| values.len()));
+                watch.push_all(rows, |_, ended, watch| each(ended, watch));
+                Ok(watch.end())
+            }
+        }
+    }
+
+    /// For each row after the first `healthy` ones, whether it lies within a finding.
+    pub fn flagged(self, rows: &[TimedRow], healthy: usize) -> Result<Vec<bool>, BenchError> {
+        let mut found = Vec::new();
+        let open = self.follow(rows, healthy, &mut |ended, _| found.extend(ended))?;
+        found.extend(open);
+        let later = rows.iter().skip(healthy);
+        Ok(later
+            .map(|(time, _)| found.iter().any(|it| (it.start..=it.end).contains(time)))
+            .collect())
+    }
 }
 
 /// The confusion matrix.

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::scoring::{Counts, SECOND, flagged};
+use super::scoring::{Counts, Detector, SECOND, timed};
 use super::{fail, files, read};
 use crate::{BenchError, Figure};
 
@@ -14,13 +14,14 @@ const TRAINING_ROWS: usize = 400;
 /// The F1 and the false alarms in percent of the best known method.
 const PEER: (&str, f64, f64) = ("best known, whole set", 0.82, 15.0);
 
-pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
+pub fn run(folder: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
     let groups = ["valve1", "valve2", "other"];
     let files: Vec<_> = groups.iter().flat_map(|it| files(&folder.join(it), ".csv")).collect();
     let mut counts = Counts::default();
     for file in &files {
         let (rows, labels) = table(file)?;
-        for (is_flagged, label) in flagged(&rows, SECOND).iter().zip(labels).skip(TRAINING_ROWS) {
+        let flagged = detector.flagged(&timed(rows, SECOND), TRAINING_ROWS)?;
+        for (is_flagged, label) in flagged.iter().zip(labels.into_iter().skip(TRAINING_ROWS)) {
             counts.add(*is_flagged, label);
         }
     }

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::scoring::{Counts, SECOND, flagged};
+use super::scoring::{Counts, Detector, SECOND, timed};
 use super::{fail, files, numbers};
 use crate::{BenchError, Figure};
 
@@ -19,7 +19,7 @@ const ROWS_BEFORE_FAULT: usize = 160;
 /// The shares of faulty and of healthy rows that PCA reports, in percent.
 const PEER: (&str, f64, f64) = ("textbook PCA, other files", 68.0, 3.0);
 
-pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
+pub fn run(folder: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
     // This file has a line for each variable.
     let file = folder.join("d00.dat");
     let variables = numbers(&file, 0, HEALTHY_ROWS)?;
@@ -33,7 +33,8 @@ pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
         let has_fault = !file.ends_with("d00_te.dat");
         faults += usize::from(has_fault);
         let rows = [healthy.clone(), numbers(&file, 0, VARIABLES)?].concat();
-        for (row, is_flagged) in flagged(&rows, INTERVAL)[HEALTHY_ROWS..].iter().enumerate() {
+        let flagged = detector.flagged(&timed(rows, INTERVAL), HEALTHY_ROWS)?;
+        for (row, is_flagged) in flagged.iter().enumerate() {
             counts.add(*is_flagged, has_fault && row >= ROWS_BEFORE_FAULT);
         }
     }

@@ -8,12 +8,15 @@ use std::path::Path;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::scoring::{SECOND, watch};
+use super::scoring::{Detector, SECOND, timed};
 use super::{fail, files, numbers, vus};
 use crate::{BenchError, Figure};
 
+/// A model learns the first of so many parts of a series.
+const PARTS: usize = 5;
+
 /// Scores the CSV files of a folder, whose columns are time, value and label.
-pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
+pub fn run(folder: &Path, detector: Detector) -> Result<Vec<Figure>, BenchError> {
     let (mut ours, mut random, mut rng) = (0.0, 0.0, StdRng::seed_from_u64(1));
     let files = files(folder, ".csv");
     for file in &files {
@@ -23,13 +26,12 @@ pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
         if !labels.contains(&true) {
             return Err(fail(format!("{}: the third column labels no row", file.display())));
         }
-        let mut watch = watch(1);
-        let scores = values.iter().zip(0..).map(|(value, row)| {
-            watch.push(row * SECOND, &[*value]);
-            watch.scores()[0]
-        });
+        let rows = timed(values.iter().map(|value| vec![*value]), SECOND);
+        let mut scores = Vec::new();
+        detector
+            .follow(&rows, rows.len() / PARTS, &mut |_, watch| scores.push(watch.scores()[0]))?;
         let buffer = vus::buffer_of(&values);
-        ours += vus::vus_pr(&scores.collect::<Vec<_>>(), &labels, buffer);
+        ours += vus::vus_pr(&scores, &labels, buffer);
         let scores: Vec<f64> = values.iter().map(|_| rng.random()).collect();
         random += vus::vus_pr(&scores, &labels, buffer);
     }
