@@ -325,3 +325,10 @@ fn the_setup_script_knows_libclang_from_libraries_beside_it() {
     assert!(!found("libclang-cpp.so.14 => /lib/libclang-cpp.so.14", "/x/lib/libclang-cpp.so.14"));
     assert!(!found("", "/usr/lib/llvm-14/lib/libclangTidy.a"));
 }
+
+#[test]
+fn the_guide_to_training_works_as_typed() {
+    let steps = run_blocks(&read(&root().join("docs/guides/train.md")));
+    find_in(&steps, "tidewire train", r"(power +wind +(?:99|100)\.\d %)");
+    find_in(&steps, "tidewire detect", r"(power is \d+ below what wind predicts)");
+}
