@@ -101,7 +101,9 @@ fn a_bucket_that_is_down_shows_while_nothing_is_to_be_moved() {
     serve.env("AWS_ENDPOINT_URL", object_store.line(TIMEOUT));
     serve.envs([("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
     let server = Server::start(&mut serve);
-    server.write_lines(format!("old v=1 {EPOCH}"));
+    server.write_lines(format!("old v=1 {EPOCH}\nother v=1"));
+    // Only rows in files move, and a deletion flushes them.
+    server.call("POST /query?q=DELETE+FROM+other", &[], "");
     until("the row moves", || value(&server, "work_bytes_total{work=\"tier_move\"}") > Some(0.0));
     assert_eq!(health(&server).1["status"], "pass");
 
