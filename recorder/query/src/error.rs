@@ -55,6 +55,7 @@ pub enum QueryError {
 fn recording(dir: &Path, source: &StoreError) -> String {
     match source {
         StoreError::GroupUnavailable { .. } => String::new(),
+        _ if dir.as_os_str().is_empty() => String::new(),
         _ => format!("recording {}: ", dir.display()),
     }
 }
@@ -109,6 +110,11 @@ impl QueryError {
     /// Other recorders cannot serve their data now.
     pub(crate) fn of_cluster(source: StoreError) -> Self {
         Self::Store { dir: "of the cluster".into(), source }
+    }
+
+    /// A file or an object cannot be read, which is no fault of the statement. The error names it.
+    pub(crate) fn unreadable(source: StoreError) -> Self {
+        Self::Store { dir: PathBuf::new(), source }
     }
 
     pub(crate) fn damaged(what: &[String]) -> Self {

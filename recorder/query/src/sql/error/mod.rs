@@ -44,6 +44,9 @@ impl QueryError {
                     {
                         Self::of_cluster(*source)
                     }
+                    Ok(source) if matches!(*source, StoreError::Io { .. }) => {
+                        Self::unreadable(*source)
+                    }
                     Ok(error) => Self::Plan(error.to_string()),
                     Err(error) => Self::Plan(error.to_string()),
                 },
