@@ -76,7 +76,7 @@ fn background_work_is_counted() {
 }
 
 #[test]
-fn a_tier_that_cannot_be_written_shows() {
+fn a_tier_that_cannot_be_written_or_read_shows() {
     let dir = tempfile::tempdir().unwrap();
     let (recording, tier) = (dir.path().join("recording"), dir.path().join("tier"));
     let server = Server::serve_with(&recording, &["--tier", &format!("{}=1s", text(&tier))]);
@@ -90,6 +90,12 @@ fn a_tier_that_cannot_be_written_shows() {
     std::fs::remove_file(&tier).unwrap();
     until("the rows move", || value(&server, "work_bytes_total{work=\"tier_move\"}") > Some(0.0));
     until("the health passes", || health(&server).1["status"] == "pass");
+
+    let unmounted = dir.path().join("unmounted");
+    std::fs::rename(&tier, &unmounted).unwrap();
+    until("the health warns of lost objects", || health(&server).1["status"] == "warn");
+    std::fs::rename(&unmounted, &tier).unwrap();
+    until("the health passes again", || health(&server).1["status"] == "pass");
 }
 
 #[test]
@@ -109,6 +115,8 @@ fn a_bucket_that_is_down_shows_while_nothing_is_to_be_moved() {
 
     drop(object_store);
     until("the health warns", || health(&server).1["status"] == "warn");
+    let (status, said) = server.call("POST /api/v1/sql", &[], "SELECT v FROM old");
+    assert_eq!(status, 500, "{said}");
 }
 
 #[test]

@@ -113,7 +113,35 @@ fn run_once(
         store.activity().report(Work::TierMove, began, moved.bytes, subject);
     }
     // Queries need the store also while there is nothing to move.
-    place.probe()
+    check_access(store, place)
+}
+
+/// Fails if queries could not read the tier. Only an object that has to exist shows a lost permission, a deleted bucket or a share
+/// that is not mounted.
+fn check_access(store: &Store, place: &ObjectStorage) -> Result<(), TierError> {
+    let Some(object) = newest_object(store, place)? else { return place.probe() };
+    let checked = place.check(&object);
+    // A deletion may have replaced the object meanwhile.
+    if checked.is_err() && newest_object(store, place)? != Some(object) {
+        return Ok(());
+    }
+    checked
+}
+
+/// The name of an object of the newest volume that this recorder has in a tier.
+fn newest_object(store: &Store, place: &ObjectStorage) -> Result<Option<String>, TierError> {
+    for own in store.volumes().iter().rev() {
+        if own.volume.away.is_none() || !replica::holds(store.dir(), own.volume.id) {
+            continue;
+        }
+        if let Some(mut manifest) = Manifest::read(store.dir(), own.volume.id)?
+            && manifest.place == place.address()
+            && let Some(object) = manifest.objects.pop()
+        {
+            return Ok(Some(object.name));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.

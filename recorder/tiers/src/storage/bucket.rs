@@ -113,6 +113,13 @@ impl Bucket {
         builder.with_checksum_algorithm(Checksum::SHA256).build().map_err(|error| text(&error))
     }
 
+    /// Fails unless an object exists and may be read.
+    pub fn check(&self, name: &str) -> Result<(), String> {
+        let store = self.store.clone();
+        let path = self.path(name)?;
+        wait(async move { within(STALL_TIMEOUT, store.head(&path)).await.map(drop) })
+    }
+
     /// Fails unless the store responds to a request for an object, which need not exist.
     pub fn probe(&self) -> Result<(), String> {
         let (store, path) = (self.store.clone(), self.path("probe")?);

@@ -14,6 +14,13 @@ fn text(error: Error) -> String {
     error.to_string()
 }
 
+fn text_of_read(error: Error) -> String {
+    match error.kind() {
+        ErrorKind::NotFound => super::NOT_FOUND.to_owned(),
+        _ => text(error),
+    }
+}
+
 impl Folder {
     pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), String> {
         let path = self.0.join(name);
@@ -25,10 +32,12 @@ impl Folder {
     }
 
     pub fn get(&self, name: &str) -> Result<Bytes, String> {
-        fs::read(self.0.join(name)).map(Bytes::from).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => super::NOT_FOUND.to_owned(),
-            _ => text(error),
-        })
+        fs::read(self.0.join(name)).map(Bytes::from).map_err(text_of_read)
+    }
+
+    /// Fails unless an object exists and may be read.
+    pub fn check(&self, name: &str) -> Result<(), String> {
+        fs::File::open(self.0.join(name)).map(drop).map_err(text_of_read)
     }
 
     pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, String> {

@@ -153,6 +153,15 @@ impl ObjectStorage {
         removed.map_err(self.failed("remove", name))
     }
 
+    /// Fails unless an object exists and may be read. It transfers none of its bytes.
+    pub(crate) fn check(&self, name: &str) -> Result<(), TierError> {
+        let checked = match &self.kind {
+            Kind::Folder(folder) => folder.check(name),
+            Kind::Bucket(bucket) => bucket.check(name),
+        };
+        checked.map_err(self.failed("read", name))
+    }
+
     /// Fails if the store of a bucket is down.
     pub(crate) fn probe(&self) -> Result<(), TierError> {
         match &self.kind {
