@@ -39,6 +39,22 @@ pub(crate) fn extractor(ty: &TypeHandle, named: &[String]) -> Result<Extractor, 
     Extractor::new(ty, Some(&measured))
 }
 
+/// Tells the user about the fields that a growing extractor leaves out, again whenever there are more.
+#[derive(Default)]
+pub(crate) struct LeftOutNotice {
+    told: usize,
+}
+
+impl LeftOutNotice {
+    pub fn update(&mut self, topic: &str, extractor: &Extractor) {
+        let left_out = extractor.left_out();
+        if left_out.len() > self.told {
+            self.told = left_out.len();
+            say_left_out(topic, left_out);
+        }
+    }
+}
+
 pub(crate) fn say_left_out<'a>(topic: &str, fields: impl IntoIterator<Item = &'a String>) {
     let names: Vec<&str> =
         fields.into_iter().map(String::as_str).filter(|name| *name != ARRIVAL_FIELD).collect();

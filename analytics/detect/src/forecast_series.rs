@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tidewire_forecast::{ForecastOptions, Grid, GridForecaster, Zone};
-use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeSupport};
+use tidewire_idl::{InstanceState, Sample, TypeHandle};
 use tidewire_stream::Extractor;
-use tidewire_types::line::Row;
 
+use crate::fields::{LeftOutNotice, growing_extractor};
 use crate::online::MAX_CLOCK_SKEW_NS;
 use crate::{DetectError, DetectStats, point};
 
@@ -30,6 +30,7 @@ pub(crate) trait Rows: Clone {
 pub(crate) struct Topic<T> {
     pub name: Arc<str>,
     extractor: Extractor,
+    left_out: LeftOutNotice,
     every: i64,
     /// What a new series starts with.
     empty: T,
@@ -52,12 +53,10 @@ impl<T: Rows> Topic<T> {
         every_ms: i64,
         empty: T,
     ) -> Result<Self, DetectError> {
-        if ty.name == Row::TYPE_NAME && fields.is_empty() {
-            return Err(DetectError::Lines { topic: name.into() });
-        }
         Ok(Self {
             name: name.into(),
-            extractor: crate::fields::extractor(ty, fields)?,
+            extractor: growing_extractor(ty, fields)?,
+            left_out: LeftOutNotice::default(),
             every: every_ms.max(1).saturating_mul(1_000_000),
             empty,
             series: BTreeMap::new(),
@@ -81,6 +80,18 @@ impl<T: Rows> Topic<T> {
         watched: &mut usize,
         stats: &DetectStats,
     ) -> Option<Key> {
+        let completed = self.add_to_series(sample, now, watched, stats);
+        self.left_out.update(&self.name, &self.extractor);
+        completed
+    }
+
+    fn add_to_series(
+        &mut self,
+        sample: &Sample,
+        now: i64,
+        watched: &mut usize,
+        stats: &DetectStats,
+    ) -> Option<Key> {
         stats.samples.fetch_add(1, Relaxed);
         if sample.info.state != InstanceState::Alive {
             return None;
@@ -89,7 +100,6 @@ impl<T: Rows> Topic<T> {
             stats.undecodable.fetch_add(1, Relaxed);
             return None;
         };
-        let count = row.values.len();
         let key = (Arc::from(point::of_sample(&sample.info, row.point)), Arc::from(row.group));
         if !row.concerned {
             return None;
@@ -103,15 +113,12 @@ impl<T: Rows> Topic<T> {
             stats.late.fetch_add(1, Relaxed);
             return None;
         }
-        let series = self.series.entry(key.clone()).or_insert_with(|| {
-            *watched += count;
-            if *watched >= MAX_FIELDS {
-                tracing::warn!(
-                    "there are more than {MAX_FIELDS} fields in all series: the others are not forecast"
-                );
-            }
-            Series { rows: self.empty.clone(), sums: vec![(0.0, 0); count], last: time }
+        let series = self.series.entry(key.clone()).or_insert_with(|| Series {
+            rows: self.empty.clone(),
+            sums: Vec::new(),
+            last: time,
         });
+        series.widen(row.values.len(), watched);
         // Slow topics are not averaged. An average has the time at which its interval ends.
         let last = std::mem::replace(&mut series.last, time);
         let is_slow = time.saturating_sub(last) >= self.every / 10 * 9;
@@ -134,6 +141,20 @@ impl<T: Rows> Topic<T> {
 }
 
 impl<T: Rows> Series<T> {
+    /// Adds the fields that a sample is the first to have, unless all series together have reached the limit.
+    fn widen(&mut self, fields: usize, watched: &mut usize) {
+        if fields <= self.sums.len() || *watched >= MAX_FIELDS {
+            return;
+        }
+        *watched += fields - self.sums.len();
+        self.sums.resize(fields, (0.0, 0));
+        if *watched >= MAX_FIELDS {
+            tracing::warn!(
+                "there are more than {MAX_FIELDS} fields in all series: the others are not forecast"
+            );
+        }
+    }
+
     /// Turns the accumulated samples into a row.
     fn close(&mut self, time: i64) {
         if self.sums.iter().any(|(_, count)| *count > 0) {
@@ -162,8 +183,15 @@ impl Recent {
         (times.len() > 1).then(|| Grid::fit(&times))
     }
 
+    /// The number of fields. Rows only get longer.
+    fn width(&self) -> usize {
+        self.rows.back().map_or(0, |(_, values)| values.len())
+    }
+
+    /// The values of a field, which is NaN in the rows before its first.
     pub fn column(&self, field: usize) -> impl Iterator<Item = (i64, f64)> {
-        self.rows.iter().map(move |(time, values)| (*time, values[field]))
+        let rows = self.rows.iter();
+        rows.map(move |(time, values)| (*time, values.get(field).copied().unwrap_or(f64::NAN)))
     }
 }
 
@@ -209,13 +237,19 @@ impl Forecasters {
         if self.grid.is_some_and(is_good) {
             return;
         }
-        let replay = |field: usize| {
+        self.grid = Some(grid);
+        self.fields.clear();
+        self.add_missing_fields();
+    }
+
+    /// Starts a forecaster from the recent rows for each field that has none.
+    fn add_missing_fields(&mut self) {
+        let Some(grid) = self.grid else { return };
+        for field in self.fields.len()..self.recent.width() {
             let mut forecaster = GridForecaster::new(self.options, grid, self.zone.clone());
             self.recent.column(field).for_each(|(time, value)| forecaster.push(time, value));
-            forecaster
-        };
-        self.fields = (0..self.recent.rows[0].1.len()).map(replay).collect();
-        self.grid = Some(grid);
+            self.fields.push(forecaster);
+        }
     }
 }
 
@@ -223,6 +257,7 @@ impl Rows for Forecasters {
     fn push(&mut self, time: i64, values: Vec<f64>) {
         self.fields.iter_mut().zip(&values).for_each(|(field, value)| field.push(time, *value));
         self.recent.push(time, values);
+        self.add_missing_fields();
         self.count += 1;
         let is_due = match self.count <= Grid::FIT_ROWS {
             true => self.count < 16 || self.count.is_power_of_two(),
@@ -231,5 +266,66 @@ impl Rows for Forecasters {
         if is_due || self.grid.is_none() {
             self.check_grid();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidewire_idl::{Encoding, Guid, SampleInfo, TypeSupport, Value, encode};
+    use tidewire_types::line::{Cell, Row, Scalar};
+
+    use super::*;
+
+    /// The next value of each field, after one payload a second.
+    fn next_values(ty: &TypeHandle, payloads: impl Iterator<Item = Vec<u8>>) -> Vec<(String, f64)> {
+        let empty = Forecasters::new(1, Zone::default());
+        let mut topic = Topic::new("plant", ty, &[], 1000, empty).unwrap();
+        let mut watched = 0;
+        for (sequence, payload) in (1..).zip(payloads) {
+            let time = sequence as i64 * 1_000_000_000;
+            let info = SampleInfo {
+                source_time: time,
+                reception_time: time,
+                writer: Guid([1; 16]),
+                sequence,
+                key: Default::default(),
+                state: InstanceState::Alive,
+                point: "hall".into(),
+            };
+            let sample = Sample { info, payload: payload.into() };
+            topic.push(&sample, i64::MAX, &mut watched, &DetectStats::default());
+        }
+        let key = topic.series.keys().next().unwrap().clone();
+        let names = topic.fields(&key);
+        let fields = &mut topic.series.get_mut(&key).unwrap().rows.fields;
+        let values =
+            fields.iter_mut().map(|it| it.forecast().unwrap().prediction.values[0].round());
+        names.into_iter().zip(values).collect()
+    }
+
+    #[test]
+    fn the_fields_of_lines_are_forecast_as_they_appear() {
+        let lines = (0..60).map(|row| {
+            let mut fields = vec![Cell { name: "bar".into(), value: Scalar::Number(3.0) }];
+            if row >= 40 {
+                fields.push(Cell { name: "celsius".into(), value: Scalar::Number(70.0) });
+            }
+            let mut payload = Vec::new();
+            Row { point: "hall".into(), tags: "kiln=a".into(), fields }
+                .encode(Encoding::default(), &mut payload);
+            payload
+        });
+        let expected = [("kiln=a/bar".to_owned(), 3.0), ("kiln=a/celsius".to_owned(), 70.0)];
+        assert_eq!(next_values(&Row::descriptor(), lines), expected);
+    }
+
+    #[test]
+    fn joints_are_forecast_by_name_and_their_stamp_is_not() {
+        let ty = tidewire_types::registry().get("sensor_msgs/msg/JointState").unwrap();
+        let joints = serde_json::json!({"name": ["hip", "knee"], "effort": [4, 9]});
+        let value = Value::from_json(&ty, &joints).unwrap();
+        let payload = encode(&ty, &value, Encoding::default()).unwrap();
+        let expected = [("effort[hip]".to_owned(), 4.0), ("effort[knee]".to_owned(), 9.0)];
+        assert_eq!(next_values(&ty, std::iter::repeat_n(payload, 20)), expected);
     }
 }

@@ -17,6 +17,7 @@ use tidewire_types::event::Anomaly;
 pub(crate) use crate::arrivals::MAX_CLOCK_SKEW_NS;
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState};
 use crate::event::Detection;
+use crate::fields::LeftOutNotice;
 use crate::incident::Evidence;
 use crate::{DetectError, DetectOptions, DetectStats, point};
 pub use explain::short_number;
@@ -37,8 +38,7 @@ pub struct OnlineDetector {
     /// The highest event time.
     newest: i64,
     is_full: bool,
-    /// How many fields it has said to be left out.
-    said_left_out: usize,
+    left_out: LeftOutNotice,
     /// How many series it has counted as unlike their model.
     unfit: u64,
 }
@@ -135,7 +135,7 @@ impl OnlineDetector {
             series: BTreeMap::new(),
             newest: i64::MIN,
             is_full: false,
-            said_left_out: 0,
+            left_out: LeftOutNotice::default(),
             unfit: 0,
         }
     }
@@ -244,11 +244,7 @@ impl OnlineDetector {
     }
 
     fn say_left_out(&mut self) {
-        let left_out = self.setup.extractor.left_out();
-        if left_out.len() > self.said_left_out {
-            self.said_left_out = left_out.len();
-            crate::fields::say_left_out(&self.setup.topic, left_out);
-        }
+        self.left_out.update(&self.setup.topic, &self.setup.extractor);
     }
 
     /// Adds a series whose first row has the time `first`. Returns whether the limit of fields allows it.
