@@ -1,7 +1,7 @@
-//! From scores to events: hysteresis per series, one event per point and topic.
+//! From scores to events: hysteresis per series, one event per machine and topic.
 //!
 //! A series becomes anomalous after some windows above the threshold, and calm after some well
-//! below it. The first anomalous series of a (topic, point) opens an event, others join it, and it
+//! below it. The first anomalous series of a machine opens an event, others join it, and it
 //! closes when all have been calm for the cool-down.
 //!
 //! ```
@@ -67,15 +67,29 @@ pub struct Events {
     model: String,
     fields: Vec<String>,
     options: EventOptions,
-    points: HashMap<Arc<str>, Point>,
+    /// The groups of the series are tags, which name machines. The keys of a topic name parts of one machine.
+    has_tags: bool,
+    machines: BTreeMap<MachineKey, Machine>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MachineKey {
+    point: Arc<str>,
+    tags: Option<Arc<str>>,
 }
 
 #[derive(Debug, Default)]
-struct Point {
+struct Machine {
     series: HashMap<Arc<str>, Series>,
     open: Option<OpenEvent>,
     /// Of the last closed events.
     evidence: VecDeque<Evidence>,
+}
+
+impl Machine {
+    fn is_in_alarm(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.reported)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -108,7 +122,23 @@ impl Events {
     /// Starts without events. `model` is the model's id, `fields` are the names of its fields.
     pub fn new(model: &str, fields: &[String], options: EventOptions) -> Self {
         let fields = fields.to_vec();
-        Self { model: model.into(), fields, options, points: HashMap::new() }
+        Self { model: model.into(), fields, options, has_tags: false, machines: BTreeMap::new() }
+    }
+
+    /// Says whether the groups of the series are tags. Each then has its own events.
+    pub(crate) fn with_tags(self, has_tags: bool) -> Self {
+        Self { has_tags, ..self }
+    }
+
+    fn machine_of(&self, series: &SeriesKey) -> MachineKey {
+        let tags = self.has_tags.then(|| series.group.clone());
+        MachineKey { point: series.point.clone(), tags }
+    }
+
+    fn machines_at<'a>(&'a self, point: &str) -> impl Iterator<Item = &'a Machine> + use<'a> {
+        let first = MachineKey { point: point.into(), tags: None };
+        let later = self.machines.range(first.clone()..);
+        later.take_while(move |(key, _)| key.point == first.point).map(|(_, machine)| machine)
     }
 
     /// Attributes later events to another model.
@@ -128,8 +158,8 @@ impl Events {
         out: &mut Vec<Detection>,
     ) {
         let options = &self.options;
-        let point = self.points.entry(key.point.clone()).or_default();
-        let series = point.series.entry(key.group.clone()).or_default();
+        let machine = self.machines.entry(self.machine_of(key)).or_default();
+        let series = machine.series.entry(key.group.clone()).or_default();
         let ratio = score.ratio();
         if ratio >= 1.0 {
             if series.above == 0 {
@@ -153,7 +183,7 @@ impl Events {
             let since = series.since;
             self.note(key, since, (start, end), score, now, out);
         }
-        self.close_if_calm(&key.point, end, now, out);
+        self.close_if_calm(&self.machine_of(key), end, now, out);
     }
 
     /// Takes the score of a silence since `start` that lasts at `end` (event time).
@@ -166,16 +196,16 @@ impl Events {
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        let point = self.points.entry(key.point.clone()).or_default();
-        let series = point.series.entry(key.group.clone()).or_default();
+        let machine = self.machines.entry(self.machine_of(key)).or_default();
+        let series = machine.series.entry(key.group.clone()).or_default();
         (series.anomalous, series.silent) = (true, true);
         self.note(key, start, (start, end), score, now, out);
     }
 
     /// Records that a stale series has resumed.
     pub fn spoke(&mut self, key: &SeriesKey) {
-        let point = self.points.get_mut(&key.point);
-        if let Some(series) = point.and_then(|p| p.series.get_mut(&key.group))
+        let machine = self.machines.get_mut(&self.machine_of(key));
+        if let Some(series) = machine.and_then(|machine| machine.series.get_mut(&key.group))
             && series.silent
         {
             *series = Series::default();
@@ -184,50 +214,58 @@ impl Events {
 
     /// Records that a series' instance was disposed: it is no longer anomalous.
     pub fn gone(&mut self, key: &SeriesKey) {
-        if let Some(point) = self.points.get_mut(&key.point) {
-            point.series.remove(&key.group);
+        if let Some(machine) = self.machines.get_mut(&self.machine_of(key)) {
+            machine.series.remove(&key.group);
         }
     }
 
-    /// Closes events whose cool-down has passed at event time `time`, for points without windows.
+    /// Closes events whose cool-down has passed at event time `time`, for machines without windows.
     pub fn advance(&mut self, time: i64, now: i64, out: &mut Vec<Detection>) {
-        let open: Vec<Arc<str>> =
-            self.points.iter().filter(|(_, p)| p.open.is_some()).map(|(k, _)| k.clone()).collect();
-        for point in open {
-            self.close_if_calm(&point, time, now, out);
+        for key in self.machines_with_event() {
+            self.close_if_calm(&key, time, now, out);
         }
     }
 
     /// Closes everything: the stream has ended.
     pub fn finish(&mut self, now: i64, out: &mut Vec<Detection>) {
-        let mut points: Vec<Arc<str>> = self.points.keys().cloned().collect();
-        points.sort();
-        for name in points {
-            let open = self.points.get_mut(&name).and_then(|p| p.open.take());
-            out.extend(open.and_then(|o| self.close(&name, o, now)));
+        for key in self.machines_with_event() {
+            let open = self.machines.get_mut(&key).and_then(|machine| machine.open.take());
+            out.extend(open.and_then(|open| self.close(&key, open, now)));
         }
+    }
+
+    fn machines_with_event(&self) -> Vec<MachineKey> {
+        let with_event = self.machines.iter().filter(|(_, machine)| machine.open.is_some());
+        with_event.map(|(key, _)| key.clone()).collect()
     }
 
     /// Events that are open now.
     pub fn open(&self) -> usize {
-        self.points.values().filter(|p| p.open.as_ref().is_some_and(|o| o.reported)).count()
+        self.machines.values().filter(|machine| machine.is_in_alarm()).count()
     }
 
     /// Whether a collection point has an open event.
     pub fn is_open(&self, point: &str) -> bool {
-        self.points.get(point).is_some_and(|it| it.open.as_ref().is_some_and(|open| open.reported))
+        self.machines_at(point).any(Machine::is_in_alarm)
+    }
+
+    /// Whether the machine of a series has an open event.
+    pub(crate) fn is_open_for(&self, series: &SeriesKey) -> bool {
+        self.machines.get(&self.machine_of(series)).is_some_and(Machine::is_in_alarm)
     }
 
     /// The evidence of an open or just closed event.
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
-        let point = self.points.get(anomaly.point.as_str())?;
-        let open = point.open.iter().map(|open| &open.evidence);
-        open.chain(point.evidence.iter().rev()).find(|it| it.belongs_to(anomaly))
+        self.machines_at(&anomaly.point).find_map(|machine| {
+            let open = machine.open.iter().map(|open| &open.evidence);
+            open.chain(machine.evidence.iter().rev()).find(|it| it.belongs_to(anomaly))
+        })
     }
 
     /// Adds the excursions of a series to the evidence of its open event.
     pub(crate) fn measure(&mut self, key: &SeriesKey, excursions: &Excursions) {
-        if let Some(open) = self.points.get_mut(&key.point).and_then(|it| it.open.as_mut()) {
+        let machine = self.machines.get_mut(&self.machine_of(key));
+        if let Some(open) = machine.and_then(|machine| machine.open.as_mut()) {
             for (field, excursion) in self.fields.iter().zip(excursions.iter()) {
                 open.evidence.measure(&field_name(key, field), excursion);
             }
@@ -245,15 +283,17 @@ impl Events {
         out: &mut Vec<Detection>,
     ) {
         let fields = self.names(key, score);
-        let start = if self.is_open(&key.point) { start } else { since };
-        let Some(point) = self.points.get_mut(&key.point) else { return };
-        let open = point.open.get_or_insert_with(|| OpenEvent {
+        let start = if self.is_open_for(key) { start } else { since };
+        let machine_key = self.machine_of(key);
+        let tags = machine_key.tags.as_deref().unwrap_or_default();
+        let Some(machine) = self.machines.get_mut(&machine_key) else { return };
+        let open = machine.open.get_or_insert_with(|| OpenEvent {
             topic: key.topic.clone(),
             start,
             end,
             peak: score.clone(),
             fields: BTreeMap::new(),
-            evidence: Evidence::new(start, 0),
+            evidence: Evidence::new(start, 0).of_machine(tags),
             reported: false,
         });
         open.end = open.end.max(end);
@@ -278,23 +318,23 @@ impl Events {
         }
     }
 
-    fn close_if_calm(&mut self, name: &Arc<str>, time: i64, now: i64, out: &mut Vec<Detection>) {
-        let Some(point) = self.points.get_mut(name) else { return };
-        let anomalous = point.series.values().any(|s| s.anomalous);
+    fn close_if_calm(&mut self, key: &MachineKey, time: i64, now: i64, out: &mut Vec<Detection>) {
+        let Some(machine) = self.machines.get_mut(key) else { return };
+        let anomalous = machine.series.values().any(|s| s.anomalous);
         let cool_down = self.options.cool_down_ns();
         let over = |o: &mut OpenEvent| !anomalous && time.saturating_sub(o.end) >= cool_down;
-        if let Some(open) = point.open.take_if(over) {
-            out.extend(self.close(name, open, now));
+        if let Some(open) = machine.open.take_if(over) {
+            out.extend(self.close(key, open, now));
         }
     }
 
-    fn close(&mut self, point: &str, open: OpenEvent, now: i64) -> Option<Detection> {
+    fn close(&mut self, key: &MachineKey, open: OpenEvent, now: i64) -> Option<Detection> {
         // An event too short to be reported as opened is not reported as closed either.
         if !open.reported {
             return None;
         }
-        let anomaly = anomaly(&self.model, point, &open);
-        let evidence = &mut self.points.get_mut(point)?.evidence;
+        let anomaly = anomaly(&self.model, &key.point, &open);
+        let evidence = &mut self.machines.get_mut(key)?.evidence;
         evidence.push_back(open.evidence);
         evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
         Some(Detection { phase: Phase::Closed, noticed: now, anomaly })

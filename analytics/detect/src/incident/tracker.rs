@@ -311,12 +311,20 @@ impl Incidents {
 
 impl Recent {
     fn position(&self, anomaly: &Anomaly) -> Option<usize> {
+        // Several machines of a collection point may fail at the same time.
+        if !self.is_machine_of(anomaly) {
+            return None;
+        }
         self.open.iter().position(|OpenAnomaly { anomaly: own, .. }| {
-            // Several machines of a collection point may fail at the same time. The names of their fields have their tags.
-            let is_same_machine = self.tags.is_empty()
-                || own.fields.iter().all(|field| anomaly.fields.contains(field));
-            own.start_ns == anomaly.start_ns && own.topic == anomaly.topic && is_same_machine
+            own.start_ns == anomaly.start_ns && own.topic == anomaly.topic
         })
+    }
+
+    /// The names of an anomaly's fields begin with the tags of its machine.
+    fn is_machine_of(&self, anomaly: &Anomaly) -> bool {
+        let Some(field) = anomaly.fields.first() else { return true };
+        self.tags.is_empty()
+            || field.strip_prefix(&self.tags).is_some_and(|name| name.starts_with('/'))
     }
 
     fn withheld_anomalies(&self) -> u64 {

@@ -14,6 +14,7 @@ use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW
 use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
 use crate::online::{Near, Scope};
+use crate::options::FALSE_ALARMS;
 use crate::past::RecentRows;
 use crate::{DetectError, DetectOptions, DetectStats, point};
 
@@ -61,7 +62,14 @@ impl WindowDetector {
     ) -> Result<Self, DetectError> {
         let header = model.header();
         let windows = Windows::new(header.window.clone())?;
-        let events = Events::new(&header.id, &header.fields, options.events.clone());
+        let events = Events::new(&header.id, &header.fields, options.events.clone())
+            .with_tags(extractor.is_sparse());
+        if options.false_alarms != FALSE_ALARMS {
+            tracing::warn!(
+                model = header.id,
+                "a model of windows keeps the threshold of its training, whatever the sensitivity"
+            );
+        }
         Ok(Self {
             topic: topic.into(),
             extractor,
@@ -185,7 +193,7 @@ impl WindowDetector {
         let has_capacity = self.recent_rows.len() < MAX_SERIES_WITH_HISTORY;
         match self.recent_rows.get_mut(key) {
             // An event is compared with the rows before it, however long it lasts.
-            Some(_) if self.events.is_open(&key.point) => {}
+            Some(_) if self.events.is_open_for(key) => {}
             Some(past) => past.push(time, &row.values),
             None if has_capacity => {
                 self.recent_rows.entry(key.clone()).or_default().push(time, &row.values);
@@ -281,7 +289,7 @@ impl WindowDetector {
                 let length = window.end.saturating_sub(window.start);
                 let newest = window.end - length / rows * hop.min(rows);
                 self.events.window(&window.series, newest, window.end, score, now, out);
-                let is_open = self.events.is_open(&window.series.point);
+                let is_open = self.events.is_open_for(&window.series);
                 let excursions = self.excursions.entry(window.series.clone()).or_default();
                 let new = window.values.chunks(window.fields.max(1));
                 let new = new.skip(window.length().saturating_sub(hop as usize));
