@@ -23,7 +23,10 @@ pub(super) fn tones(context: &Context<'_>, tones: &[Option<Tone>], evidence: &mu
         let Some(Tone { hertz, factor, score }) = tone else { continue };
         let name = context.name(field);
         if let Some(explanation) = evidence.explanation(&name) {
-            explanation.offer(Insight::Tone, *score, || format!("{name} has a new tone at {hertz:.0} Hz, with {factor:.0} times the power known there"));
+            explanation.offer(Insight::Tone, *score, || {
+                let power = format!("{factor:.0} times the power known there");
+                format!("{name} has a new tone at {hertz:.0} Hz, with {power}")
+            });
         }
     }
 }

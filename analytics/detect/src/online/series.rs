@@ -213,9 +213,9 @@ impl Series {
             );
         }
         deviations.unwrap_or_else(|error| {
- tracing::error!(topic = context.topic, %error, "some rows are scored without the model");
- Vec::new()
- })
+            tracing::error!(topic = context.topic, %error, "some rows are scored without the model");
+            Vec::new()
+        })
     }
 
     pub fn score_pending(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
