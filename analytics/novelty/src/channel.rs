@@ -76,6 +76,14 @@ impl Channel {
         self.spectrum = Spectrum::trained(known);
     }
 
+    /// Learns how long healthy values stay the same.
+    pub fn teach_rests(&mut self, values: impl Iterator<Item = f64>) {
+        for value in values {
+            self.stuck.push(value);
+        }
+        self.stuck.interrupt();
+    }
+
     /// Records that values before the next one were lost.
     pub fn lost_rows(&mut self) {
         self.counter.splice();

@@ -112,6 +112,12 @@ impl Tracker {
         self.open.take()
     }
 
+    /// Takes a row that neither extends the open finding nor counts towards its close.
+    pub fn keep_open(&mut self) {
+        self.is_new = false;
+        self.calm = 0;
+    }
+
     /// Opens or extends a finding, or returns it after enough normal rows.
     pub fn follow(
         &mut self,

@@ -43,7 +43,7 @@ pub use stuck::Stuck;
 pub use watch::Watch;
 
 /// The version of a serialised [`Watch`]. One of another version must not be restored.
-pub const STATE_VERSION: u32 = 2;
+pub const STATE_VERSION: u32 = 3;
 
 /// The false alarms a day that are allowed by default.
 pub const DEFAULT_SENSITIVITY: f64 = 0.3;

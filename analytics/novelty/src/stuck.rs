@@ -49,6 +49,13 @@ impl Stuck {
         self.run == 1 && self.missing == 0 || self.missing == 1
     }
 
+    /// Ends the current run, since the next value comes much later.
+    pub fn interrupt(&mut self) {
+        self.end_run();
+        self.value = None;
+        self.longest_missing = self.longest_missing.max(std::mem::take(&mut self.missing));
+    }
+
     fn end_run(&mut self) {
         let Some(value) = self.value else { return };
         self.changes += 1;

@@ -20,6 +20,9 @@ const SHARED_MEMORY: (usize, usize) = (200_000, 2000);
 const DISTANCE_STRICTNESS: (f64, f64) = (0.1, 0.7);
 const DURATION_STRICTNESS: (f64, f64) = (0.3, 0.3);
 
+/// The joint views average many rows, so they stay in alarm for up to so many after a fault has ended.
+const JOINT_LAG_ROWS: u32 = 40;
+
 /// Watches several fields that come in rows.
 ///
 /// ```
@@ -54,6 +57,8 @@ pub struct Watch {
     state: Tracker,
     /// The state that new tones and a trained model show.
     explained: Tracker,
+    /// The rows since the last one in which a trained model was in alarm, if there was one.
+    rows_since_model_alarm: Option<u32>,
     scores: Vec<f64>,
     tones: Vec<Option<Tone>>,
 }
@@ -76,6 +81,7 @@ impl Watch {
             stuck: vec![Tracker::default(); fields],
             state: Tracker::default(),
             explained: Tracker::default(),
+            rows_since_model_alarm: None,
             scores: vec![0.0; fields],
             tones: vec![None; fields],
         }
@@ -127,6 +133,16 @@ impl Watch {
         self.end();
     }
 
+    /// Learns only how long values rest and rows pause, from healthy rows whose levels may be outdated.
+    pub fn teach_pauses<Row: AsRef<[f64]>>(&mut self, rows: &[(i64, Row)]) {
+        for (time, _) in rows {
+            self.silence.push_with(*time, self.patience);
+        }
+        for (at, channel) in self.channels.iter_mut().enumerate() {
+            channel.teach_rests(rows.iter().filter_map(|(_, row)| row.as_ref().get(at).copied()));
+        }
+    }
+
     pub fn tolerate(&mut self, tolerance: Tolerance) {
         self.event_tolerance = tolerance.events.max(1.0);
         self.joint.tolerate(tolerance.states.max(1.0));
@@ -174,6 +190,12 @@ impl Watch {
             }));
         }
         for (at, (time, _)) in rows.iter().enumerate() {
+            let is_model_in_alarm = (0..self.scores.len()).any(|field| model(at, field) >= 1.0);
+            self.rows_since_model_alarm = if is_model_in_alarm {
+                Some(0)
+            } else {
+                self.rows_since_model_alarm.map(|rows| rows.saturating_add(1))
+            };
             let mut ended = self.take(*time, scored.iter_mut().skip(at).step_by(rows.len()));
             ended.extend(self.follow_explained(*time, &|field| model(at, field)));
             each(at, ended, self);
@@ -208,6 +230,11 @@ impl Watch {
             has_modes |= scored.has_modes;
         }
         let mut state = self.joint.push(time, &signals, has_modes);
+        if state.score >= 1.0 && self.state.is_open() && self.has_model_just_calmed() {
+            // The fault is over, unless the joint views still see it after their lag. The finding then covers these rows too.
+            self.state.keep_open();
+            return ended;
+        }
         let shares = self.joint.scores();
         ended.extend(
             self.state.follow(Kind::State, time, &mut state, || contributing_fields(shares)),
@@ -216,6 +243,10 @@ impl Watch {
             *score = score.max(compress(*share));
         }
         ended
+    }
+
+    fn has_model_just_calmed(&self) -> bool {
+        self.rows_since_model_alarm.is_some_and(|rows| (1..=JOINT_LAG_ROWS).contains(&rows))
     }
 
     /// Adds the tones and a model's scores to the last row. Returns their finding if it has ended.
