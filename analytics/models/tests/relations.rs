@@ -6,6 +6,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_models::FitOptions;
 use tidewire_models::relations::{Fleet, Relations, TimedRow, Trial};
+use tidewire_novelty::Kind;
 
 const MINUTE: i64 = 60_000_000_000;
 const POWER: usize = 1;
@@ -97,4 +98,65 @@ fn a_trial_counts_what_is_new_in_the_last_rows() {
     add_power(&mut rows[900..950], 2000.0);
     assert!(trial(rows).unwrap().trained.rows >= 50);
     assert_eq!(trial(fan(0..36, 10.0)), None);
+}
+
+#[test]
+fn stops_in_the_history_are_not_learned() {
+    let mut history = fan(0..3000, 10.0);
+    assert_eq!(fit(&one("fan", history.clone()), None).outages(), None);
+    for stop in [500..540, 1700..1750] {
+        add_power(&mut history[stop], -400.0);
+    }
+    let model = fit(&one("fan", history), None);
+    let outages = model.outages().unwrap();
+    assert_eq!((outages.periods, outages.field), (2, POWER));
+
+    let mut later = fan(3000..3500, 10.0);
+    add_power(&mut later[300..350], -200.0);
+    let found = alarms(&model, "fan", &later, 0.3);
+    assert!(found.len() >= 45 && found[0] >= 300, "{found:?}");
+}
+
+#[test]
+fn a_finding_ends_with_its_fault() {
+    let model = fit(&one("fan", fan(0..1500, 3.0)), None);
+    let mut later = fan(1500..2200, 3.0);
+    for (_, row) in &mut later[300..380] {
+        row[0] += 5.0;
+    }
+    let found = model.scan("fan", &later, 0.3).unwrap();
+    let states = found.iter().filter(|finding| finding.kind == Kind::State);
+    let last_row = states.map(|finding| finding.end / MINUTE - 1500).max();
+    assert!(matches!(last_row, Some(379..=381)), "{found:?}");
+}
+
+#[test]
+fn the_rests_of_the_history_are_no_stuck_sensor_long_after_it() {
+    let with_rest = |mut rows: Vec<TimedRow>| {
+        rows[200..300].iter_mut().for_each(|(_, row)| row[POWER] = 0.0);
+        rows
+    };
+    let stuck_findings = |history| {
+        let model = fit(&one("fan", history), None);
+        let found = model.scan("fan", &with_rest(fan(9000..9500, 2.0)), 0.3).unwrap();
+        found.iter().filter(|finding| finding.kind == Kind::Stuck).count()
+    };
+    assert_eq!(stuck_findings(fan(0..800, 2.0)), 1);
+    assert_eq!(stuck_findings(with_rest(fan(0..800, 2.0))), 0);
+}
+
+#[test]
+fn spikes_that_recur_in_fast_rows_are_no_alarms() {
+    // A drive takes a surge of power in one of 300 rows, at 100 rows a second.
+    let with_surges = |rows: Range<i64>| {
+        let mut rows = fan(rows, 2.0);
+        rows.iter_mut().for_each(|(time, _)| *time /= 6000);
+        rows.iter_mut().step_by(300).for_each(|(_, row)| row[POWER] += 40.0);
+        rows
+    };
+    let model = fit(&one("fan", with_surges(0..3000)), None);
+    let mut later = with_surges(3000..5000);
+    add_power(&mut later[1900..1950], 40.0);
+    let found = alarms(&model, "fan", &later, 0.3);
+    assert!(found.len() >= 40 && found[0] >= 1900, "{found:?}");
 }

@@ -11,8 +11,8 @@ use super::TimedRow;
 const MAX_KEPT_ROWS: usize = 4000;
 /// Fewer rows would spare it no warm-up.
 const MIN_KEPT_ROWS: usize = 100;
-/// At more than 100 rows a second, the warm-up is over before rows from a file would be of use.
-const MIN_KEPT_INTERVAL_NS: i64 = 10_000_000;
+/// At 100 rows a second, the warm-up is over before rows from a file would be of use. The margin allows for jitter.
+const MIN_KEPT_INTERVAL_NS: i64 = 12_000_000;
 /// The kept rows show the machine as it is for one part in so many of the time of training. Later, its levels may have moved.
 const FRESH_PARTS: i64 = 20;
 
@@ -51,16 +51,19 @@ impl Experience {
         }
     }
 
-    /// Teaches a new watch the kept rows before the time `first`, unless they are too long before it.
+    /// Teaches a new watch the kept rows before the time `first`. If they are long before it, their levels are not taught.
     pub fn teach(&self, watch: &mut Watch, first: i64) {
         let earlier = &self.rows[..self.rows.partition_point(|(time, _)| *time < first)];
-        if earlier.last().is_none_or(|(last, _)| first.saturating_sub(*last) > self.fresh_for_ns) {
-            return;
-        }
+        let Some((last, _)) = earlier.last() else { return };
         let rows = earlier.iter().map(|(time, row)| {
             (*time, row.iter().map(|value| value.unwrap_or(f64::NAN)).collect())
         });
-        watch.teach(&rows.collect::<Vec<TimedRow>>());
+        let rows: Vec<TimedRow> = rows.collect();
+        if first.saturating_sub(*last) <= self.fresh_for_ns {
+            watch.teach(&rows);
+        } else {
+            watch.teach_pauses(&rows);
+        }
         // The pause between training and detection is no silence.
         watch.leave();
     }

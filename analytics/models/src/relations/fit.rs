@@ -1,80 +1,29 @@
 //! Trains a model of relations on healthy rows.
 
-use std::ops::Range;
-
 use tidewire_novelty::Tolerance;
 
+use super::examples::{Examples, MIN_ROWS};
 use super::experience::Experience;
 use super::limits::{HEALTHY_SHARE, Limits, statistics_of};
 use super::matrix::Matrix;
+use super::outages::Outages;
 use super::predictor::Predictor;
 use super::ridge::OwnPast;
-use super::signals::{ExampleReader, Signal, example_width};
-use super::{Fleet, KIND, Relations, TimedRow};
+use super::signals::Signal;
+use super::{Fleet, Relations, TimedRow};
 use crate::numeric::{mean_std, quantile};
 use crate::{FitOptions, ModelError, Start};
 
 /// The cost of the regressions grows with the cube of the fields.
 pub const MAX_FIELDS: usize = 500;
-/// Fewer rows say nothing about the limits.
-pub const MIN_ROWS: usize = 32;
-/// Of a longer history, evenly spaced runs of rows are learned.
-const MAX_EXAMPLES: usize = 60_000;
-const RUN_ROWS: usize = 500;
+/// There are two predictors, and the first is fitted again if the history has outages.
+const MAX_FITS: f64 = 3.0;
 /// This bounds the kept rows of all series, and so the file and the time that a detector takes to start.
 const MAX_KEPT_VALUES: usize = 200_000;
 /// The detector without training takes some seconds for so many values.
 const MAX_WATCHED_VALUES: usize = 300_000;
 /// A base model knows conditions that a short history lacks, so it is kept unless its errors are this many times as large.
 const MAX_BASE_ERROR: f64 = 1.5;
-
-/// The examples of all series.
-struct Examples {
-    inputs: Matrix,
-    /// For each example and field, whether the row had a value.
-    is_present: Vec<bool>,
-    /// The examples of each series.
-    ranges: Vec<Range<usize>>,
-}
-
-impl Examples {
-    fn of(fleet: &Fleet, signals: &[Signal]) -> Result<Self, ModelError> {
-        let stride = fleet.values().map(Vec::len).sum::<usize>().div_ceil(MAX_EXAMPLES);
-        let mut all = Self {
-            inputs: Matrix::zeros(0, example_width(signals.len())),
-            is_present: Vec::new(),
-            ranges: Vec::new(),
-        };
-        for rows in fleet.values() {
-            let start = all.inputs.height();
-            let mut reader = ExampleReader::new(signals.len());
-            for (at, example) in rows.iter().filter_map(|row| reader.read(signals, row)).enumerate()
-            {
-                if (at / RUN_ROWS).is_multiple_of(stride) {
-                    all.inputs.values.extend(example.inputs);
-                    all.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
-                }
-            }
-            all.ranges.push(start..all.inputs.height());
-        }
-        let windows = all.inputs.height();
-        if windows < MIN_ROWS {
-            return Err(ModelError::TooLittleData {
-                kind: KIND,
-                windows,
-                length: 2,
-                needed: MIN_ROWS,
-            });
-        }
-        Ok(all)
-    }
-
-    /// Those of some examples whose rows had a value of a field.
-    fn with_value(&self, field: usize, rows: Range<usize>) -> impl Iterator<Item = usize> + '_ {
-        let fields = self.inputs.width / 2;
-        rows.filter(move |row| self.is_present[row * fields + field])
-    }
-}
 
 fn mean_of(residuals: &Matrix, field: usize, rows: impl Iterator<Item = usize>) -> f32 {
     let values: Vec<f64> = rows.map(|row| residuals.row(row)[field].into()).collect();
@@ -89,6 +38,7 @@ struct Candidate {
     limits: Vec<Limits>,
     /// For each series its offsets; none if it had too few examples.
     offsets: Vec<Option<Vec<f32>>>,
+    outages: Option<Outages>,
 }
 
 impl Candidate {
@@ -99,35 +49,36 @@ impl Candidate {
         progress: &mut dyn FnMut(f64),
     ) -> Result<Self, ModelError> {
         let signals: Vec<Signal> = (0..fields).map(|field| Signal::fit(fleet, field)).collect();
-        let examples = Examples::of(fleet, &signals)?;
-        let (lasting, lasting_residuals) = Predictor::fit(
-            &examples.inputs,
-            &examples.ranges,
-            OwnPast::Hidden,
-            options,
-            &mut |done| progress(done / 2.0),
-        )?;
-        let (sudden, sudden_residuals) = Predictor::fit(
-            &examples.inputs,
-            &examples.ranges,
-            OwnPast::Seen,
-            options,
-            &mut |done| progress(0.5 + done / 2.0),
-        )?;
-        Self::calibrate(
-            signals,
-            [lasting, sudden],
-            &examples,
-            [lasting_residuals, sudden_residuals],
-        )
+        let mut examples = Examples::of(fleet, &signals)?;
+        let mut finished = 0.0;
+        let mut fit = |examples: &Examples, own_past| {
+            let mut report = |done| progress((finished + done) / MAX_FITS);
+            let fitted =
+                Predictor::fit(&examples.inputs, &examples.ranges, own_past, options, &mut report);
+            finished += 1.0;
+            fitted
+        };
+        let (mut lasting, mut lasting_residuals) = fit(&examples, OwnPast::Hidden)?;
+        let (outages, healthy) = Outages::find(&examples, &lasting_residuals).unzip();
+        if let Some(healthy) = healthy {
+            examples = healthy;
+            (lasting, lasting_residuals) = fit(&examples, OwnPast::Hidden)?;
+        }
+        let (sudden, sudden_residuals) = fit(&examples, OwnPast::Seen)?;
+        let residuals = [lasting_residuals, sudden_residuals];
+        Ok(Self { outages, ..Self::calibrate(signals, [lasting, sudden], &examples, residuals)? })
     }
 
     fn from_base(fleet: &Fleet, base: &Relations) -> Result<Self, ModelError> {
-        let examples = Examples::of(fleet, &base.signals)?;
+        let all = Examples::of(fleet, &base.signals)?;
         let [lasting, sudden] = &base.predictors;
+        let centred = lasting.residuals(&all.inputs)?.centred(&all.ranges, base.signals.len());
+        let (outages, healthy) = Outages::find(&all, &centred).unzip();
+        let examples = healthy.unwrap_or(all);
         let residuals = [lasting.residuals(&examples.inputs)?, sudden.residuals(&examples.inputs)?];
         let mut candidate =
             Self::calibrate(base.signals.clone(), base.predictors.clone(), &examples, residuals)?;
+        candidate.outages = outages;
         candidate.spreads.clone_from(&base.spreads);
         for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
             own.raise_to(*of_base);
@@ -158,7 +109,7 @@ impl Candidate {
                         offsets.push(mean_of(&fitted, field, rows()));
                     }
                 }
-                let own = Limits::fit(&centred);
+                let own = Limits::fit(&centred, examples.rows_per_day);
                 for (row, statistics) in
                     examples.with_value(field, 0..unseen.height()).zip(statistics_of(&centred))
                 {
@@ -173,7 +124,7 @@ impl Candidate {
         limits.iter_mut().for_each(|limits| limits.widen(factor as f32));
         let within_series = examples.inputs.clone().centred(&examples.ranges, fields);
         let spreads = (0..fields).map(|field| within_series.rms(field)).collect();
-        Ok(Self { signals, spreads, predictors, limits, offsets })
+        Ok(Self { signals, spreads, predictors, limits, offsets, outages: None })
     }
 
     /// The geometric mean of the errors of the more exact predictor, each in the unit of its field.
@@ -213,7 +164,7 @@ impl Relations {
             start = Some(Start { from_other, error, own_error });
         }
 
-        let Candidate { signals, spreads, predictors, limits, offsets } = chosen;
+        let Candidate { signals, spreads, predictors, limits, offsets, outages } = chosen;
         let kept_rows = MAX_KEPT_VALUES / (fields * fleet.len());
         let series = fleet.iter().zip(offsets).filter_map(|((name, rows), offsets)| {
             Some((name.clone(), Experience::of(rows, offsets?, kept_rows)))
@@ -227,6 +178,7 @@ impl Relations {
             tolerance,
             series: series.collect(),
             start,
+            outages,
         })
     }
 }

@@ -8,11 +8,13 @@ use crate::numeric::{effective_size, mean_std, quantile};
 
 /// Residuals are watched over these numbers of rows: a strong fault shows at once, and a weak one in the mean of many.
 const WIDTHS: [usize; 4] = [1, 4, 16, 48];
-const LONGEST: usize = WIDTHS[WIDTHS.len() - 1];
+const MAX_WIDTH: usize = WIDTHS[WIDTHS.len() - 1];
 /// A limit is this quantile of the healthy statistic, so that a few faulty rows in training do not decide it.
 pub const HEALTHY_SHARE: f64 = 0.995;
 /// It is also at least this many deviations, which is more for normal noise.
 pub const MIN_DEVIATIONS: f64 = 3.5;
+/// A spike is part of a machine's work if most parts of the history have one. There are so many parts, or one for each day.
+const PEAK_PARTS: usize = 10;
 /// Few independent rows have not shown how far a statistic goes. Its limit grows by this over their number.
 const SHORT_TRAINING_MARGIN: f64 = 10.0;
 /// Residuals below this share of a field's deviation are no fault, however exact a relation was.
@@ -37,7 +39,7 @@ pub struct RecentResiduals(VecDeque<f32>);
 
 impl RecentResiduals {
     pub fn push(&mut self, residual: f32) {
-        self.0.truncate(LONGEST - 1);
+        self.0.truncate(MAX_WIDTH - 1);
         self.0.push_front(residual);
     }
 
@@ -82,6 +84,8 @@ pub struct Excess {
     pub score: f32,
     /// The size of the residuals, if they lie on both sides of the prediction.
     pub scatter: Option<f32>,
+    /// The last residual is normal, and far smaller than those before it.
+    pub is_fading: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -92,9 +96,10 @@ pub struct Limits {
 }
 
 impl Limits {
-    pub fn fit(residuals: &[f32]) -> Self {
+    pub fn fit(residuals: &[f32], rows_per_day: f64) -> Self {
         let all = statistics_of(residuals);
         let unit = rms(&Vec::from_iter(residuals.iter().copied().map(f64::from))) + MIN_UNIT;
+        let spike = recurring_peak(residuals, rows_per_day);
         let mut highest = Statistics::default();
         for (at, width) in WIDTHS.into_iter().enumerate() {
             let means: Vec<f64> = all.iter().map(|it| it.means[at].into()).collect();
@@ -104,11 +109,13 @@ impl Limits {
             let noise = (unit / (width as f64).sqrt()).max(rms(&means) + MIN_UNIT);
             let distances: Vec<f64> = means.iter().map(|mean| mean.abs()).collect();
             let mean = quantile(&distances, HEALTHY_SHARE).max(MIN_DEVIATIONS * noise);
+            let mean = mean.max(spike / width as f64);
             highest.means[at] = (margin * mean) as f32;
 
             let of_noise = unit * (1.0 + MIN_DEVIATIONS / (2.0 * width as f64).sqrt());
-            highest.sizes[at] =
-                (margin * quantile(&sizes, HEALTHY_SHARE).max(of_noise).max(mean)) as f32;
+            let of_spike = spike / (width as f64).sqrt();
+            let size = quantile(&sizes, HEALTHY_SHARE).max(of_noise).max(of_spike).max(mean);
+            highest.sizes[at] = (margin * size) as f32;
         }
         Self { unit: unit as f32, highest }
     }
@@ -131,7 +138,8 @@ impl Limits {
 
     pub fn excess(&self, statistics: &Statistics) -> Excess {
         let Statistics { means, sizes } = statistics;
-        let mut excess = Excess::default();
+        let is_fading = sizes[0] < self.highest.sizes[0].min(RECOVERED_SHARE * sizes[1]);
+        let mut excess = Excess { is_fading, ..Excess::default() };
         for at in 0..WIDTHS.len() {
             // The long statistics end with that of four rows, and this one with the last row.
             let recent = usize::from(at > 1);
@@ -141,11 +149,20 @@ impl Limits {
             if score > excess.score {
                 let is_scattered =
                     score > mean / self.highest.means[at] && 2.0 * means[at].abs() < sizes[at];
-                excess = Excess { score, scatter: is_scattered.then_some(sizes[at]) };
+                excess = Excess { score, scatter: is_scattered.then_some(sizes[at]), is_fading };
             }
         }
         excess
     }
+}
+
+/// The size of the spikes that come again and again. At many rows a second they are too few for a quantile, and would still be false alarms.
+fn recurring_peak(residuals: &[f32], rows_per_day: f64) -> f64 {
+    let part_rows = residuals.len().div_ceil(PEAK_PARTS).min(rows_per_day as usize).max(1);
+    let peaks = residuals
+        .chunks(part_rows)
+        .map(|part| part.iter().map(|residual| f64::from(residual.abs())).fold(0.0, f64::max));
+    quantile(&Vec::from_iter(peaks), 0.5)
 }
 
 /// The statistics after each residual.

@@ -20,11 +20,13 @@
 //! # Ok::<(), tidewire_models::ModelError>(())
 //! ```
 
+mod examples;
 mod experience;
 mod fit;
 mod limits;
 mod matrix;
 mod network;
+mod outages;
 mod predictor;
 mod residuals;
 mod ridge;
@@ -37,9 +39,11 @@ use serde::{Deserialize, Serialize};
 use tidewire_novelty::{FieldOptions, Finding, Tolerance, Watch};
 
 use crate::{ModelError, Start};
+pub use examples::MIN_ROWS;
 use experience::Experience;
-pub use fit::{MAX_FIELDS, MIN_ROWS};
+pub use fit::MAX_FIELDS;
 use limits::Limits;
+pub use outages::Outages;
 use predictor::Predictor;
 pub use residuals::{Deviation, Residuals};
 use signals::{Signal, Treatment};
@@ -71,6 +75,8 @@ pub struct Relations {
     tolerance: Tolerance,
     series: BTreeMap<String, Experience>,
     start: Option<Start>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    outages: Option<Outages>,
 }
 
 impl Relations {
@@ -155,6 +161,11 @@ impl Relations {
         self.series.values().any(|series| series.bands.contains_key(&field))
     }
 
+    /// The rows of its history that it has not learned, since they look like stops or faults.
+    pub fn outages(&self) -> Option<Outages> {
+        self.outages
+    }
+
     /// How a base model compared with training from scratch, if there was one.
     pub(crate) fn comparison(&self) -> Option<Start> {
         self.start
@@ -165,6 +176,7 @@ impl Relations {
         fields > 0
             && self.signals.len() == fields
             && self.spreads.len() == fields
+            && self.outages.is_none_or(|outages| outages.field < fields)
             && self.limits.len() == self.predictors.len() * fields
             && self.predictors.iter().all(|predictor| predictor.fits(fields))
             && self.series.values().all(|series| series.offsets.len() == self.limits.len())

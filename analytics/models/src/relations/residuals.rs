@@ -15,7 +15,6 @@ const DEADBAND: f64 = 0.7;
 /// A machine settles after a strong fault. Meanwhile the threshold is this share of the fault's strength, and falls by
 /// this factor with each row.
 const RECOVERY_SHARE: f64 = 0.45;
-
 const RECOVERY_DECAY: f64 = 0.998;
 /// The strength of a fault is its mean score over about so many rows, up to a limit.
 const STRENGTH_ROWS: f64 = 100.0;
@@ -31,7 +30,6 @@ const CALIBRATION_ROWS: u32 = 64;
 /// A deviation that lasts for so many rows and for an hour is accepted, so that it does not hide all later ones.
 const MAX_ALARM_ROWS: u64 = 2000;
 const MAX_ALARM_NS: i64 = 3_600_000_000_000;
-const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// How a field differs from its prediction in one row. All values are in the field's unit.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +48,14 @@ pub struct Deviation {
 impl Deviation {
     const NONE: Self =
         Self { score: 0.0, actual: f64::NAN, expected: f64::NAN, scatter: None, is_sudden: false };
+}
+
+/// What the predictors say of one value.
+#[derive(Clone, Copy)]
+struct Judgement {
+    deviation: Deviation,
+    /// Its score is owed to the rows before it.
+    is_fading: bool,
 }
 
 /// The residuals of one field by one predictor.
@@ -183,10 +189,13 @@ impl Residuals {
         for (number, (at, example, threshold)) in examples.into_iter().enumerate() {
             for field in (0..fields).filter(|field| !example.actual[*field].is_nan()) {
                 let residuals = [lasting.row(number)[field], sudden.row(number)[field]];
-                let mut deviation = self.judge(model, &example, field, residuals, threshold);
+                let Judgement { deviation, is_fading } =
+                    self.judge(model, &example, field, residuals, threshold);
                 if self.rows_to_calibrate == 0 {
-                    deviation.score = self.follow_alarm(model, field, rows[at].0, deviation.score);
-                    deviations[at][field] = deviation;
+                    let score = self.follow_alarm(model, field, rows[at].0, deviation.score);
+                    // An alarm ends with the last row that is wrong itself.
+                    let score = if is_fading { 0.0 } else { score };
+                    deviations[at][field] = Deviation { score, ..deviation };
                 }
             }
             self.recovery *= RECOVERY_DECAY;
@@ -200,8 +209,7 @@ impl Residuals {
 
     /// The multiple of the limits that normal noise exceeds no more often than false alarms are allowed.
     fn threshold(&self) -> f64 {
-        let rows_per_day = SECONDS_PER_DAY * self.reader.cadence.rate().unwrap_or(1.0);
-        let chances = rows_per_day * self.tracks.len() as f64 / self.per_day;
+        let chances = self.reader.rows_per_day() * self.tracks.len() as f64 / self.per_day;
         let deviations = (2.0 * chances.max(1.0).ln()).sqrt();
         self.strictness * MIN_THRESHOLD.max(deviations / MIN_DEVIATIONS)
     }
@@ -213,24 +221,28 @@ impl Residuals {
         field: usize,
         residuals: [f32; 2],
         threshold: f64,
-    ) -> Deviation {
+    ) -> Judgement {
         let scale = model.signals[field].scale;
-        let [lasting, sudden] = [0, 1].map(|predictor| {
+        let judgements = [0, 1].map(|predictor| {
             let track = predictor * model.signals.len() + field;
             let (excess, offset) =
                 self.tracks[track].push(residuals[predictor], &model.limits[track]);
             let predicted = example.inputs[field] - residuals[predictor] + offset;
-            Deviation {
+            let deviation = Deviation {
                 score: f64::from(excess.score) / threshold,
                 actual: example.actual[field],
                 expected: example.origins[field] + scale * f64::from(predicted),
                 scatter: excess.scatter.map(|size| scale * f64::from(size)),
                 is_sudden: predictor == 1,
-            }
+            };
+            Judgement { deviation, is_fading: excess.is_fading }
         });
+        let is_fading = judgements.iter().all(|it| it.is_fading || it.deviation.score < DEADBAND);
+        let [lasting, sudden] = judgements.map(|it| it.deviation);
         // A prediction that the fault cannot lead astray explains it better.
         let shown = if lasting.score < DEADBAND && sudden.score >= 1.0 { sudden } else { lasting };
-        Deviation { score: lasting.score.max(sudden.score), ..shown }
+        let deviation = Deviation { score: lasting.score.max(sudden.score), ..shown };
+        Judgement { deviation, is_fading }
     }
 
     /// Returns the score, which stays at the threshold while an alarm is within its deadband.

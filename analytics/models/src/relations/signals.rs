@@ -17,6 +17,7 @@ const LEVEL_WEIGHT: f64 = 0.18;
 const MAX_STANDARD: f64 = 30.0;
 /// Larger values count as missing, since their squares would overflow.
 const MAX_MAGNITUDE: f64 = 1e100;
+const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// What is predicted of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,7 +168,7 @@ pub struct Example {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExampleReader {
-    pub cadence: Cadence,
+    cadence: Cadence,
     fields: Vec<FieldReader>,
     previous: Option<Vec<f32>>,
 }
@@ -179,6 +180,11 @@ impl ExampleReader {
             fields: vec![FieldReader::new(); fields],
             previous: None,
         }
+    }
+
+    /// Until the rate is known, it is taken to be a row a second.
+    pub fn rows_per_day(&self) -> f64 {
+        SECONDS_PER_DAY * self.cadence.rate().unwrap_or(1.0)
     }
 
     /// Records that rows before the next one were lost.

@@ -14,6 +14,7 @@ pub struct TrainingReport<'a> {
     relations: Vec<Relation<'a>>,
     /// The fields whose spectrum it knows.
     spectra: Vec<&'a str>,
+    outages: Option<Outages<'a>>,
     held_back: Option<Trial>,
     adds_nothing: bool,
 }
@@ -25,6 +26,14 @@ struct Relation<'a> {
     explained: f32,
     /// It is empty if they are many.
     follows: Vec<&'a str>,
+}
+
+/// The periods of the history that look like stops or faults.
+#[derive(Serialize)]
+struct Outages<'a> {
+    periods: usize,
+    rows: usize,
+    field: &'a str,
 }
 
 impl<'a> TrainingReport<'a> {
@@ -47,7 +56,12 @@ impl<'a> TrainingReport<'a> {
         relations.sort_by(|one, other| other.explained.total_cmp(&one.explained));
         let is_quieter = held_back.is_some_and(|trial| trial.trained.rows < trial.untrained.rows);
         let adds_nothing = relations.is_empty() && spectra.is_empty() && !is_quieter;
-        Some(Self { relations, spectra, held_back, adds_nothing })
+        let outages = learned.outages().map(|found| Outages {
+            periods: found.periods,
+            rows: found.rows,
+            field: &fields[found.field],
+        });
+        Some(Self { relations, spectra, outages, held_back, adds_nothing })
     }
 
     pub fn print(&self) {
@@ -67,8 +81,12 @@ impl<'a> TrainingReport<'a> {
                 output::plain(&self.spectra.join(", "))
             ));
         }
+        self.outages.iter().for_each(Outages::print);
         match &self.held_back {
-            Some(trial) => print_trial(trial),
+            Some(trial) => {
+                print_trial(trial);
+                self.explain_alarms(trial);
+            }
             None => {
                 output::note("there are too few rows to try the model on some that it has not seen")
             }
@@ -78,6 +96,28 @@ impl<'a> TrainingReport<'a> {
                 "no field follows the others: the model adds nothing to `tidewire detect` but a start without warm-up",
             );
         }
+    }
+
+    fn explain_alarms(&self, trial: &Trial) {
+        if trial.trained.rows <= trial.untrained.rows {
+            return;
+        }
+        output::note(if self.outages.is_some() {
+            "stops and faults in the held-back rows count as false alarms here"
+        } else {
+            "the last rows are unlike the earlier ones: if the machine was healthy, train on a longer time"
+        });
+    }
+}
+
+impl Outages<'_> {
+    fn print(&self) {
+        let rows = output::number(self.rows as u64, "row");
+        let periods = output::number(self.periods as u64, "period");
+        let field = output::plain(self.field);
+        output::say(&format!(
+            "not learned, as stops or faults: {rows} in {periods}, where {field} is far from what the others predict"
+        ));
     }
 }
 
@@ -100,9 +140,4 @@ fn print_trial(trial: &Trial) {
         "\n{}",
         output::table(&[&title, ">FALSE ALARMS", ">ROWS IN ALARM"], rows)
     ));
-    if trial.trained.rows > trial.untrained.rows {
-        output::note(
-            "the last rows are unlike the earlier ones: if the machine was healthy, train on a longer time",
-        );
-    }
 }

@@ -1,0 +1,81 @@
+//! The examples that a model learns from.
+
+use std::ops::Range;
+
+use super::matrix::Matrix;
+use super::signals::{ExampleReader, Signal, example_width};
+use super::{Fleet, KIND};
+use crate::ModelError;
+
+/// Fewer rows say nothing about the limits.
+pub const MIN_ROWS: usize = 32;
+/// Of a longer history, evenly spaced runs of rows are learned.
+const MAX_EXAMPLES: usize = 60_000;
+const RUN_ROWS: usize = 500;
+
+/// The examples of all series.
+pub struct Examples {
+    pub inputs: Matrix,
+    /// For each example and field, whether the row had a value.
+    is_present: Vec<bool>,
+    /// The examples of each series.
+    pub ranges: Vec<Range<usize>>,
+    /// The rate of the fastest series.
+    pub rows_per_day: f64,
+}
+
+impl Examples {
+    fn new(fields: usize) -> Self {
+        let inputs = Matrix::zeros(0, example_width(fields));
+        Self { inputs, is_present: Vec::new(), ranges: Vec::new(), rows_per_day: 0.0 }
+    }
+
+    pub fn of(fleet: &Fleet, signals: &[Signal]) -> Result<Self, ModelError> {
+        let stride = fleet.values().map(Vec::len).sum::<usize>().div_ceil(MAX_EXAMPLES);
+        let mut all = Self::new(signals.len());
+        for rows in fleet.values() {
+            let start = all.inputs.height();
+            let mut reader = ExampleReader::new(signals.len());
+            for (at, example) in rows.iter().filter_map(|row| reader.read(signals, row)).enumerate()
+            {
+                if (at / RUN_ROWS).is_multiple_of(stride) {
+                    all.inputs.values.extend(example.inputs);
+                    all.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
+                }
+            }
+            all.ranges.push(start..all.inputs.height());
+            all.rows_per_day = all.rows_per_day.max(reader.rows_per_day());
+        }
+        let windows = all.inputs.height();
+        if windows < MIN_ROWS {
+            return Err(ModelError::TooLittleData {
+                kind: KIND,
+                windows,
+                length: 2,
+                needed: MIN_ROWS,
+            });
+        }
+        Ok(all)
+    }
+
+    /// Those of some examples whose rows had a value of a field.
+    pub fn with_value(&self, field: usize, rows: Range<usize>) -> impl Iterator<Item = usize> + '_ {
+        let fields = self.inputs.width / 2;
+        rows.filter(move |row| self.is_present[row * fields + field])
+    }
+
+    /// The examples that are not marked.
+    pub fn without(&self, is_marked: &[bool]) -> Self {
+        let fields = self.inputs.width / 2;
+        let mut kept = Self { rows_per_day: self.rows_per_day, ..Self::new(fields) };
+        for range in &self.ranges {
+            let start = kept.inputs.height();
+            for row in range.clone().filter(|row| !is_marked[*row]) {
+                kept.inputs.values.extend(self.inputs.row(row));
+                kept.is_present.extend(&self.is_present[row * fields..][..fields]);
+            }
+            kept.ranges.push(start..kept.inputs.height());
+        }
+        kept
+    }
+}

@@ -1,0 +1,95 @@
+//! Finds the stops and faults in a history that is said to be healthy.
+//!
+//! Months of a real machine always have some. If they were learned, the limits would cover them, and the model would miss the next.
+
+use serde::{Deserialize, Serialize};
+
+use super::examples::Examples;
+use super::limits::HEALTHY_SHARE;
+use super::matrix::Matrix;
+use crate::numeric::quantile;
+
+/// In a shorter history a fault cannot be told from a load that was rare by chance.
+const MIN_EXAMPLES: usize = 2000;
+/// The usual size of a value is the one that this share of the rows stays below. So up to a tenth of them may be faulty.
+const USUAL_SHARE: f64 = 0.9;
+/// A relation is close if its usual residual is at most this share of the field's usual deviation.
+const MAX_CLOSE_RESIDUAL: f64 = 0.2;
+/// The residuals that decide a limit are below this multiple of their usual size in a healthy history, even if they vary with the load.
+const MAX_HEALTHY_TAIL: f64 = 7.0;
+/// An outage has residuals of this many times their usual size, and of this share of the field's usual deviation.
+const OUTAGE_RESIDUALS: f64 = 5.0;
+const OUTAGE_DEVIATIONS: f64 = 0.25;
+/// It includes the rows around these while their residuals have this share of that size.
+const FRINGE_SHARE: f64 = 0.8;
+/// Shorter deviations are rather the switches that a machine makes in its usual work.
+const MIN_OUTAGE_ROWS: usize = 3;
+
+/// Rows that training has not learned, because they break a close relation. Model files hold it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outages {
+    pub periods: usize,
+    pub rows: usize,
+    /// The field that was farthest from its prediction.
+    pub field: usize,
+}
+
+impl Outages {
+    /// Returns them with the other examples, unless they are too few to widen the limits.
+    pub(super) fn find(examples: &Examples, residuals: &Matrix) -> Option<(Self, Examples)> {
+        let count = residuals.height();
+        if count < MIN_EXAMPLES {
+            return None;
+        }
+        let signals = examples.inputs.clone().centred(&examples.ranges, residuals.width);
+        let mut is_outage = vec![false; count];
+        let severities: Vec<f64> = (0..residuals.width)
+            .map(|field| mark_outages(&signals, residuals, field, &mut is_outage))
+            .collect();
+
+        let rows = is_outage.iter().filter(|is_outage| **is_outage).count();
+        let share = rows as f64 / count as f64;
+        // Where many relations break in turn, the machine does more than the model can learn.
+        if share <= 1.0 - HEALTHY_SHARE || share > 1.0 - USUAL_SHARE {
+            return None;
+        }
+        let periods = is_outage.chunk_by(bool::eq).filter(|run| run[0]).count();
+        let field = (0..residuals.width)
+            .max_by(|one, other| severities[*one].total_cmp(&severities[*other]))?;
+        Some((Self { periods, rows, field }, examples.without(&is_outage)))
+    }
+}
+
+/// Marks the rows in which a field breaks a close relation, and returns the sum of their residuals over the size that an outage has.
+fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &mut [bool]) -> f64 {
+    let usual_deviation = quantile(&distances(signals, field), USUAL_SHARE);
+    let errors = distances(residuals, field);
+    let usual_error = quantile(&errors, USUAL_SHARE);
+    let is_close = usual_error < MAX_CLOSE_RESIDUAL * usual_deviation;
+    let has_wide_limit = quantile(&errors, HEALTHY_SHARE) >= MAX_HEALTHY_TAIL * usual_error;
+    if !is_close || !has_wide_limit {
+        return 0.0;
+    }
+    let bound = f64::max(OUTAGE_RESIDUALS * usual_error, OUTAGE_DEVIATIONS * usual_deviation);
+    let fringe = FRINGE_SHARE * bound;
+    let mut severity = 0.0;
+    let mut start = 0usize;
+    for run in errors.chunk_by(|one, next| (*one > fringe) == (*next > fringe)) {
+        let end = start + run.len();
+        if run.iter().filter(|error| **error > bound).count() >= MIN_OUTAGE_ROWS {
+            // It begins within the row before, and the example after it has its last row among the inputs.
+            let last = end.min(is_outage.len() - 1);
+            is_outage[start.saturating_sub(1)..=last].fill(true);
+            severity += run.iter().sum::<f64>() / bound;
+        }
+        start = end;
+    }
+    severity
+}
+
+/// The distance of each value of a column from their median.
+fn distances(matrix: &Matrix, column: usize) -> Vec<f64> {
+    let values: Vec<f64> = matrix.column(column).map(f64::from).collect();
+    let median = quantile(&values, 0.5);
+    values.iter().map(|value| (value - median).abs()).collect()
+}
