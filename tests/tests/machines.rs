@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{Child, Server, TIMEOUT, cli, text, tidewire, until};
+use tidewire_tests::{Child, CommandOutput, Server, TIMEOUT, binary, cli, text, tidewire, until};
 
 const START_SECONDS: u64 = 1_790_000_000;
 
@@ -52,6 +53,70 @@ fn the_pumps_of_a_file_are_learned_and_forecast_apart_and_a_leak_is_explained() 
     let sentence = regex::Regex::new(r"pump=p2/flow is 2\d\.\d below what rpm predicts").unwrap();
     assert!(sentence.is_match(&incident["explanations"].to_string()), "{incident}");
     assert_eq!(incident["kind"], "state");
+}
+
+#[test]
+fn the_pumps_of_a_pipe_are_forecast_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("pumps.csv");
+    write_pumps(&file, 0..100);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"cat "$1" | "$0" forecast /dev/stdin --field flow --json"#]);
+    let forecasts = CommandOutput::of(shell.arg(binary()).arg(&file)).succeeds().json();
+    assert_eq!([&forecasts[0]["field"], &forecasts[1]["field"]], ["p1/flow", "p2/flow"]);
+}
+
+#[test]
+fn machines_that_the_rows_do_not_tell_apart_are_named_with_tag() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("cells.csv");
+    let model = dir.path().join("cells.twm");
+    let rows = (0..400).map(|row| {
+        format!("{},c{},{:.3}\n", START_SECONDS + 60 * row, row / 200, 3.0 + noise(row, 0))
+    });
+    std::fs::write(&file, format!("time,cell,volts\n{}", String::from_iter(rows))).unwrap();
+    cli(&["detect", text(&file)]).succeeds().stderr_contains(&["ignored: cell", "--tag"]);
+
+    let forecasts = cli(&["forecast", text(&file), "--tag", "cell", "--json"]).succeeds().json();
+    assert_eq!([&forecasts[0]["field"], &forecasts[1]["field"]], ["c0/volts", "c1/volts"]);
+    let train = ["train", "-d", text(&file), "--topic", "cells", "-o", text(&model)];
+    let trained = cli(&[&train[..], &["--tag", "cell", "--json"]].concat()).succeeds().json();
+    assert!(trained["model"].to_string().contains("cell=c1"), "{trained}");
+
+    cli(&["detect", text(&file), "--tag", "cel"])
+        .fails(1)
+        .stderr_contains(&["`cel`", "cell, volts"]);
+    cli(&["detect", "--live", "cells", "--tag", "cell"]).fails(2).stderr_contains(&["for a file"]);
+}
+
+#[test]
+fn a_model_of_windows_gives_each_machine_its_incident() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("tanks.csv");
+    let model = dir.path().join("tanks.twm");
+    let write_tanks = |rows: Range<u64>| {
+        let mut table = "time,tank,level\n".to_owned();
+        for (row, tank) in rows.flat_map(|row| [(row, 1), (row, 2)]) {
+            let surge = if (3000..3200).contains(&row) { 30.0 } else { 0.0 };
+            let level = 20.0 + noise(row, tank) + surge;
+            table += &format!("{},t{tank},{level:.3}\n", START_SECONDS + row);
+        }
+        std::fs::write(&file, table).unwrap();
+    };
+    write_tanks(0..2000);
+    cli(&["train", "-d", text(&file), "--topic", "tanks", "--kind", "drift", "-o", text(&model)])
+        .succeeds();
+
+    write_tanks(2000..3200);
+    let detect = ["detect", text(&model), "-d", text(&file), "--sensitivity", "1"];
+    let found = cli(&[&detect[..], &["--json", "--incidents"]].concat())
+        .succeeds()
+        .stderr_contains(&["whatever the sensitivity"])
+        .json();
+    let incidents = found.as_array().unwrap().iter().map(|it| it["first"].as_str().unwrap());
+    let mut fields: Vec<&str> = incidents.collect();
+    fields.sort_unstable();
+    assert_eq!(fields, ["tank=t1/level", "tank=t2/level"], "{found}");
 }
 
 #[test]

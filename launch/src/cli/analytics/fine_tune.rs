@@ -10,7 +10,6 @@ use tidewire_models::bolt::{self, Checkpoint, FineTuned, MIN_STEPS, Stage, TuneO
 
 use super::train::Args;
 use crate::base::{Progress, Remedy, Usage, error, output};
-use crate::cli::analytics::machines;
 
 pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
     if let Some(option) = args.detector_option() {
@@ -91,7 +90,7 @@ fn read(args: &Args, stats: &Arc<DetectStats>, json: bool) -> anyhow::Result<Vec
     let (start, end) = args.times()?;
     let part = (start, end, &args.point[..]);
     let types = crate::base::bus::registry(&args.types)?;
-    let dir = machines::recording(&args.dir, json)?;
+    let dir = args.machines.recording(&args.dir, json)?;
     let series = tidewire_detect::recorded_series(&dir, &types, &options, part, stats)?;
     let topic = &args.topic;
     anyhow::ensure!(

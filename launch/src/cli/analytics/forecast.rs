@@ -15,7 +15,7 @@ use super::series::{self, Table};
 use crate::base::output::{self, count};
 use crate::base::time::Range;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
-use crate::cli::analytics::machines;
+use crate::cli::analytics::machines::MachineColumns;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast;
@@ -57,6 +57,8 @@ pub struct Args {
     pub html: Option<PathBuf>,
     #[command(flatten)]
     pub limit: TimeLimit,
+    #[command(flatten)]
+    pub machines: MachineColumns,
     #[command(flatten)]
     pub reading: CsvFormat,
     #[command(flatten)]
@@ -103,7 +105,7 @@ impl Args {
 
 fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     series::keep_apart(file, args.html.as_deref())?;
-    let mut table = series::read(file, &args.reading, &args.params.fields, &[])?;
+    let mut table = series::read(file, &args.reading, &args.machines, &args.params.fields, &[])?;
     let (fields, all): (Vec<usize>, Vec<Forecast>) =
         forecast_table(&mut table, args, json)?.into_iter().unzip();
     let charts = || fields.iter().zip(&all).map(|(field, next)| chart(&table, *field, next));
@@ -367,7 +369,7 @@ fn object(next: &Forecast) -> Json {
 fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
     let (times, options, setup) = (args.range.times()?, args.options(), args.setup()?);
-    let dir = &machines::recording(dir, json)?;
+    let dir = &args.machines.recording(dir, json)?;
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
     let all =
@@ -389,6 +391,7 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
 
 fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
+    args.machines.refuse()?;
     let mut params = json!(args.options());
     (params["zone"], params["model"]) = (json!(args.reading.zone), json!(args.params.model));
     let spec = NodeSpec::of(&args.bus, "forecast", forecast::KIND.name, params);

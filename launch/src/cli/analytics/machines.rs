@@ -7,7 +7,7 @@ use tidewire_csv::{Cell, CsvError, Kind, Line, Options, Reading};
 use tidewire_detect::is_measurement;
 
 use super::series::{is_table, point_column};
-use crate::base::output;
+use crate::base::{Usage, output};
 use crate::cli::recording::import_cache;
 
 /// A column with more different values names no machines.
@@ -27,27 +27,81 @@ const FRACTIONS: [&str; 9] =
 /// The names of machines leave at most one in so many of the shared times.
 const LEFT_ONE_IN: usize = 10;
 
-/// The recording at a path. A CSV file is imported with its machines' names as tags.
-pub fn recording(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
-    let is_csv = path.is_file() && is_table(path) && !import_cache::is_other(path);
-    let tags = if is_csv { name_columns(path, &Options::default()) } else { Vec::new() };
-    if !tags.is_empty() {
-        output::note(&note(&tags));
+/// A column with such a title names machines, also with `id` or `name` after it.
+const MACHINE_TITLES: [&str; 10] = [
+    "machine",
+    "device",
+    "asset",
+    "equipment",
+    "host",
+    "robot",
+    "vehicle",
+    "turbine",
+    "sensor",
+    "station",
+];
+/// The rows of a machine cover at least this share of the time from its first to its last.
+const MIN_COVERED_SHARE: f64 = 0.8;
+
+/// The option that names the columns of a file's machines.
+#[derive(Debug, clap::Args)]
+pub struct MachineColumns {
+    /// File: column that names the machines, each of which is a series of its own [default: found from the rows] (repeatable)
+    #[arg(long = "tag", value_name = "COLUMN")]
+    tags: Vec<String>,
+}
+
+impl MachineColumns {
+    /// The recording at a path. A file is imported with its machines' names as tags.
+    pub fn recording(&self, path: &Path, json: bool) -> anyhow::Result<PathBuf> {
+        if !path.is_file() {
+            self.refuse()?;
+        }
+        let is_csv = path.is_file() && is_table(path) && !import_cache::is_other(path);
+        let mut tags = self.tags.clone();
+        // The import reports what is wrong with the file.
+        if is_csv
+            && tags.is_empty()
+            && let Ok(source) = Reading::open(path, &Options::default())
+        {
+            tags = name_columns(&source);
+        }
+        if !tags.is_empty() {
+            output::note(&note(&tags));
+        }
+        import_cache::folder_with_tags(path, &tags, json)
     }
-    import_cache::folder_with_tags(path, &tags, json)
+
+    /// The columns that tell the machines of a CSV file apart, other than `point`. A column that is `watched` is none of them.
+    pub fn of(&self, source: &Reading, watched: &[String]) -> anyhow::Result<Vec<String>> {
+        if self.tags.is_empty() {
+            let mut found = name_columns(source);
+            found.retain(|name| !watched.contains(name));
+            return Ok(found);
+        }
+        if let Some(unknown) = self.tags.iter().find(|name| source.column(name).is_none()) {
+            let known = source.names().join(", ");
+            anyhow::bail!("--tag: there is no column `{unknown}`; choose from: {known}");
+        }
+        Ok(self.tags.clone())
+    }
+
+    /// Fails if the option is given. Topics and recordings have their tags already.
+    pub fn refuse(&self) -> Result<(), Usage> {
+        if self.tags.is_empty() {
+            return Ok(());
+        }
+        Err(Usage("--tag is for a file: topics and recordings have their own keys and tags".into()))
+    }
 }
 
 pub fn note(columns: &[String]) -> String {
     format!("each {} is a series of its own", output::plain(&columns.join(" and ")))
 }
 
-/// The columns that tell machines apart, other than `point`. Reading the file itself reports its errors.
-pub fn name_columns(file: &Path, options: &Options) -> Vec<String> {
-    // A pipe cannot be read twice.
-    if !file.is_file() {
-        return Vec::new();
-    }
-    Survey::read(file, options).map(Survey::name_columns).unwrap_or_default()
+/// The columns that appear to tell machines apart, other than `point`. Reading the file itself reports its errors.
+fn name_columns(source: &Reading) -> Vec<String> {
+    Survey::read(source.clone()).map(Survey::name_columns).unwrap_or_default()
 }
 
 /// A column of texts or of integers.
@@ -71,6 +125,13 @@ impl Candidate {
         let next = self.known.len();
         self.codes.push(*self.known.entry(text).or_insert(next));
         self.known.len() <= MAX_NAMES
+    }
+
+    /// Whether its title says that it names machines. A number in a column `sensor` is rather a measurement.
+    fn has_machine_title(&self) -> bool {
+        let title = self.name.to_lowercase().replace(['_', '-', ' '], "");
+        let noun = title.strip_suffix("id").or_else(|| title.strip_suffix("name"));
+        (self.is_text || noun.is_some()) && MACHINE_TITLES.contains(&noun.unwrap_or(&title))
     }
 
     /// The series of each row, once the present series are divided by this column.
@@ -103,8 +164,7 @@ struct Disorder {
 }
 
 impl Survey {
-    fn read(file: &Path, options: &Options) -> Result<Self, CsvError> {
-        let mut source = Reading::open(file, options)?;
+    fn read(mut source: Reading) -> Result<Self, CsvError> {
         let point = point_column(&source);
         point.iter().for_each(|at| source.take_as_tag(*at));
         let mut survey =
@@ -148,7 +208,14 @@ impl Survey {
         let mut series =
             point.map_or_else(|| vec![0; self.order.len()], |point| point.codes.clone());
         let mut names = Vec::new();
-        let mut certain = 0;
+        for column in self.candidates.extract_if(.., |column| column.has_machine_title()) {
+            let divided = column.divide(&series);
+            if series_count(&divided) > series_count(&series) {
+                series = divided;
+                names.push(column.name);
+            }
+        }
+        let mut certain = names.len();
         let shared_times = self.disorder(&series).shared_times;
         while let Some((best, parts_levels)) = self.best_candidate(&series) {
             let column = self.candidates.remove(best);
@@ -181,7 +248,7 @@ impl Survey {
             let mut steps = before.steps.iter().zip(&after.steps);
             let parts_levels = column.is_text
                 && steps.any(|(before, after)| *after > 0.0 && *before > MIN_CALMING * after)
-                && self.alternates(column);
+                && (self.alternates(column) || self.runs_side_by_side(column));
             if (parts_times || parts_levels) && MIN_ROWS * after.series <= series.len() {
                 fitting.push((!column.is_text, after.shared_times, at, parts_levels));
             }
@@ -196,8 +263,19 @@ impl Survey {
         MIN_ROWS * changes.count() >= self.order.len()
     }
 
+    /// Whether the values of a column have steady rates over the same time, as machines do whose rates differ. Modes take turns.
+    fn runs_side_by_side(&self, column: &Candidate) -> bool {
+        let mut times = vec![Vec::new(); column.known.len()];
+        for &(time, row) in &self.order {
+            times[column.codes[row]].push(time);
+        }
+        let last_to_begin = times.iter().filter_map(|own| own.first()).max();
+        let first_to_end = times.iter().filter_map(|own| own.last()).min();
+        last_to_begin < first_to_end && times.iter().all(|own| has_steady_rate(own))
+    }
+
     fn disorder(&self, series: &[usize]) -> Disorder {
-        let mut last = vec![None; series.iter().max().map_or(0, |highest| highest + 1)];
+        let mut last = vec![None; series_count(series)];
         let mut disorder =
             Disorder { series: last.len(), shared_times: 0, steps: vec![0.0; self.compared.len()] };
         for &(time, row) in &self.order {
@@ -214,6 +292,22 @@ impl Survey {
     }
 }
 
+/// The series of rows are numbered from 0.
+fn series_count(series: &[usize]) -> usize {
+    series.iter().max().map_or(0, |highest| highest + 1)
+}
+
+fn has_steady_rate(times: &[i64]) -> bool {
+    let mut intervals: Vec<f64> =
+        times.windows(2).map(|pair| pair[1].abs_diff(pair[0]) as f64).collect();
+    if intervals.len() < MIN_ROWS {
+        return false;
+    }
+    intervals.sort_unstable_by(f64::total_cmp);
+    let covered = intervals[intervals.len() / 2] * intervals.len() as f64;
+    covered >= MIN_COVERED_SHARE * intervals.iter().sum::<f64>()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -226,7 +320,7 @@ mod tests {
             .map(row)
             .map(|(second, cells)| format!("{},{cells}\n", 1_790_000_000 + second));
         std::fs::write(&file, format!("time,{header}\n{}", String::from_iter(lines))).unwrap();
-        name_columns(&file, &Options::default())
+        name_columns(&Reading::open(&file, &Options::default()).unwrap())
     }
 
     #[test]
@@ -239,6 +333,20 @@ mod tests {
         );
         let two_sites = |at| (at / 6, format!("p{},s{},1.5", at / 3 % 2, at % 3));
         assert_eq!(found("site,silo,t", two_sites), ["silo", "site"]);
+    }
+
+    #[test]
+    fn machines_are_found_by_their_title_or_at_unequal_rates() {
+        let alike = |at| (at, format!("{},5.{}", at % 2 + 1, at % 7));
+        assert_eq!(found("Device ID,t", alike), ["Device ID"]);
+        assert!(found("sensor,t", alike).is_empty());
+        let one_after_the_other = |at| (at, format!("m{},5.{}", at / 120, at % 7));
+        assert_eq!(found("machine,t", one_after_the_other), ["machine"]);
+        let one_is_slow = |at: usize| {
+            let (silo, level) = if at % 20 == 10 { ("slow", 80) } else { ("fast", 20) };
+            (at, format!("{silo},{level}.{}", at % 7))
+        };
+        assert_eq!(found("silo,t", one_is_slow), ["silo"]);
     }
 
     #[test]

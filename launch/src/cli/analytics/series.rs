@@ -11,7 +11,7 @@ use tidewire_detect::is_measurement;
 use tidewire_files::rows::{Imported, Rejected};
 use tidewire_forecast::Zone;
 
-use super::machines;
+use super::machines::{self, MachineColumns};
 use crate::base::output;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast::time_zone;
@@ -82,6 +82,7 @@ pub(super) fn point_column(source: &tidewire_csv::Reading) -> Option<usize> {
 pub fn read(
     file: &Path,
     reading: &CsvFormat,
+    machine_columns: &MachineColumns,
     wanted: &[String],
     only: &[String],
 ) -> anyhow::Result<Table> {
@@ -92,11 +93,11 @@ pub fn read(
     );
     let failed = || format!("cannot scan {}", file.display());
     let mut source = tidewire_csv::Reading::open(file, &reading.options()).with_context(failed)?;
-    let mut name_columns = machines::name_columns(file, &reading.options());
-    name_columns.retain(|name| !wanted.contains(name));
+    let name_columns = machine_columns.of(&source, wanted).with_context(failed)?;
     let mut of_points = Vec::from_iter(point_column(&source));
     of_points.extend(name_columns.iter().filter_map(|name| source.column(name)));
     of_points.sort_unstable();
+    of_points.dedup();
     of_points.iter().for_each(|at| source.take_as_tag(*at));
     let columns = source.columns().to_vec();
     let numbers = (0..columns.len()).filter(|at| columns[*at].kind != Kind::Text);
@@ -188,7 +189,10 @@ pub fn read(
     let texts = texts.filter(|(_, column)| column.kind == Kind::Text);
     let texts: Vec<&str> = texts.map(|(_, column)| &*column.name).collect();
     if !texts.is_empty() {
-        notes.push(format!("text columns are ignored: {}", texts.join(", ")));
+        let texts = texts.join(", ");
+        notes.push(format!(
+            "text columns are ignored: {texts}; --tag takes one as the name of a machine"
+        ));
     }
     let empty = rows.iter().flat_map(|row| &row.values).filter(|value| !value.is_finite()).count();
     if empty > 0 {

@@ -11,7 +11,7 @@ use tidewire_models::{Kind, Model, relations};
 use super::training_report::TrainingReport;
 use crate::base::time::{Range, instant, millis};
 use crate::base::{Progress, Usage, error, output};
-use crate::cli::analytics::machines;
+use crate::cli::analytics::machines::MachineColumns;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -44,6 +44,8 @@ pub struct Args {
     /// Only this collection point (repeatable)
     #[arg(long, value_name = "POINT")]
     pub point: Vec<String>,
+    #[command(flatten)]
+    pub machines: MachineColumns,
     /// Begin at this time: 2026-11-22T10:00:00Z, 2026-11-22, or 10m for 10 minutes ago
     #[arg(long, value_name = "TIME", value_parser = time_or_model)]
     from: Option<TimeOrModel>,
@@ -172,7 +174,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         points: args.point.clone(),
         start,
         end,
-
         window: args.window,
         hop: args.hop,
         decimate: args.decimate,
@@ -183,7 +184,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     options.fit.epochs = args.epochs;
     options.fit.seed = args.seed;
     let types = crate::base::bus::registry(&args.types)?;
-    let dir = machines::recording(&args.dir, json)?;
+    let dir = args.machines.recording(&args.dir, json)?;
     let mut line = Progress::new(json);
     let trained = if let Some(kind) = window_kind {
         let trained =
@@ -224,13 +225,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     report.iter().for_each(TrainingReport::print);
     if let Some(start) = model.start() {
         let (error, own) = (start.error, start.own_error);
-        output::say(&match start.from_other {
-            true => format!(
-                "fine-tuned from the other model: error {error:.4} on held-out rows, {own:.4} from scratch"
-            ),
-            false => format!(
+        output::say(&if start.from_other {
+            let taken = if report.is_some() { "kept the relations of" } else { "fine-tuned from" };
+            format!(
+                "{taken} the other model: error {error:.4} on held-out rows, {own:.4} from scratch"
+            )
+        } else {
+            format!(
                 "trained from scratch: error {own:.4} on held-out rows, {error:.4} with the other model"
-            ),
+            )
         });
     }
     error::left_out(damaged, &args.dir)

@@ -19,6 +19,7 @@ use crate::kinds::detect;
 use crate::kinds::params::Declared;
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    args.machines.refuse()?;
     if let Some(dir) = &args.params.dir {
         series::is_folder(dir)?;
         if !dir.exists() {

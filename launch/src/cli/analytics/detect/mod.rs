@@ -7,6 +7,7 @@ mod results;
 
 use std::path::PathBuf;
 
+use super::machines::MachineColumns;
 use super::series::is_table;
 use crate::base::time::Range;
 use crate::base::{Bus, error};
@@ -55,6 +56,8 @@ pub struct Args {
     /// With --json: print incidents instead of their anomalies
     #[arg(long)]
     pub incidents: bool,
+    #[command(flatten)]
+    pub machines: MachineColumns,
     #[command(flatten)]
     pub reading: CsvFormat,
     #[command(flatten)]

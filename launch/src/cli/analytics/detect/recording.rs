@@ -11,7 +11,6 @@ use tidewire_detect::{DetectOptions, DetectStats, Phase};
 use super::{Args, results};
 use crate::base::error;
 use crate::base::output::{self, count};
-use crate::cli::analytics::machines;
 use crate::cli::analytics::series::is_table;
 
 pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
@@ -31,7 +30,7 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         ..DetectOptions::default()
     };
     let times = args.range.times()?;
-    let dir = &machines::recording(dir, json)?;
+    let dir = &args.machines.recording(dir, json)?;
     let types = args.bus.registry()?;
     let stats = Arc::new(DetectStats::default());
     let (mut anomalies, mut incidents) = (Vec::new(), BTreeMap::new());
