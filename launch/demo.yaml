@@ -10,6 +10,7 @@ version: 1
 args:
   rate: {default: 5000, help: "quotes and trades per second"}
   seed: {default: 1, help: "seed of the market; the machines have their own"}
+  arm_seed: {default: 1, help: "seed of the arm's moves"}
   quiet: {default: 12, help: "seconds before the first fault; 1e9: none, to train on"}
   view: {default: true, help: "whether to show it in Rerun"}
   target: {default: auto, help: "where the viewer shows: auto, spawn, web, save:FILE, connect:URL"}
@@ -64,15 +65,18 @@ nodes:
   arm1:
     kind: arm
     site: plant
-    needs: plant-recorder
+    needs: [plant-recorder, plant-detector]
     resources: {deadline: 5ms}
-    params: {seed: 14}
+    params:
+      seed: "${arm_seed}"
+      faults: {kinds: [collision], first_s: "${quiet}", every_s: 40}
 
   plant-detector:
     kind: detect
     site: plant
     needs: plant-recorder
-    params: {models: [models/vibration.twm, models/current.twm, models/temperature.twm]}
+    params:
+      models: [models/vibration.twm, models/current.twm, models/temperature.twm, models/joint_states.twm]
 
   plant-bridge:
     kind: bridge

@@ -82,6 +82,10 @@ fn sample_counts_match_exactly() {
     for key in ["injected", "found", "missed", "false"] {
         assert!(report["anomalies"][key].is_u64(), "{key} in {report}");
     }
+    let plant = scratch.path().join("plant");
+    let sql = "SELECT text FROM incident_explanation WHERE point = 'plant/arm1'";
+    let said = cli(&["query", "-d", text(&plant), "--format", "csv", sql]).succeeds().out;
+    assert!(said.contains("effort[2] is ") && said.contains(" N*m below what "), "{said}");
 }
 
 #[test]

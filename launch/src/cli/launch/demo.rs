@@ -9,12 +9,13 @@ use super::up::{self, Run};
 use crate::up::run::Display;
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
-const FILES: [(&str, &[u8]); 8] = [
+const FILES: [(&str, &[u8]); 9] = [
     ("launch.schema.json", include_bytes!("../../../launch.schema.json")),
     ("demo.yaml", include_bytes!("../../../demo.yaml")),
     ("boards/plant/pumps.yaml", include_bytes!("../../../boards/plant/pumps.yaml")),
     ("boards/exchange/quotes.yaml", include_bytes!("../../../boards/exchange/quotes.yaml")),
     ("models/current.twm", include_bytes!("../../../models/current.twm")),
+    ("models/joint_states.twm", include_bytes!("../../../models/joint_states.twm")),
     ("models/quotes.twm", include_bytes!("../../../models/quotes.twm")),
     ("models/temperature.twm", include_bytes!("../../../models/temperature.twm")),
     ("models/vibration.twm", include_bytes!("../../../models/vibration.twm")),
