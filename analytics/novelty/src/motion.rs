@@ -21,8 +21,9 @@ const OWN_POSES: usize = 5;
 /// A machine moves freely if this share of its recent poses were new ones on the move.
 const FREE_SHARE: f64 = 0.15;
 const MEMORY_POSES: u64 = 500;
-/// A field takes part in the moves if it glides to this share of the poses.
+/// A field takes part in the moves once it glides to this share of the poses, and until it glides to less than the second share.
 const PART_SHARE: f64 = 0.02;
+const MIN_PART_SHARE: f64 = 0.002;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Path {
@@ -35,6 +36,7 @@ struct Path {
     highest: f64,
     /// The share of the recent poses that it has glided to.
     glide_share: f64,
+    takes_part: bool,
 }
 
 impl Path {
@@ -46,6 +48,7 @@ impl Path {
         lowest: f64::NAN,
         highest: f64::NAN,
         glide_share: 0.0,
+        takes_part: false,
     };
 
     fn push(&mut self, value: f64) {
@@ -80,10 +83,7 @@ impl Motion {
 
     /// The last row without the fields that take part in the moves.
     pub fn resting_fields(&self) -> Vec<f64> {
-        self.paths
-            .iter()
-            .map(|path| if path.glide_share < PART_SHARE { path.last } else { f64::NAN })
-            .collect()
+        self.paths.iter().map(|path| if path.takes_part { f64::NAN } else { path.last }).collect()
     }
 
     pub fn push(&mut self, row: &[f64]) {
@@ -97,9 +97,8 @@ impl Motion {
         let gliding = self.paths.iter().filter(|path| path.glides()).count();
         let is_moving =
             gliding >= MIN_MOVING_FIELDS && gliding as f64 >= MOVING_SHARE * changing as f64;
-        let is_new = is_moving
-            && self.poses.len() > OWN_POSES
-            && self.poses.iter().skip(OWN_POSES).all(|pose| self.is_far_from(pose));
+        let is_new =
+            is_moving && self.poses.iter().skip(OWN_POSES).all(|pose| self.is_far_from(pose));
         let memory = (self.rows / POSE_ROWS).min(MEMORY_POSES) as f64;
         self.new_share += (f64::from(is_new) - self.new_share) / memory;
         if is_moving {
@@ -108,6 +107,8 @@ impl Motion {
         }
         for path in &mut self.paths {
             path.glide_share += (f64::from(path.glides()) - path.glide_share) / memory;
+            let needed = if path.takes_part { MIN_PART_SHARE } else { PART_SHARE };
+            path.takes_part = path.glide_share >= needed;
             *path = Path { progress: 0.0, length: 0.0, longest: 0.0, ..*path };
         }
     }
