@@ -51,11 +51,22 @@ const QUOTA_SCALE: f64 = 4.0;
 /// A stay outside the known states, or several at the same place.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Excursion {
-    /// The fields' means at the highest score.
+    /// The fields' means over its rows in alarm. Those at the highest score will not do: the covariance view may peak when the fields are back.
     means: Vec<f64>,
-    peak: f64,
+    alarm_rows: u32,
     rows: u32,
     visits: u32,
+}
+
+impl Excursion {
+    fn add_means(&mut self, means: Vec<f64>) {
+        self.means.resize(means.len(), f64::NAN);
+        self.alarm_rows += 1;
+        let share = f64::from(self.alarm_rows).recip();
+        for (own, new) in self.means.iter_mut().zip(means) {
+            *own = if own.is_finite() { *own + share * (new - *own) } else { new };
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -226,11 +237,9 @@ impl Joint {
     /// Begins, extends or ends an excursion, and lets the views learn the row.
     fn follow(&mut self, score: f64) {
         if score >= 1.0 {
-            let new = || Excursion { means: Vec::new(), peak: 0.0, rows: 0, visits: 1 };
+            let new = || Excursion { means: Vec::new(), alarm_rows: 0, rows: 0, visits: 1 };
             let excursion = self.excursion.get_or_insert_with(new);
-            if score > excursion.peak {
-                (excursion.means, excursion.peak) = (self.level.means(), score);
-            }
+            excursion.add_means(self.level.means());
         }
         self.calm = if score >= 1.0 { 0 } else { self.calm.saturating_add(1) };
         let is_excursion = self.excursion.is_some();

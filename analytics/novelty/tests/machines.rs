@@ -361,3 +361,18 @@ fn an_arm_may_move_anywhere_but_its_supply_may_not_sag() {
     let states: Vec<_> = found.into_iter().filter(|it| it.kind == Kind::State).collect();
     assert_only(&states, 0, Kind::State, 4, 2490..2520);
 }
+
+#[test]
+fn the_third_stop_of_a_pump_is_a_known_mode() {
+    let mut wave = 0.0;
+    let found = scan(DEFAULT_SENSITIVITY, 0..3700, |row| {
+        wave = 0.98 * wave + 0.2 * noise(row, 0);
+        let speed = 1500.0 + 200.0 * wave;
+        let flow = 0.02 * speed + 0.1 * noise(row, 1);
+        let pressure = (speed / 1000.0).powi(2) + 0.02 * noise(row, 2);
+        [speed, flow, pressure, 1.0].map(|value| value * during(0..600, row % 900))
+    });
+    let long_states = found.iter().filter(|it| it.kind == Kind::State && it.end - it.start > 200);
+    let stops: Vec<i64> = long_states.map(|it| it.start / 900).collect();
+    assert_eq!(stops, [0, 1], "{found:?}");
+}
