@@ -3,12 +3,17 @@
 /// The L2 penalty, relative to the mean square of the inputs.
 const PENALTY: f64 = 1e-2;
 
+/// The weights say nothing about inputs that are this many times farther apart than all that they were fitted to.
+const MAX_EXTRAPOLATION: f64 = 2.0;
+
 /// Weights for each of the next values.
 #[derive(Clone, Debug)]
 pub struct Ridge {
     inputs: usize,
     /// One row per step of the horizon.
     weights: Vec<f64>,
+    /// The range of the values that were inputs in the fit.
+    input_range: f64,
 }
 
 impl Ridge {
@@ -25,7 +30,8 @@ impl Ridge {
         let sums = all.reduce(|mut all, own| {
             all.square.iter_mut().zip(&own.square).for_each(|(all, own)| *all += own);
             all.next.iter_mut().zip(&own.next).for_each(|(all, own)| *all += own);
-            NormalEquations { rows: all.rows + own.rows, ..all }
+            let input_range = all.input_range.max(own.input_range);
+            NormalEquations { rows: all.rows + own.rows, input_range, ..all }
         })?;
         let penalty = penalty * sums.rows as f64;
         sums.solve(inputs, penalty)
@@ -48,9 +54,12 @@ impl Ridge {
         self.weights.chunks(self.inputs).next_back().map(|own| last + product(own, &known))
     }
 
-    /// Predicts the values at these horizons, from 1.
+    /// Predicts the values at these horizons, from 1. `None` if the last values move far more than any in the fit.
     pub(crate) fn at(&self, values: &[f64], horizons: &[usize]) -> Option<Vec<f64>> {
         let (known, last) = self.known(values)?;
+        if range(&known) > MAX_EXTRAPOLATION * self.input_range {
+            return None;
+        }
         let weights = |horizon: usize| self.weights.chunks(self.inputs).nth(horizon - 1);
         horizons.iter().map(|horizon| Some(last + product(weights(*horizon)?, &known))).collect()
     }
@@ -72,6 +81,7 @@ struct NormalEquations {
     square: Vec<f64>,
     /// The products of each target with each input.
     next: Vec<f64>,
+    input_range: f64,
 }
 
 impl NormalEquations {
@@ -101,7 +111,8 @@ impl NormalEquations {
         };
         let square = (0..inputs).flat_map(with_inputs).collect();
         let next = (inputs..width).flat_map(with_inputs);
-        Some(Self { rows, square, next: next.collect() })
+        let input_range = range(&values[..values.len() - steps]);
+        Some(Self { rows, square, next: next.collect(), input_range })
     }
 
     fn solve(mut self, inputs: usize, penalty: f64) -> Option<Ridge> {
@@ -115,8 +126,14 @@ impl NormalEquations {
         for sums in self.next.chunks_mut(inputs) {
             solve(&self.square, sums);
         }
-        Some(Ridge { inputs, weights: self.next })
+        Some(Ridge { inputs, weights: self.next, input_range: self.input_range })
     }
+}
+
+fn range(values: &[f64]) -> f64 {
+    let highest = values.iter().copied().fold(f64::MIN, f64::max);
+    let lowest = values.iter().copied().fold(f64::MAX, f64::min);
+    highest - lowest
 }
 
 pub(crate) fn product(one: &[f64], other: &[f64]) -> f64 {

@@ -48,3 +48,18 @@ fn random_walks_have_no_cycle() {
     assert!(cycles <= 6, "{cycles}");
     assert!(own_error < 1.05 * naive_error, "{}", own_error / naive_error);
 }
+
+#[test]
+fn a_pulse_shortly_before_the_end_is_not_amplified() {
+    for pulse_start in (170..195).step_by(3) {
+        let mut noise = crate::noise();
+        let mut forecaster = tidewire_forecast::Forecaster::new(ForecastOptions::default());
+        for row in 0..200 {
+            let pulse = if (pulse_start..pulse_start + 5).contains(&row) { 20.0 } else { 0.0 };
+            forecaster.push(20.0 + 0.2 * noise() + pulse);
+        }
+        let values = forecaster.forecast().values;
+        let is_plausible = |value: &f64| (15.0..30.0).contains(value);
+        assert!(values.iter().all(is_plausible), "from row {pulse_start}: {values:?}");
+    }
+}
