@@ -8,10 +8,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ModelError {
     /// Not enough to learn from.
-    #[error(
-        "{windows} windows of {length} rows are too few to train the model `{kind}` (at least {needed}): \
-         record for longer, or choose a shorter window or hop"
-    )]
+    #[error("{}", too_little_data(.kind, *.windows, *.length, *.needed))]
     TooLittleData { kind: &'static str, windows: usize, length: usize, needed: usize },
     /// The autoencoder halves a window three times.
     #[error("window of {length} rows: an autoencoder needs a multiple of 8, at least 16")]
@@ -73,4 +70,14 @@ pub enum ModelError {
     /// The tensor library failed.
     #[error("tensor computation failed: {0}")]
     Tensor(String),
+}
+
+fn too_little_data(kind: &str, windows: usize, length: usize, needed: usize) -> String {
+    let too_few = format!("are too few to train the model `{kind}` (at least {needed})");
+    if kind == crate::relations::KIND {
+        return format!("{windows} rows that follow another {too_few}: record for longer");
+    }
+    format!(
+        "{windows} windows of {length} rows {too_few}: record for longer, or choose a shorter window or hop"
+    )
 }

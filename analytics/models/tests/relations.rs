@@ -160,3 +160,28 @@ fn spikes_that_recur_in_fast_rows_are_no_alarms() {
     let found = alarms(&model, "fan", &later, 0.3);
     assert!(found.len() >= 40 && found[0] >= 1900, "{found:?}");
 }
+
+#[test]
+fn a_glitch_in_the_history_does_not_loosen_a_relation() {
+    let mut history = fan(0..900, 3.0);
+    for (_, row) in &mut history {
+        row[POWER] = 100.0 * row[0];
+    }
+    history[400].1[POWER] = -9999.0;
+    let explained = fit(&one("fan", history), None).explained(0);
+    assert!(explained > Some(0.99), "{explained:?}");
+}
+
+#[test]
+fn a_flag_is_reported_only_when_it_is_wrong() {
+    let pump = |row: i64, speed: f64| {
+        let is_on = f64::from(row % 50 < 30);
+        (row * MINUTE, vec![is_on, is_on * (speed + (row * row % 7) as f64)])
+    };
+    let model = fit(&one("pump", (0..900).map(|row| pump(row, 1000.0)).collect()), None);
+    let mut later: Vec<TimedRow> = (900..1000).map(|row| pump(row, 1100.0)).collect();
+    later[60].1[0] = 0.0;
+    let (_, mut residuals) = model.start("pump", later[0].0, 0.3);
+    let deviations = residuals.push_all(&model, &later).unwrap();
+    assert_eq!(deviations.iter().position(|row| row[0].score >= 1.0), Some(60));
+}

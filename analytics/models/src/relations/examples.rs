@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use super::limits::HEALTHY_SHARE;
 use super::matrix::Matrix;
-use super::signals::{ExampleReader, Signal, example_width};
+use super::signals::{ExampleReader, MAX_STANDARD, Signal, example_width};
 use super::{Fleet, KIND};
 use crate::ModelError;
 
@@ -55,7 +56,26 @@ impl Examples {
                 needed: MIN_ROWS,
             });
         }
-        Ok(all)
+        Ok(all.without_glitches())
+    }
+
+    /// One value such as a logger's -9999 weighs as much as 900 others in a regression. Many such values are no glitches.
+    fn without_glitches(self) -> Self {
+        let is_clipped = |input: &f32| f64::from(input.abs()) >= MAX_STANDARD;
+        let examples = self.inputs.values.chunks(self.inputs.width);
+        let has_glitch: Vec<bool> = examples.map(|inputs| inputs.iter().any(is_clipped)).collect();
+        let count = has_glitch.iter().filter(|has_glitch| **has_glitch).count();
+        // A value is an input of two examples.
+        let is_rare = count as f64 <= 2.0 * (1.0 - HEALTHY_SHARE) * has_glitch.len() as f64;
+        if count > 0 && is_rare { self.without(&has_glitch) } else { self }
+    }
+
+    /// The distance between the two values of a field that has no others, such as a switch.
+    pub fn flag_step(&self, field: usize) -> Option<f32> {
+        let mut values = self.inputs.column(field);
+        let first = values.next()?;
+        let second = values.find(|value| *value != first)?;
+        values.all(|value| value == first || value == second).then_some((second - first).abs())
     }
 
     /// Those of some examples whose rows had a value of a field.

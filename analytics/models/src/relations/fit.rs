@@ -122,6 +122,11 @@ impl Candidate {
         // Each of many fields exceeds its limits now and then, but a healthy row should exceed none.
         let factor = quantile(&highest_scores, HEALTHY_SHARE).max(1.0);
         limits.iter_mut().for_each(|limits| limits.widen(factor as f32));
+        for (track, limits) in limits.iter_mut().enumerate() {
+            if let Some(step) = examples.flag_step(track % fields) {
+                limits.allow_for_flag(step);
+            }
+        }
         let within_series = examples.inputs.clone().centred(&examples.ranges, fields);
         let spreads = (0..fields).map(|field| within_series.rms(field)).collect();
         Ok(Self { signals, spreads, predictors, limits, offsets, outages: None })

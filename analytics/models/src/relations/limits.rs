@@ -19,6 +19,8 @@ const PEAK_PARTS: usize = 10;
 const SHORT_TRAINING_MARGIN: f64 = 10.0;
 /// Residuals below this share of a field's deviation are no fault, however exact a relation was.
 const MIN_UNIT: f64 = 0.01;
+/// A flag is right or wrong. A prediction that misses it by this share of its step still says the same.
+const FLAG_SHARE: f32 = 0.3;
 /// A statistic counts as at most this multiple of the last few residuals, so that an alarm ends with its cause.
 const MAX_AFTERGLOW: f32 = 2.0;
 /// A fault has ended when the last few residuals are this share of the earlier ones.
@@ -130,6 +132,11 @@ impl Limits {
 
     pub fn widen(&mut self, factor: f32) {
         self.each().for_each(|limit| *limit *= factor);
+    }
+
+    /// Tolerates what cannot be the other value of a flag with this step.
+    pub fn allow_for_flag(&mut self, step: f32) {
+        self.each().for_each(|limit| *limit = limit.max(FLAG_SHARE * step));
     }
 
     pub fn raise_to(&mut self, mut other: Self) {

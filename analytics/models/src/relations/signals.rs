@@ -14,7 +14,7 @@ const STEP_PARTS: usize = 40;
 /// The weight of a value in the recent level of a field that wanders.
 const LEVEL_WEIGHT: f64 = 0.18;
 /// Standardised signals are clipped to this, so that one wild value decides no fit.
-const MAX_STANDARD: f64 = 30.0;
+pub const MAX_STANDARD: f64 = 30.0;
 /// Larger values count as missing, since their squares would overflow.
 const MAX_MAGNITUDE: f64 = 1e100;
 const SECONDS_PER_DAY: f64 = 86_400.0;
