@@ -56,6 +56,29 @@ fn the_pumps_of_a_file_are_learned_and_forecast_apart_and_a_leak_is_explained() 
 }
 
 #[test]
+fn a_frozen_sensor_is_stuck_with_a_model_too_and_no_other_is_blamed() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("fan.csv");
+    let model = dir.path().join("fan.twm");
+    let rows = (0..700).map(|row| {
+        let rpm = 1000.0 + 400.0 * noise(row, 0);
+        let flow = if row < 600 { rpm / 10.0 + noise(row, 1) } else { 120.0 };
+        format!("{},{rpm:.1},{flow:.2}\n", START_SECONDS + 60 * row)
+    });
+    std::fs::write(&file, format!("time,rpm,flow\n{}", String::from_iter(rows))).unwrap();
+    let end = "2026-09-21T22:00:00Z";
+    cli(&["train", "-d", text(&file), "--topic", "fan", "--to", end, "-o", text(&model)])
+        .succeeds();
+
+    let detect = ["detect", text(&model), "-d", text(&file), "--from", end, "--json"];
+    assert_eq!(cli(&detect).succeeds().json()[0]["kind"], "stuck");
+    let found = cli(&[&detect[..], &["--incidents"]].concat()).succeeds().json();
+    assert_eq!(found[0]["kind"], "stuck", "{found}");
+    let explanations = found[0]["explanations"].as_array().unwrap();
+    assert!(explanations.iter().map(|it| &it["field"]).eq(["flow"]), "{found}");
+}
+
+#[test]
 fn the_pumps_of_a_pipe_are_forecast_apart() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("pumps.csv");

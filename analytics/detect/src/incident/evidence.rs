@@ -48,6 +48,10 @@ impl Symptoms {
         self.0 == 0
     }
 
+    pub fn is_stuck(self) -> bool {
+        self.0 & Self::STUCK != 0
+    }
+
     pub fn are_among(self, other: Self) -> bool {
         let other = if other.is_empty() { Self(Self::VALUES) } else { other };
         // A direction counts only where both are known.

@@ -32,7 +32,7 @@ pub fn explanation_topic(topic: &str) -> String {
 }
 
 /// What happened, for the last part of an anomaly's `model`. A model of windows has the name of a detector there.
-fn kind_of(model: &str) -> &str {
+pub fn kind_of(model: &str) -> &str {
     match model.rsplit('/').next().unwrap_or_default() {
         "autoencoder" | "shock" => "event",
         "pca" | "drift" => "state",

@@ -164,7 +164,10 @@ impl Incident {
 
     /// What its leading fields did, where a model or a new tone says so.
     pub fn explanations(&self) -> Vec<event::IncidentExplanation> {
-        let explained = self.fields.iter().filter(|field| !field.explanation.is_empty());
+        // The predictions of the other fields rest on the stuck one, so they would blame healthy sensors.
+        let is_to_blame = |field: &&Field| self.kind != "stuck" || field.symptoms.is_stuck();
+        let suspects = self.fields.iter().filter(is_to_blame);
+        let explained = suspects.filter(|field| !field.explanation.is_empty());
         let samples = explained.zip(0..MAX_EXPLAINED_FIELDS).map(|(field, rank)| {
             let (times_ns, expected) = field.explanation.expected.iter().copied().unzip();
             event::IncidentExplanation {

@@ -23,6 +23,9 @@ const STEP_ROWS: f64 = 32.0;
 /// and a pause counts as at most this many intervals.
 const MAX_STEPS: f64 = 10.0;
 
+/// A state is dated back by up to so many rows, so it may seem to begin before its cause.
+const ONSET_ROWS: i64 = 12;
+
 /// A field's anomalous subsequence, and its nearest earlier neighbour.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Near {
@@ -50,6 +53,12 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     pub fn relations(&self) -> Option<&Relations> {
         self.model?.relations()
+    }
+
+    /// The `model` of an anomaly of this kind.
+    fn model_and_kind(&self, kind: Kind) -> String {
+        let detector = self.model.map_or("novelty", |model| &model.header().id);
+        format!("{detector}/{}", kind.name())
     }
 
     /// The name of the series in a model.
@@ -93,6 +102,8 @@ pub(super) struct Series {
 struct Events {
     /// Findings in quick succession are merged into the open event.
     open: Option<Anomaly>,
+    /// The open event began when a sensor got stuck, which explains its other findings.
+    is_caused_by_stuck: bool,
     /// Of the recent events; the last one may be open.
     evidence: VecDeque<Evidence>,
     excursions: Excursions,
@@ -339,6 +350,7 @@ impl Series {
 impl Events {
     fn close(&mut self, noticed: i64, out: &mut Vec<Detection>) {
         let open = self.open.take();
+        self.is_caused_by_stuck = false;
         out.extend(open.map(|anomaly| Detection { phase: Phase::Closed, noticed, anomaly }));
     }
 
@@ -363,7 +375,7 @@ impl Events {
     /// Opens an event for a finding, or merges it into the open one.
     fn add(&mut self, context: &Context<'_>, finding: &Finding, step: i64) {
         let kind = finding.kind.name();
-        let Self { open, evidence, near, .. } = self;
+        let Self { open, evidence, near, is_caused_by_stuck, .. } = self;
         let open = open.get_or_insert_with(|| {
             evidence.push_back(Evidence::new(finding.start, step).of_machine(context.tags()));
             evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
@@ -394,11 +406,15 @@ impl Events {
                 near.push_back((open.start_ns, Near { field, like }));
                 near.drain(..near.len().saturating_sub(MAX_RECENT_EVENTS));
             }
-            let detector = context.model.map_or("novelty", |model| &model.header().id);
-            open.model = format!("{detector}/{kind}");
+            open.model = context.model_and_kind(finding.kind);
         } else {
             let more = own.into_iter().filter(|field| !open.fields.contains(field));
             open.fields.extend(more.collect::<Vec<_>>());
+        }
+        let onset_end = open.start_ns.saturating_add(step.saturating_mul(ONSET_ROWS));
+        *is_caused_by_stuck |= finding.kind == Kind::Stuck && finding.start <= onset_end;
+        if *is_caused_by_stuck && open.model == context.model_and_kind(Kind::State) {
+            open.model = context.model_and_kind(Kind::Stuck);
         }
     }
 }

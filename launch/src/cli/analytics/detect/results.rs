@@ -1,7 +1,7 @@
 //! What the scans of files and recordings have in common: their state, and how they print.
 
 use serde_json::{Value, json};
-use tidewire_detect::incident::{Incident, Incidents, Verdict};
+use tidewire_detect::incident::{Incident, Incidents, Verdict, kind_of};
 use tidewire_detect::{Near, StateDir};
 use tidewire_novelty::Likeness;
 use tidewire_types::event::Anomaly;
@@ -30,7 +30,7 @@ pub fn anomaly(a: &Anomaly, near: Option<&Near>, incident: &str) -> Value {
     let mut object = json!({
         "point": a.point, "topic": a.topic, "start_ns": a.start_ns, "end_ns": a.end_ns,
         "score": a.score, "threshold": a.threshold, "fields": a.fields, "model": a.model,
-        "incident": incident,
+        "kind": kind_of(&a.model), "incident": incident,
     });
     if let Some(near) = near {
         object["like"] = like(&near.field, &near.like);
@@ -77,9 +77,9 @@ pub fn print(incidents: &[Incident], all: bool, scanned: &str) {
     }
 }
 
-/// A table with a sentence for each incident that has one.
+/// A table with what the leading fields of each incident did. Either side of a broken relation may be at fault, so it has two.
 fn explained(incidents: &[&Incident]) -> String {
-    let leading = incidents.iter().filter_map(|it| it.explanations().into_iter().next());
+    let leading = incidents.iter().flat_map(|it| it.explanations().into_iter().take(2));
     let rows: Vec<_> = leading.map(|it| vec![it.id, it.text]).collect();
     if rows.is_empty() {
         return String::new();
