@@ -79,11 +79,8 @@ struct Origin {
 
 /// The tags of an anomaly's machine, which precede the name of each field: `oven=a/celsius`.
 fn tags_of(anomaly: &Anomaly) -> &str {
-    // A model of windows has other kinds, and one anomaly for all machines of a collection point.
-    let is_of_one_machine =
-        ["/event", "/state", "/stuck", "/silent"].iter().any(|kind| anomaly.model.ends_with(kind));
     match anomaly.fields.first().and_then(|field| field.rsplit_once('/')) {
-        Some((tags, _)) if is_of_one_machine && tags.contains('=') => tags,
+        Some((tags, _)) if tags.contains('=') => tags,
         _ => "",
     }
 }
@@ -181,7 +178,7 @@ mod tests {
             let fields = fields.iter().map(|it| it.to_string()).collect();
             open.apply(
                 Guid::default(),
-                Anomaly { fields, ..anomaly("gateway", 10, 2.0, "novelty/state") },
+                Anomaly { fields, ..anomaly("gateway", 10, 2.0, "kilns/pca") },
             );
             Vec::from_iter(open.result().rows.into_iter().filter_map(|mut row| row.pop()))
         };
