@@ -25,7 +25,8 @@ export async function queryExplanations(id: string, signal: AbortSignal): Promis
   if (!(await findTable(TOPIC))) {
     return [];
   }
-  const isCurrent = 'row_number() OVER (PARTITION BY "rank" ORDER BY time DESC) = 1';
+  // A review or a restart of the detector publishes an explanation again, without its values.
+  const isCurrent = 'row_number() OVER (PARTITION BY "rank" ORDER BY cardinality(expected) > 0 DESC, time DESC) = 1';
   const rows = await queryRows(`SELECT topic, field, text, times_ns, expected FROM ${TOPIC} WHERE id = ${literal(id)} QUALIFY ${isCurrent} ORDER BY "rank"`, signal);
   return rows.map((row) => ({
     topic: String(row["topic"]),
