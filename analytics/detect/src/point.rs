@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tidewire_bus::origin::point_of_key;
 use tidewire_idl::SampleInfo;
+use tidewire_types::line::read_tags;
 
 /// The bound of the key member `point` in `Anomaly`, `Incident` and `Forecast`.
 const MAX_PUBLISHED_BYTES: usize = 63;
@@ -15,6 +16,15 @@ pub(crate) fn of_sample<'a>(info: &'a SampleInfo, key_point: Option<&'a str>) ->
         Some(key_point) => point_of_key(&info.point, key_point),
         None => Cow::Borrowed(&info.point),
     }
+}
+
+/// Whether `--point` chooses a series. One without a collection point, as in most files, goes by the values of its tags.
+pub(crate) fn is_chosen(point: &str, tags: &str, is_wanted: impl Fn(&str) -> bool) -> bool {
+    if is_wanted(point) {
+        return true;
+    }
+    point.is_empty()
+        && read_tags(tags).is_ok_and(|tags| tags.iter().any(|(_, value)| is_wanted(value)))
 }
 
 /// Shortens a point that a result cannot hold. A checksum keeps it apart from similar ones.

@@ -150,7 +150,10 @@ pub(crate) fn read_healthy_rows(
 ) -> Result<u64, DetectError> {
     let topic = source.name();
     let faults = Faults::read(recording, options)?;
-    let points = (!options.points.is_empty()).then(|| options.points.clone());
+    // The store selects a topic's points. The rows of a table may be chosen by their tags.
+    let is_by_row = matches!(source, Source::Table(_)) && !options.points.is_empty();
+    let points = (!options.points.is_empty() && !is_by_row).then(|| options.points.clone());
+    let is_wanted = |name: &str| options.points.iter().any(|wanted| wanted == name);
     let selection =
         Selection { sources: vec![source], points, start: options.start, end: options.end };
     let mut skipped = 0;
@@ -161,7 +164,8 @@ pub(crate) fn read_healthy_rows(
         };
         let point = point::of_sample(&sample.info, row.point);
         let time = sample.info.source_time;
-        if row.concerned && !faults.overlap(&point, time) {
+        let is_chosen = !is_by_row || point::is_chosen(&point, row.group, is_wanted);
+        if row.concerned && is_chosen && !faults.overlap(&point, time) {
             let key = SeriesKey::new(&topic, &point, row.group);
             take(key, Row { time, sequence: sample.info.sequence, values: row.values.to_vec() });
         }

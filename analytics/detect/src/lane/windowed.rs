@@ -154,7 +154,7 @@ impl WindowDetector {
         // Most samples can share the string of their writer.
         let point: Arc<str> =
             if *point == *sample.info.point { sample.info.point.clone() } else { point.into() };
-        if !row.concerned || !scope.includes(&point) {
+        if !row.concerned || !scope.includes(&point, row.group) {
             return;
         }
         let entry = self.series.entry((point, row.group.to_string()));

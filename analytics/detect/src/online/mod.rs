@@ -87,8 +87,8 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
-    pub fn includes(&self, point: &str) -> bool {
-        self.points.is_empty() || self.points.contains(point)
+    pub fn includes(&self, point: &str, tags: &str) -> bool {
+        self.points.is_empty() || point::is_chosen(point, tags, |name| self.points.contains(name))
     }
 
     /// Counts the fields of a new series, if they are within the limit.
@@ -195,7 +195,7 @@ impl OnlineDetector {
             return;
         };
         let point = point::of_sample(&sample.info, row.point);
-        if !row.concerned || !scope.includes(&point) {
+        if !row.concerned || !scope.includes(&point, row.group) {
             return self.say_left_out();
         }
         let (time, now) = (sample.info.source_time, delivery.now);
@@ -344,7 +344,7 @@ impl OnlineDetector {
         let (fields, all): (Vec<String>, Vec<(&str, &str, Watched)>) = postcard::from_bytes(saved)?;
         self.setup.extractor.continue_with(&fields);
         for (point, group, mut watched) in all {
-            if scope.includes(point) && scope.admit(watched.series.width()) {
+            if scope.includes(point, group) && scope.admit(watched.series.width()) {
                 watched.arrivals.restore();
                 self.series.insert((point.into(), group.into()), watched);
             }

@@ -49,6 +49,9 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
     let mut incidents: Vec<_> = incidents.into_values().collect();
     incidents.sort_by_key(|it| it.start_ns);
     let s = stats.snapshot();
+    if s.samples > 0 && s.windows == 0 && !options.points.is_empty() {
+        anyhow::bail!("there is nothing to score of {}: check --point", options.points.join(", "));
+    }
     if !json {
         let scanned = format!("{} samples, {} windows", count(s.samples), count(s.windows));
         results::print(&incidents, args.all || !without_model, &scanned);
