@@ -47,11 +47,29 @@ pub(crate) struct LeftOutNotice {
 
 impl LeftOutNotice {
     pub fn update(&mut self, topic: &str, extractor: &Extractor) {
-        let left_out = extractor.left_out();
-        if left_out.len() > self.told {
-            self.told = left_out.len();
-            say_left_out(topic, left_out);
+        if self.has_news(extractor) {
+            say_left_out(topic, extractor.left_out());
         }
+    }
+
+    /// The same for the extractor of a model, whose fields were fixed in training.
+    pub fn update_for_model(&mut self, topic: &str, extractor: &Extractor) {
+        if !self.has_news(extractor) {
+            return;
+        }
+        let left_out = extractor.left_out().map(String::as_str);
+        let names: Vec<&str> = left_out.filter(|name| is_measurement(name)).collect();
+        if !names.is_empty() {
+            let names = names.join(", ");
+            tracing::warn!(
+                "{topic}: not in the model, and not watched unless --live or --topic names the table too: {names}"
+            );
+        }
+    }
+
+    fn has_news(&mut self, extractor: &Extractor) -> bool {
+        let count = extractor.left_out().len();
+        std::mem::replace(&mut self.told, count) < count
     }
 }
 

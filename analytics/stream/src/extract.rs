@@ -269,6 +269,13 @@ impl Extractor {
         }
     }
 
+    /// Lists the fields of lines that it does not read as [left out](Self::left_out).
+    pub fn list_other_fields(&mut self) {
+        if self.line.is_some() {
+            self.slots.filter = Some(|_| false);
+        }
+    }
+
     /// The numbers and sequences that a [growing](Self::growing) extractor has met and does not read.
     pub fn left_out(&self) -> impl ExactSizeIterator<Item = &String> {
         self.slots.left_out.iter()

@@ -47,13 +47,14 @@ impl Runner {
         model: &Arc<Model>,
         options: &DetectOptions,
     ) -> Result<Self, DetectError> {
-        let extractor = Extractor::new(ty, Some(&model.header().fields))?;
+        let mut extractor = Extractor::new(ty, Some(&model.header().fields))?;
         model.check_schema(extractor.type_name(), extractor.fields())?;
         if model.relations().is_none() {
             return Ok(Self::Windows(
                 WindowDetector::new(topic, model, extractor, options)?.into(),
             ));
         }
+        extractor.list_other_fields();
         let mut rows = OnlineDetector::reading(topic, ty.clone(), extractor, options);
         rows.set_model(model.clone());
         Ok(Self::Rows(rows.into()))

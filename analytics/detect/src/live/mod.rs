@@ -175,6 +175,12 @@ pub fn run_with(
         let lane = &node.engine.lanes()[input];
         let (name, ty) = (lane.topic().to_owned(), lane.ty().clone());
         tracing::info!(topic = name, model = lane.model().header().id, "detecting");
+        if ty.name == Row::TYPE_NAME && node.recording.is_none() {
+            tracing::warn!(
+                table = name,
+                "its rows over HTTP are not seen without a recording: give -d"
+            );
+        }
         let topic = RawTopic::new(&name, ty.name.clone(), KeyReader::new(&ty).is_some());
         let qos = match &profile {
             Some(profile) => profile.reader_qos(&name),

@@ -244,7 +244,12 @@ impl OnlineDetector {
     }
 
     fn say_left_out(&mut self) {
-        self.left_out.update(&self.setup.topic, &self.setup.extractor);
+        let Setup { topic, extractor, model, .. } = &self.setup;
+        if model.is_some() {
+            self.left_out.update_for_model(topic, extractor);
+        } else {
+            self.left_out.update(topic, extractor);
+        }
     }
 
     /// Adds a series whose first row has the time `first`. Returns whether the limit of fields allows it.

@@ -116,6 +116,13 @@ struct Events {
 impl Series {
     /// `first` is the time of its first row.
     pub fn new(context: &Context<'_>, first: i64) -> Self {
+        if context.relations().is_some_and(|model| !model.knows(&context.series())) {
+            tracing::warn!(
+                topic = context.topic,
+                series = context.series(),
+                "the model was not trained on this machine, and takes its first rows for healthy"
+            );
+        }
         let trained =
             context.relations().map(|it| it.start(&context.series(), first, context.alarms));
         let (watch, residuals) = trained.unzip();

@@ -156,6 +156,11 @@ impl Relations {
         self.signals[field].treatment == Treatment::Counter
     }
 
+    /// Whether it was trained on a series. It takes the first rows of another one for healthy.
+    pub fn knows(&self, series: &str) -> bool {
+        self.series.contains_key(series)
+    }
+
     /// Whether it knows the spectrum of a field.
     pub fn has_bands(&self, field: usize) -> bool {
         self.series.values().any(|series| series.bands.contains_key(&field))

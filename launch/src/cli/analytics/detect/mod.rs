@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use super::machines::MachineColumns;
 use super::series::is_table;
 use crate::base::time::Range;
-use crate::base::{Bus, error};
+use crate::base::{Bus, error, output};
 use crate::cli::foreground::TimeLimit;
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
@@ -87,6 +87,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             return recording::run(args, table, json);
         }
         return file::run(table, args, json);
+    }
+    if !args.params.fields.is_empty()
+        && args.params.topics.is_empty()
+        && args.topic.is_empty()
+        && tables < args.params.models.len()
+    {
+        output::note("--field does not apply to a model, which watches the fields of its training");
     }
     if let Some(dir) = args.params.models.iter().find(|path| path.is_dir()) {
         anyhow::bail!("{0} is a folder: for a recording write -d {0}", dir.display());
