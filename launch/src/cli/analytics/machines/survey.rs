@@ -1,14 +1,9 @@
-//! Finds the columns of a CSV file that name its machines, so that their rows are not mixed into one series.
+//! Finds the columns that name machines from the rows of a table.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
 
-use tidewire_csv::{Cell, CsvError, Kind, Line, Options, Reading};
+use tidewire_csv::{Cell, Kind};
 use tidewire_detect::is_measurement;
-
-use super::series::{is_table, point_column};
-use crate::base::{Usage, output};
-use crate::cli::recording::import_cache;
 
 /// A column with more different values names no machines.
 const MAX_NAMES: usize = 10_000;
@@ -42,67 +37,6 @@ const MACHINE_TITLES: [&str; 10] = [
 ];
 /// The rows of a machine cover at least this share of the time from its first to its last.
 const MIN_COVERED_SHARE: f64 = 0.8;
-
-/// The option that names the columns of a file's machines.
-#[derive(Debug, clap::Args)]
-pub struct MachineColumns {
-    /// File: column that names the machines, each of which is a series of its own [default: found from the rows] (repeatable)
-    #[arg(long = "tag", value_name = "COLUMN")]
-    tags: Vec<String>,
-}
-
-impl MachineColumns {
-    /// The recording at a path. A file is imported with its machines' names as tags.
-    pub fn recording(&self, path: &Path, json: bool) -> anyhow::Result<PathBuf> {
-        if !path.is_file() {
-            self.refuse()?;
-        }
-        let is_csv = path.is_file() && is_table(path) && !import_cache::is_other(path);
-        let mut tags = self.tags.clone();
-        // The import reports what is wrong with the file.
-        if is_csv
-            && tags.is_empty()
-            && let Ok(source) = Reading::open(path, &Options::default())
-        {
-            tags = name_columns(&source);
-        }
-        if !tags.is_empty() {
-            output::note(&note(&tags));
-        }
-        import_cache::folder_with_tags(path, &tags, json)
-    }
-
-    /// The columns that tell the machines of a CSV file apart, other than `point`. A column that is `watched` is none of them.
-    pub fn of(&self, source: &Reading, watched: &[String]) -> anyhow::Result<Vec<String>> {
-        if self.tags.is_empty() {
-            let mut found = name_columns(source);
-            found.retain(|name| !watched.contains(name));
-            return Ok(found);
-        }
-        if let Some(unknown) = self.tags.iter().find(|name| source.column(name).is_none()) {
-            let known = source.names().join(", ");
-            anyhow::bail!("--tag: there is no column `{unknown}`; choose from: {known}");
-        }
-        Ok(self.tags.clone())
-    }
-
-    /// Fails if the option is given. Topics and recordings have their tags already.
-    pub fn refuse(&self) -> Result<(), Usage> {
-        if self.tags.is_empty() {
-            return Ok(());
-        }
-        Err(Usage("--tag is for a file: topics and recordings have their own keys and tags".into()))
-    }
-}
-
-pub fn note(columns: &[String]) -> String {
-    format!("each {} is a series of its own", output::plain(&columns.join(" and ")))
-}
-
-/// The columns that appear to tell machines apart, other than `point`. Reading the file itself reports its errors.
-fn name_columns(source: &Reading) -> Vec<String> {
-    Survey::read(source.clone()).map(Survey::name_columns).unwrap_or_default()
-}
 
 /// A column of texts or of integers.
 struct Candidate {
@@ -145,7 +79,7 @@ impl Candidate {
     }
 }
 
-struct Survey {
+pub struct Survey {
     /// The time and the index of each row, in order of time.
     order: Vec<(i64, usize)>,
     point: Option<usize>,
@@ -164,38 +98,28 @@ struct Disorder {
 }
 
 impl Survey {
-    fn read(mut source: Reading) -> Result<Self, CsvError> {
-        let point = point_column(&source);
-        point.iter().for_each(|at| source.take_as_tag(*at));
+    /// `point` is the place of the column that names machines for certain.
+    pub fn new<'a>(columns: impl Iterator<Item = (&'a str, Kind)>, point: Option<usize>) -> Self {
         let mut survey =
             Self { order: Vec::new(), point, candidates: Vec::new(), compared: Vec::new() };
-        for (place, column) in source.columns().iter().enumerate() {
-            let is_text = column.kind == Kind::Text;
-            survey.candidates.push(Candidate {
-                place,
-                name: column.name.clone(),
-                is_text,
-                known: HashMap::new(),
-                codes: Vec::new(),
-            });
-            if column.kind == Kind::Number && survey.compared.len() < MAX_COMPARED {
+        for (place, (name, kind)) in columns.enumerate() {
+            if is_measurement(name) && !FRACTIONS.contains(&&*name.to_lowercase()) {
+                survey.candidates.push(Candidate {
+                    place,
+                    name: name.to_owned(),
+                    is_text: kind == Kind::Text,
+                    known: HashMap::new(),
+                    codes: Vec::new(),
+                });
+            }
+            if kind == Kind::Number && survey.compared.len() < MAX_COMPARED {
                 survey.compared.push((place, Vec::new()));
             }
         }
-        survey.candidates.retain(|it| {
-            is_measurement(&it.name) && !FRACTIONS.contains(&&*it.name.to_lowercase())
-        });
-        source.each(&mut |line| {
-            if let Line::Row(row, _) = line {
-                survey.push(row.time_ns, &row.cells);
-            }
-            Ok::<_, CsvError>(())
-        })?;
-        survey.order.sort_unstable();
-        Ok(survey)
+        survey
     }
 
-    fn push(&mut self, time: i64, cells: &[Cell]) {
+    pub fn push(&mut self, time: i64, cells: &[Cell]) {
         self.order.push((time, self.order.len()));
         self.candidates.retain_mut(|column| column.push(&cells[column.place]));
         for (place, values) in &mut self.compared {
@@ -203,14 +127,18 @@ impl Survey {
         }
     }
 
-    fn name_columns(mut self) -> Vec<String> {
+    /// The columns that appear to tell machines apart, other than `point`. Those that are `known` to do so count even with one value.
+    pub fn name_columns(mut self, known: &[String]) -> Vec<String> {
+        self.order.sort_unstable();
         let point = self.candidates.iter().find(|column| Some(column.place) == self.point);
         let mut series =
             point.map_or_else(|| vec![0; self.order.len()], |point| point.codes.clone());
         let mut names = Vec::new();
-        for column in self.candidates.extract_if(.., |column| column.has_machine_title()) {
+        let is_named =
+            |column: &mut Candidate| known.contains(&column.name) || column.has_machine_title();
+        for column in self.candidates.extract_if(.., is_named) {
             let divided = column.divide(&series);
-            if series_count(&divided) > series_count(&series) {
+            if known.contains(&column.name) || series_count(&divided) > series_count(&series) {
                 series = divided;
                 names.push(column.name);
             }
@@ -310,7 +238,9 @@ fn has_steady_rate(times: &[i64]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use tidewire_csv::{Options, Reading};
+
+    use super::super::rows;
 
     /// `row` gives the second and the other cells of each row.
     fn found(header: &str, row: impl Fn(usize) -> (usize, String)) -> Vec<String> {
@@ -320,7 +250,8 @@ mod tests {
             .map(row)
             .map(|(second, cells)| format!("{},{cells}\n", 1_790_000_000 + second));
         std::fs::write(&file, format!("time,{header}\n{}", String::from_iter(lines))).unwrap();
-        name_columns(&Reading::open(&file, &Options::default()).unwrap())
+        let source = Reading::open(&file, &Options::default()).unwrap();
+        rows::of_csv(source).unwrap().name_columns(&[])
     }
 
     #[test]
