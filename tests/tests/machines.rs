@@ -56,6 +56,45 @@ fn the_pumps_of_a_file_are_learned_and_forecast_apart_and_a_leak_is_explained() 
 }
 
 #[test]
+fn a_model_of_the_fleet_finds_the_leak_in_another_file_of_one_pump() {
+    let dir = tempfile::tempdir().unwrap();
+    let january = dir.path().join("january.csv");
+    let february = dir.path().join("february.csv");
+    let model = dir.path().join("pumps.twm");
+    write_pumps(&january, 0..450);
+    cli(&["train", "-d", text(&january), "--topic", "january", "-o", text(&model)]).succeeds();
+
+    write_pumps(&february, 600..700);
+    let scan = |point: &str| cli(&["detect", text(&model), text(&february), "--point", point]);
+    assert!(scan("p1").succeeds().out.contains("0 incidents"));
+    assert!(scan("p2").succeeds().out.contains("1 incident "));
+    scan("p3").fails_with(1, &["p3", "--point"]);
+
+    // It leaks from the first row on, and has a new sensor.
+    let both = std::fs::read_to_string(&february).unwrap();
+    let rows = both.lines().filter(|line| line.contains("p2")).map(|line| format!("{line},0.5\n"));
+    std::fs::write(&february, format!("time,pump,seq,rpm,flow,shake\n{}", String::from_iter(rows)))
+        .unwrap();
+    let found = cli(&["detect", text(&model), text(&february)]).succeeds();
+    let found = found.stderr_contains(&["not in the model", "shake"]).out;
+    assert!(found.contains("pump=p2/flow is"), "{found}");
+}
+
+#[test]
+fn the_tanks_of_a_json_file_are_forecast_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("tanks.jsonl");
+    let rows = (0..200).map(|row| {
+        let (tank, level) = [("a", 20.5), ("b", 80.5)][row as usize % 2];
+        let time = START_SECONDS + 60 * (row / 2);
+        format!("{}\n", serde_json::json!({"time": time, "tank": tank, "level": level}))
+    });
+    std::fs::write(&file, String::from_iter(rows)).unwrap();
+    let forecasts = cli(&["forecast", text(&file), "--json"]).succeeds().json();
+    assert_eq!([&forecasts[0]["values"][0], &forecasts[1]["values"][0]], [20.5, 80.5]);
+}
+
+#[test]
 fn a_frozen_sensor_is_stuck_with_a_model_too_and_no_other_is_blamed() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("fan.csv");

@@ -17,6 +17,7 @@ use crate::base::time::Range;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
 use crate::cli::analytics::machines::MachineColumns;
 use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast;
 
@@ -73,6 +74,7 @@ fn cost(text: &str) -> Result<f64, String> {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.range.needs(args.dir.as_deref())?;
     match (&args.file, &args.dir) {
+        (Some(file), _) if import_cache::is_other(file) => of_recording(file, args, json),
         (Some(file), _) => of_file(file, args, json),
         (None, Some(dir)) => of_recording(dir, args, json),
         (None, None) if args.params.topics.is_empty() => {

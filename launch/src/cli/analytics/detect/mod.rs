@@ -23,7 +23,7 @@ use crate::kinds::detect;
                   tidewire detect --live '*' -d recordings/run1 --state plant.state\n  \
                   tidewire detect --ros --live /battery\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
-                  tidewire detect skab.twm -d recordings/skab --json\n\n\
+                  tidewire detect skab.twm -d recordings/skab --json\n  tidewire detect pump.twm february.csv\n\n\
                   Without a model it detects novelty: values unlike all earlier ones.\n\
                   Anomalies that are close in time are shown as one incident: see `tidewire incident`.\n\
                   Live, anomalies are published on --output, and incidents on `incident`.\n\
@@ -70,35 +70,31 @@ fn of_recording(option: clap::Arg) -> clap::Arg {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let tables = args.params.models.iter().filter(|path| is_table(path)).count();
-    if let ([table], 1, None, []) =
-        (&args.params.models[..], tables, &args.params.dir, &args.params.topics[..])
-    {
-        if import_cache::is_other(table) {
-            anyhow::ensure!(
-                !args.plot && args.html.is_none(),
-                "--plot and --html are for CSV files"
-            );
-            anyhow::ensure!(
-                args.reading.options() == Default::default(),
-                "the CSV format options are for CSV files here; for other files: tidewire import {} -d DIR, then detect -d DIR",
-                table.display()
-            );
-            return recording::run(args, table, json);
-        }
-        return file::run(table, args, json);
-    }
-    if !args.params.fields.is_empty()
-        && args.params.topics.is_empty()
-        && args.topic.is_empty()
-        && tables < args.params.models.len()
-    {
-        output::note("--field does not apply to a model, which watches the fields of its training");
-    }
-    if let Some(dir) = args.params.models.iter().find(|path| path.is_dir()) {
+    let params = &args.params;
+    if let Some(dir) = params.models.iter().find(|path| path.is_dir()) {
         anyhow::bail!("{0} is a folder: for a recording write -d {0}", dir.display());
     }
-    anyhow::ensure!(tables == 0, "one CSV file at a time, without models, --live and -d");
+    let (tables, models): (Vec<_>, Vec<_>) = params.models.iter().partition(|path| is_table(path));
+    let has_only_models = !models.is_empty() && params.topics.is_empty() && args.topic.is_empty();
+    if has_only_models && !params.fields.is_empty() {
+        output::note("--field does not apply to a model, which watches the fields of its training");
+    }
+    if let ([table], None, []) = (&tables[..], &params.dir, &params.topics[..]) {
+        if models.is_empty() && !import_cache::is_other(table) {
+            return file::run(table, args, json);
+        }
+        anyhow::ensure!(
+            !args.plot && args.html.is_none(),
+            "--plot and --html are for CSV files, without a model"
+        );
+        anyhow::ensure!(
+            args.reading.options() == Default::default(),
+            "the CSV format options are for CSV files here, without a model; otherwise: tidewire import {} -d DIR, then detect -d DIR",
+            table.display()
+        );
+        return recording::run(args, table, json);
+    }
+    anyhow::ensure!(tables.is_empty(), "one CSV file at a time, without --live and -d");
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
     match &args.params.dir {
         Some(dir) if args.params.topics.is_empty() && !args.catch_up => {

@@ -6,16 +6,27 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use tidewire_detect::incident::Notice;
-use tidewire_detect::{DetectOptions, DetectStats, Phase};
+use tidewire_detect::{DetectOptions, DetectStats, ModelRef, Phase};
+use tidewire_models::Model;
+use tidewire_store::StoreReader;
 
 use super::{Args, results};
 use crate::base::error;
 use crate::base::output::{self, count};
+use crate::cli::analytics::machines::only_table;
 use crate::cli::analytics::series::is_table;
 
-pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
-    let models = args.params.models.iter().filter(|path| !is_table(path));
-    let models: Vec<_> = models.cloned().map(Into::into).collect();
+pub fn run(args: &Args, input: &Path, json: bool) -> anyhow::Result<()> {
+    let times = args.range.times()?;
+    let files: Vec<_> = args.params.models.iter().filter(|path| !is_table(path)).collect();
+    // The scan reports a model that cannot be loaded.
+    let loaded: Vec<Model> = files.iter().filter_map(|file| Model::load(file).ok()).collect();
+    let dir = &args.machines.recording_for(&loaded, input, json)?;
+    let table = table_of_file(input, dir);
+    let models: Vec<_> = files
+        .into_iter()
+        .map(|file| ModelRef { file: file.clone(), topic: table.clone() })
+        .collect();
     let without_model = models.is_empty();
     let options = DetectOptions {
         topics: match (&models[..], &args.topic[..]) {
@@ -29,8 +40,6 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         output: args.params.output.clone(),
         ..DetectOptions::default()
     };
-    let times = args.range.times()?;
-    let dir = &args.machines.recording(dir, json)?;
     let types = args.bus.registry()?;
     let stats = Arc::new(DetectStats::default());
     let (mut anomalies, mut incidents) = (Vec::new(), BTreeMap::new());
@@ -62,4 +71,12 @@ pub fn run(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
         output::json(&all.collect::<Vec<_>>())?;
     }
     error::left_out(s.damaged, dir)
+}
+
+/// The table of an imported file is called after the file, so a model runs on it whatever its training file was called.
+fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
+    if !input.is_file() {
+        return None;
+    }
+    Some(only_table(&StoreReader::open(recording).ok()?)?.to_string())
 }
