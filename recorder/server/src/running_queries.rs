@@ -144,6 +144,12 @@ impl From<QueryError> for ApiError {
         }
         let status = match &error {
             QueryError::Store { source: StoreError::Unlent { .. }, .. } => 503,
+            // A tier or another recorder has the file.
+            QueryError::Store { source: StoreError::Io { source, .. }, .. }
+                if source.kind() == std::io::ErrorKind::NotConnected =>
+            {
+                503
+            }
             QueryError::Store { .. } | QueryError::Runtime(_) | QueryError::Write(_) => 500,
             QueryError::ReadOnly(_) => 405,
             _ => 400,

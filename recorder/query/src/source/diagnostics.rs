@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -17,8 +18,8 @@ pub(crate) struct Diagnostics {
     warnings: Mutex<BTreeSet<String>>,
     /// Damage is an error.
     strict: bool,
-    /// An error after which the query must be retried.
-    fatal: OnceLock<String>,
+    /// A file whose recorder or tier cannot be reached, and why. The query must be retried.
+    unreachable: OnceLock<(PathBuf, String)>,
     /// Counts files that were moved while queries read them.
     moved: Arc<AtomicU64>,
 }
@@ -35,8 +36,8 @@ impl Diagnostics {
     /// Reports rows that could not be read. If their recorder is unreachable, the query is retried on a replica.
     pub(crate) fn report_read_error(&self, error: TableError) {
         match &error {
-            TableError::Io { source, .. } if source.kind() == io::ErrorKind::NotConnected => {
-                self.fatal.get_or_init(|| error.to_string());
+            TableError::Io { path, source } if source.kind() == io::ErrorKind::NotConnected => {
+                self.unreachable.get_or_init(|| (path.clone(), source.to_string()));
             }
             _ => self.report(error),
         }
@@ -66,8 +67,12 @@ impl Diagnostics {
 
     /// Fails if the result so far is not acceptable.
     pub(crate) fn check(&self) -> Result<(), DataFusionError> {
-        let first = self.fatal.get().cloned();
-        match first.or_else(|| self.damaged().into_iter().next().filter(|_| self.strict)) {
+        if let Some((path, why)) = self.unreachable.get().cloned() {
+            let source = io::Error::new(io::ErrorKind::NotConnected, why);
+            let error = StoreError::Io { path, doing: "read", source };
+            return Err(DataFusionError::External(error.into()));
+        }
+        match self.damaged().into_iter().next().filter(|_| self.strict) {
             Some(first) => Err(DataFusionError::Execution(first)),
             None => Ok(()),
         }

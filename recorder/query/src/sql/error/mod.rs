@@ -102,6 +102,11 @@ fn unwrap(error: DataFusionError) -> DataFusionError {
                             StoreError::GroupUnavailable { group, what }.into(),
                         )
                     }
+                    Some(StoreError::Io { path, doing, source }) => {
+                        let source = std::io::Error::new(source.kind(), source.to_string());
+                        let copy = StoreError::Io { path: path.clone(), doing, source };
+                        DataFusionError::External(copy.into())
+                    }
                     _ => DataFusionError::Execution(error.to_string()),
                 },
                 root => DataFusionError::Execution(root.to_string()),
