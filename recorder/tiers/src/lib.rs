@@ -45,6 +45,7 @@ pub mod manifest;
 mod mover;
 mod offload;
 mod owner;
+mod patrol;
 mod reader;
 mod recall;
 mod remove;

@@ -16,6 +16,7 @@ use tidewire_text::duration::{saturating_nanos, system_time_ns};
 
 use crate::manifest::{Manifest, Object};
 use crate::offload::{offload, sweep};
+use crate::patrol::Patrol;
 use crate::reader::Tiers;
 use crate::upload::DAY;
 use crate::{ObjectStorage, TierError, remove, replica};
@@ -56,11 +57,12 @@ impl Mover {
         let run = move || {
             crate::storage::cancel_on(is_ended.clone());
             let (mut progress, mut wait) = (String::new(), FIRST_SCAN_DELAY);
+            let mut patrol = Patrol::default();
             while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
                 wait = pause;
                 let turn =
                     run_once(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
-                let why = match turn {
+                let why = match turn.and_then(|()| patrol.check_next(&store)) {
                     Ok(()) | Err(TierError::Ended) => String::new(),
                     Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
                     Err(error) => error.to_string(),
@@ -113,35 +115,7 @@ fn run_once(
         store.activity().report(Work::TierMove, began, moved.bytes, subject);
     }
     // Queries need the store also while there is nothing to move.
-    check_access(store, place)
-}
-
-/// Fails if queries could not read the tier. Only an object that has to exist shows a lost permission, a deleted bucket or a share
-/// that is not mounted.
-fn check_access(store: &Store, place: &ObjectStorage) -> Result<(), TierError> {
-    let Some(object) = newest_object(store, place)? else { return place.probe() };
-    let checked = place.check(&object);
-    // A deletion may have replaced the object meanwhile.
-    if checked.is_err() && newest_object(store, place)? != Some(object) {
-        return Ok(());
-    }
-    checked
-}
-
-/// The name of an object of the newest volume that this recorder has in a tier.
-fn newest_object(store: &Store, place: &ObjectStorage) -> Result<Option<String>, TierError> {
-    for own in store.volumes().iter().rev() {
-        if own.volume.away.is_none() || !replica::holds(store.dir(), own.volume.id) {
-            continue;
-        }
-        if let Some(mut manifest) = Manifest::read(store.dir(), own.volume.id)?
-            && manifest.place == place.address()
-            && let Some(object) = manifest.objects.pop()
-        {
-            return Ok(Some(object.name));
-        }
-    }
-    Ok(None)
+    place.probe()
 }
 
 /// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.
