@@ -337,6 +337,10 @@ async fn begin(
     store.expire_by_log();
     let machine = StateMachine::open(store.clone(), &dir, &log, last)?;
     let shared = machine.shared();
+    let applied = *shared.applied_index.borrow();
+    if crate::raft::tier_wait::may_wait(store, &log, applied) {
+        log.forget_committed();
+    }
     let tasks = Tasks::new(Handle::current());
     let network = Network {
         handshaker: handshaker.clone(),

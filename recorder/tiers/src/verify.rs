@@ -57,7 +57,7 @@ pub fn verify(
 ///
 /// # Errors
 /// Writing to the disk fails; an object cannot be read for another reason; or the object store lacks even a volume's
-/// manifest, so that it may only be unreachable.
+/// manifest, so that it may only be unreachable, and there are no peers to fetch it from.
 pub fn abandon_lost(
     store: &Store,
     progress: &mut dyn FnMut(u64),
@@ -67,6 +67,13 @@ pub fn abandon_lost(
         let id = volume.volume.id;
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
         let (place, mut lost) = (tiers.place(&manifest.place)?, Vec::new());
+        let is_member = replica::is_member(store.dir());
+        if is_member && place.check(&manifest.name).is_err_and(|error| error.is_loss()) {
+            // The tier is empty, or not mounted. The manifest stays, so this copy is used again if no other replica has one.
+            replica::mark_outdated(store.dir(), id)?;
+            all.extend(manifest.objects);
+            continue;
+        }
         for object in &manifest.objects {
             // Retried after the object store has responded: the first time it may have been unreachable.
             let is_lost = || match object.fetch(&place) {
@@ -79,7 +86,7 @@ pub fn abandon_lost(
             read += 1;
             progress(read);
         }
-        if !lost.is_empty() && replica::is_member(store.dir()) {
+        if !lost.is_empty() && is_member {
             // The content stays as it was, so that queries read the volume from another replica.
             replica::mark_outdated(store.dir(), id)?;
             remove::forget(&tiers, id, &lost)?;

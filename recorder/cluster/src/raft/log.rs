@@ -154,6 +154,11 @@ impl Log {
         inner.locations.back().map(|location| location.id).max(inner.purged)
     }
 
+    /// Forgets which entries are committed. The leader says so again.
+    pub fn forget_committed(&self) {
+        let _ = self.0.lock().committed.set_len(0);
+    }
+
     /// Has its syncs counted there.
     pub fn report_to(&self, activity: Activity) {
         self.0.lock().activity = activity;

@@ -11,6 +11,7 @@ pub mod repair;
 pub mod replay;
 pub mod share;
 pub mod state_machine;
+pub mod tier_wait;
 pub mod unapplied;
 pub mod writers;
 
