@@ -68,6 +68,12 @@ fn describe(comparison: &Comparison) {
     for difference in &comparison.differences {
         output::say(&format!("group {group}: {}", describe_difference(difference)));
     }
+    if let Some(from) = comparison.from_ns {
+        output::note(&format!(
+            "group {group}: rows before {} were not compared: they are in a tier, or not on every recorder; `tidewire verify` checks their files",
+            output::time(from)
+        ));
+    }
     for table in &comparison.skipped {
         output::note(&format!(
             "group {group}: {} was not compared: a replica has removed rows of it that are recent, or has another --keep",

@@ -59,6 +59,7 @@ pub fn compare(collected: &Collected, voters: usize, scope: &Scope) -> Compariso
 
     let mut comparison =
         Comparison { compared: collected.keys().cloned().collect(), ..Comparison::default() };
+    comparison.from_ns = (scope.start > i64::MIN).then_some(scope.start);
     for ((table, _), checksums) in tables {
         let starts = || checksums.values().map(|checksum| checksum.start);
         // A replica has removed data since the round began, has another retention, or has removed rows from the future.

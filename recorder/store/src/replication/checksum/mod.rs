@@ -77,6 +77,9 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
     /// The tables that were not compared, since some replica has removed data that the others have.
     pub skipped: Vec<String>,
+    /// Data before this time, in ns, was not compared, since some replica does not have it on its own disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_ns: Option<i64>,
 }
 
 impl Comparison {
