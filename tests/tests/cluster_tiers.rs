@@ -157,6 +157,40 @@ fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
 }
 
 #[test]
+fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
+    let dir = scratch();
+    let archive = dir.path().join("archive");
+    let mut nodes = start(dir.path(), &archive);
+    nodes[2].kill();
+    let id = json(nodes[2].dir.join("cluster/node.json"))["node"].take();
+    std::fs::remove_dir_all(archive.join(format!("recorder={id}"))).unwrap();
+    nodes[2].start();
+    delete(&nodes[0], "point = 'p0'");
+    let says = |node: &Node<'_>, request: &str, words: &str| {
+        until(&format!("{request} says {words}"), || {
+            node.web().call(request, &[], "").1.contains(words)
+        });
+    };
+    says(&nodes[2], "GET /health", "raft_apply fails");
+    says(&nodes[0], "GET /health", "background work fails on");
+    says(&nodes[0], "GET /api/v1/cluster", "background work fails on");
+
+    // The delete is still to be applied.
+    nodes[2].kill();
+    nodes[2].start();
+    says(&nodes[2], "GET /health", "raft_apply fails");
+
+    nodes[2].kill();
+    cli(&["tier", "-d", text(&nodes[2].dir), "--give-up"]).succeeds();
+    nodes[2].start();
+    await_tiered(&nodes[2], &archive);
+    await_result(&nodes[2], 1);
+    says(&nodes[0], "GET /health", "pass");
+    let server = format!("http://{}", nodes[0].http);
+    cli(&["cluster", "verify", "--server", &server]).succeeds().stderr_contains(&["not compared"]);
+}
+
+#[test]
 fn only_replicas_keep_a_tiered_copy_and_the_last_one_survives_a_snapshot() {
     let dir = scratch();
     let archive = dir.path().join("archive");

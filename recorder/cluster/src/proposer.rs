@@ -34,6 +34,7 @@ use crate::shards::{GroupTasks, Link};
 use crate::snapshot::DIR;
 use crate::volumes::fetch::RemoteCache;
 use crate::volumes::{PlacementCommand, SharedPlacement};
+use crate::watch::MemberHealth;
 
 /// How long a write waits for a quorum.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -376,12 +377,17 @@ impl Proposer {
 
     /// [`Self::members`], each with the number of its damaged files.
     pub async fn members_with_damage(&self) -> Vec<(Member, u64)> {
+        let members = self.members_with_health().await.into_iter();
+        members.map(|(member, health)| (member, health.damaged_files)).collect()
+    }
+
+    pub async fn members_with_health(&self) -> Vec<(Member, MemberHealth)> {
         let known = self.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();
         if members.nodes().next().is_none() {
             let (address, http) = (self.handshaker.name.clone(), self.handshaker.http.clone());
             let own = Member { address, http, here: true, answers: true, ..Member::default() };
-            return vec![(own, 0)];
+            return vec![(own, MemberHealth::default())];
         }
         let leaving = self.volumes.placement.read().leaving.clone();
         let poll = |peer: Arc<Peer>| tokio::spawn(async move { peer.status().await });
@@ -397,14 +403,13 @@ impl Proposer {
             let (votes, leaves) = (members.voter_ids().any(|it| it == *id), leaving.contains(id));
             let address = node.addr.clone();
             let member = Member { address, here, leads, votes, leaves, ..Member::default() };
-            let Some(status) = status else { return (member, 0) };
+            let Some(status) = status else { return (member, MemberHealth::default()) };
+            let health =
+                MemberHealth { damaged_files: status.damaged, is_failing: status.is_failing };
             let NodeStatus { full, http, bytes_on_disk, volumes, moving, .. } = status;
             let member =
                 Member { answers: true, full, http, bytes_on_disk, volumes, moving, ..member };
-            (
-                Member { free_bytes: status.free, behind: last - status.applied, ..member },
-                status.damaged,
-            )
+            (Member { free_bytes: status.free, behind: last - status.applied, ..member }, health)
         };
         members.nodes().zip(statuses).map(member).collect()
     }

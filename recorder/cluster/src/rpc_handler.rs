@@ -204,6 +204,7 @@ impl RpcHandler {
             volumes: Some(own.iter().filter(keeps).count() as u64),
             moving: moving.count() as u64,
             damaged: store.damage().len() as u64,
+            is_failing: !store.activity().failures().is_empty(),
             records: Some(proposer.groups.records),
             time: Some(store.steady_now()),
         }

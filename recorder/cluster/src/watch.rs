@@ -16,12 +16,21 @@ use crate::shards::Link;
 
 const INTERVAL: Duration = Duration::from_secs(3);
 
+/// What a recorder reports of its own condition.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MemberHealth {
+    pub damaged_files: u64,
+    /// Some of its background work fails.
+    pub is_failing: bool,
+}
+
 /// A state that needs a person.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Trouble {
     Unreachable { address: String },
     DiskFull { address: String },
     Damaged { address: String },
+    Failing { address: String },
     GroupDown { name: String },
 }
 
@@ -34,6 +43,9 @@ impl Trouble {
             Self::DiskFull { address } => format!("the disk of {address} is full"),
             Self::Damaged { address } => {
                 format!("{address} has damaged files, or differs from the other replicas")
+            }
+            Self::Failing { address } => {
+                format!("background work fails on {address}: its /health says which")
             }
             Self::GroupDown { name } => {
                 format!("group {name} is unavailable: writes and queries that need it fail")
@@ -48,27 +60,35 @@ impl Trouble {
                 format!("the disk of {address} is no longer known to be full")
             }
             Self::Damaged { address } => format!("{address} no longer reports damaged files"),
+            Self::Failing { address } => format!("{address} no longer reports failing work"),
             Self::GroupDown { name } => format!("group {name} is available again"),
         }
     }
 
-    fn of_peer(member: &Member, damaged_files: u64) -> Option<Self> {
+    fn of_peer(member: &Member, health: MemberHealth) -> Option<Self> {
         let address = member.address.clone();
         if !member.answers {
             Some(Self::Unreachable { address })
         } else if member.full {
             Some(Self::DiskFull { address })
+        } else if health.damaged_files > 0 {
+            Some(Self::Damaged { address })
         } else {
-            (damaged_files > 0).then_some(Self::Damaged { address })
+            health.is_failing.then_some(Self::Failing { address })
         }
     }
 
     /// Whether its subject is still part of the cluster. What was removed has not recovered.
-    fn concerns(&self, members: &[(Member, u64)], groups: &BTreeMap<String, bool>) -> bool {
+    fn concerns(
+        &self,
+        members: &[(Member, MemberHealth)],
+        groups: &BTreeMap<String, bool>,
+    ) -> bool {
         match self {
             Self::Unreachable { address }
             | Self::DiskFull { address }
-            | Self::Damaged { address } => {
+            | Self::Damaged { address }
+            | Self::Failing { address } => {
                 members.iter().any(|(member, _)| member.address == *address)
             }
             Self::GroupDown { name } => groups.contains_key(name),
@@ -82,10 +102,10 @@ pub async fn poll_peers(proposer: Arc<Proposer>) {
     loop {
         sleep(INTERVAL).await;
         let (members, groups) =
-            tokio::join!(proposer.members_with_damage(), poll_groups(&proposer));
+            tokio::join!(proposer.members_with_health(), poll_groups(&proposer));
         let peers = members.iter().filter(|(member, _)| !member.here);
         let mut seen: BTreeSet<Trouble> =
-            peers.filter_map(|(member, damaged)| Trouble::of_peer(member, *damaged)).collect();
+            peers.filter_map(|(member, health)| Trouble::of_peer(member, *health)).collect();
         let down = groups.iter().filter(|(_, is_up)| !**is_up);
         seen.extend(down.map(|(name, _)| Trouble::GroupDown { name: name.clone() }));
 
@@ -105,6 +125,8 @@ pub async fn poll_peers(proposer: Arc<Proposer>) {
         condition.entries_behind = own.map_or(0, |(member, _)| member.behind);
         condition.other_groups = groups;
         condition.warnings = lasting.iter().map(Trouble::begun).collect();
+        let failing = lasting.iter().filter(|it| matches!(it, Trouble::Failing { .. }));
+        condition.failing_peers = failing.map(Trouble::begun).collect();
         *proposer.condition.lock() = condition;
         seen_before = seen;
         reported = lasting;

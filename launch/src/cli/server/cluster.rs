@@ -148,7 +148,7 @@ struct Cluster {
     group: Option<String>,
     /// Why the server has no map, or why the map does not change.
     problem: Option<String>,
-    /// The background work that fails on the server.
+    /// The background work that fails on the server and in its group.
     #[serde(default)]
     warnings: Vec<String>,
     #[serde(flatten)]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -18,6 +18,7 @@ use openraft::{
     StorageIOError, StoredMembership,
 };
 use parking_lot::{Mutex, RwLock};
+use tidewire_store::activity::Work;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::replication::{Change, IdempotencyKey, WriteOutcome};
 use tidewire_store::{Store, StoreError};
@@ -181,7 +182,16 @@ impl StateMachine {
         entry: u64,
         change: impl Fn(&Store) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let changed = self.change_store(entry, change);
+        let began = Instant::now();
+        let activity = self.store.activity();
+        let changed = self.change_store(entry, |store| {
+            let attempt = change(store);
+            let waits = attempt.as_ref().err().filter(|it| matches!(it, StoreError::Unlent { .. }));
+            let failure = waits.map(|error| format!("{error}; all later changes wait for that"));
+            activity.note_outcome(Work::RaftApply, failure);
+            attempt
+        });
+        activity.count(Work::RaftApply, began, 0);
         changed.or_else(|error| self.unapplied.note(&self.store, entry, error))
     }
 

@@ -172,6 +172,9 @@ pub struct NodeStatus {
     /// Files in which its scrub has found damage.
     #[serde(default)]
     pub damaged: u64,
+    /// Some of its background work has failed at the last attempt.
+    #[serde(default)]
+    pub is_failing: bool,
     /// Whether it records topics. `None` if its release has no groups.
     #[serde(default)]
     pub records: Option<bool>,

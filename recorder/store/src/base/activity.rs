@@ -34,10 +34,12 @@ pub enum Work {
     Checksum,
     /// Freeing the memory of series that are gone.
     SeriesRelease,
+    /// Applying an entry of the Raft log that may remove rows.
+    RaftApply,
 }
 
 impl Work {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::JournalSync,
         Self::RaftSync,
         Self::Flush,
@@ -49,6 +51,7 @@ impl Work {
         Self::Election,
         Self::Checksum,
         Self::SeriesRelease,
+        Self::RaftApply,
     ];
 
     fn name(self) -> &'static str {
@@ -64,6 +67,7 @@ impl Work {
             Self::Election => "election",
             Self::Checksum => "checksum",
             Self::SeriesRelease => "series_release",
+            Self::RaftApply => "raft_apply",
         }
     }
 

@@ -57,6 +57,8 @@ pub struct ClusterCondition {
     pub other_groups: BTreeMap<String, bool>,
     /// What needs a person, of other recorders and groups.
     pub warnings: Vec<String>,
+    /// Those of the warnings that tell of another recorder's background work.
+    pub failing_peers: Vec<String>,
 }
 
 /// Why a change of membership or placement failed.

@@ -50,7 +50,9 @@ pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response
             }
         }
         all["group"] = group.into();
-        all["warnings"] = shared.store.activity().failures().into();
+        let mut warnings = shared.store.activity().failures();
+        warnings.extend(peers.condition().into_iter().flat_map(|it| it.failing_peers));
+        all["warnings"] = warnings.into();
         all["recorders"] = json!(recorders);
         (all["copies"], all["after_s"]) = (copies.into(), after_s.into());
         all["volumes"] = json!(volumes);
