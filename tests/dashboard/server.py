@@ -23,16 +23,16 @@ async def test_it_shows_work_and_the_cluster_and_cancels_a_query(page, folder):
     await page.shows("Server healthy", ".health")
     await page.shows(r"Raft log sync \d+ ", ".work")
     await page.shows("leader", ".members")
-    await page.shows("No query is running", ".queries")
+    await page.shows("No query is running", ".running-queries")
 
     client = asyncio.create_task(asyncio.to_thread(status_of, server, ENDLESS))
-    await page.shows("sql SELECT count.* <> '<b>'", ".queries")
+    await page.shows("sql SELECT count.* <> '<b>'", ".running-queries")
     await page.check_accessibility()
     await page.set_screen(390, 800)
     await page.until("document.documentElement.scrollWidth <= innerWidth")
     await page.click("Cancel")
     assert await client == 409
-    await page.shows("No query is running", ".queries")
+    await page.shows("No query is running", ".running-queries")
 
 
 run(globals())

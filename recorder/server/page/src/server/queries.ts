@@ -18,7 +18,7 @@ export class RunningQueries {
   private readonly problem = el("p", { class: "problem", role: "status" });
   /** The token is not an admin's. Asking again would bring back the prompt for another one. */
   private isForbidden = false;
-  readonly element = el("section", { class: "card queries" }, el("h2", {}, "Running queries"), this.list, this.problem);
+  readonly element = el("section", { class: "card running-queries" }, el("h2", {}, "Running queries"), this.list, this.problem);
 
   constructor(private readonly signal: AbortSignal) {}
 
