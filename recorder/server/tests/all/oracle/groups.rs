@@ -85,9 +85,6 @@ impl World {
         self.await_map("the group is drained", |map| {
             map.moving.is_none() && map.named(&name).is_some_and(|it| !map.owns_anything(it.id))
         });
-        let (leaving, staying): (Vec<_>, _) =
-            self.nodes.drain(..).partition(|node| node.group == name);
-        self.nodes = staying;
         // The removal waits until the group has not captured samples for some seconds.
         // The clock must stand until the map has that end, which the coordinator counts from its own time.
         let future = self.now() + CAPTOR_DELAY_NS..=i64::MAX;
@@ -95,7 +92,11 @@ impl World {
             let mut captors = map.captors.within(&future);
             map.named(&name).is_some_and(|group| !captors.any(|(_, it)| it.owners.has(group.id)))
         });
+        // The leaving group may be the coordinator, so its clocks must advance too.
         self.set_time(self.now() + CAPTURE_END_NS);
+        let (leaving, staying): (Vec<_>, _) =
+            self.nodes.drain(..).partition(|node| node.group == name);
+        self.nodes = staying;
         self.nodes[0].change(GroupChange::Remove { name: name.clone(), is_lost: false })?;
         self.await_map("the group is removed", |map| map.named(&name).is_none());
         leaving.into_iter().for_each(|node| drop(node.stop(false)));
