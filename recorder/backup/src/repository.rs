@@ -128,8 +128,12 @@ impl Repository {
         self.await_unlocked(Holder::Prune, &mut || {})?;
         let stored = self.place.list(CHUNKS)?;
         let stored: HashSet<&String> = stored.iter().map(|(name, _)| name).collect();
-        let mut chunks = backup.all_files().flat_map(|file| &file.chunks);
-        if chunks.all(|chunk| stored.contains(chunk)) { Ok(()) } else { Err(BackupError::Stalled) }
+        let chunks = backup.all_files().flat_map(|file| &file.chunks);
+        // The listings of some object stores lag behind their writes, so only a read proves a loss.
+        for unlisted in chunks.filter(|chunk| !stored.contains(chunk)) {
+            self.chunk(unlisted).map_err(|_| BackupError::Stalled)?;
+        }
+        Ok(())
     }
 
     /// Writes a chunk, and reads it back.
