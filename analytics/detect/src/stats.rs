@@ -33,6 +33,8 @@ pub struct DetectStats {
     pub(crate) published: AtomicU64,
     pub(crate) incidents: AtomicU64,
     pub(crate) unpublished_incidents: AtomicU64,
+    pub(crate) explanations: AtomicU64,
+    pub(crate) unpublished_explanations: AtomicU64,
     pub(crate) withheld: AtomicU64,
     pub(crate) recovered: AtomicU64,
     pub(crate) unwatched: AtomicU64,
@@ -66,6 +68,8 @@ impl Default for DetectStats {
             published: zero(),
             incidents: zero(),
             unpublished_incidents: zero(),
+            explanations: zero(),
+            unpublished_explanations: zero(),
             withheld: zero(),
             recovered: zero(),
             unwatched: zero(),
@@ -121,6 +125,9 @@ pub struct LiveSnapshot {
     /// Incident samples written, and refused by the bus.
     pub incidents: u64,
     pub unpublished_incidents: u64,
+    /// Explanations of incidents written, and refused by the bus.
+    pub explanations: u64,
+    pub unpublished_explanations: u64,
     /// Anomalies not reported, since they are like an incident marked as normal.
     pub withheld: u64,
     /// Samples read from the recording.
@@ -142,6 +149,8 @@ impl DetectStats {
             published: self.published.load(Relaxed),
             incidents: self.incidents.load(Relaxed),
             unpublished_incidents: self.unpublished_incidents.load(Relaxed),
+            explanations: self.explanations.load(Relaxed),
+            unpublished_explanations: self.unpublished_explanations.load(Relaxed),
             withheld: self.withheld.load(Relaxed),
             recovered: self.recovered.load(Relaxed),
             unwatched: self.unwatched.load(Relaxed),

@@ -225,13 +225,18 @@ fn report(
         notes.push(format!("{} of the state failed", output::number(live.unsaved, "write")));
     }
     let count = |written, refused| TopicReport { written, refused, ..TopicReport::default() };
+    let mut outputs = vec![
+        (options.output.clone(), count(live.published, s.unpublished)),
+        (incidents.to_owned(), count(live.incidents, live.unpublished_incidents)),
+    ];
+    // The topic of explanations exists only once there is one.
+    if live.explanations + live.unpublished_explanations > 0 {
+        let explanations = count(live.explanations, live.unpublished_explanations);
+        outputs.push((incident::explanation_topic(incidents), explanations));
+    }
     Report {
         ready: live.inputs >= models,
-        topics: [
-            (options.output.clone(), count(live.published, s.unpublished)),
-            (incidents.to_owned(), count(live.incidents, live.unpublished_incidents)),
-        ]
-        .into(),
+        topics: outputs.into_iter().collect(),
         lag_ms: live.lag_ns as f64 / 1e6,
         note: notes.join(", "),
         details: json!({

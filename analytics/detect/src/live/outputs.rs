@@ -67,19 +67,23 @@ impl Outputs {
         if written.is_ok() { &stats.published } else { &stats.unpublished }.fetch_add(1, Relaxed);
     }
 
-    fn publish_explanations(&self, incident: &Incident) {
+    fn publish_explanations(&self, incident: &Incident, stats: &DetectStats) {
         for mut explanation in incident.explanations() {
             explanation.point = point::published(&incident.point);
-            if let Some(writer) = &*self.explanations
-                && let Err(error) = writer.write(&explanation)
-            {
-                tracing::warn!(%error, "explanation not published");
-            }
+            let is_written = self.explanations.as_ref().is_some_and(|writer| {
+                let written = writer.write(&explanation);
+                written
+                    .inspect_err(|error| tracing::warn!(%error, "explanation not published"))
+                    .is_ok()
+            });
+            let count =
+                if is_written { &stats.explanations } else { &stats.unpublished_explanations };
+            count.fetch_add(1, Relaxed);
         }
     }
 
     pub fn publish_incident(&self, incident: &Incident, stats: &DetectStats) {
-        self.publish_explanations(incident);
+        self.publish_explanations(incident, stats);
         let is_written = self.incidents.as_ref().is_some_and(|writer| {
             let point = point::published(&incident.point);
             let written = writer.write(&event::Incident { point, ..incident.to_sample() });
