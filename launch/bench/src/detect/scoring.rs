@@ -72,11 +72,20 @@ impl Detector {
 
     /// For each row after the first `healthy` ones, whether it lies within a finding.
     pub fn flagged(self, rows: &[TimedRow], healthy: usize) -> Result<Vec<bool>, BenchError> {
+        let (history, later) = rows.split_at(healthy.min(rows.len()));
         let mut found = Vec::new();
-        let open = self.follow(rows, healthy, &mut |ended, _| found.extend(ended))?;
-        found.extend(open);
-        let later = rows.iter().skip(healthy);
+        match self {
+            // As with `train` and then `detect`, the model begins after its history, which may be from another run of the plant.
+            Self::Trained => {
+                found = train(history)?.scan("", later, DEFAULT_SENSITIVITY).map_err(fail)?;
+            }
+            Self::Untrained => {
+                let open = self.follow(rows, healthy, &mut |ended, _| found.extend(ended))?;
+                found.extend(open);
+            }
+        }
         Ok(later
+            .iter()
             .map(|(time, _)| found.iter().any(|it| (it.start..=it.end).contains(time)))
             .collect())
     }
