@@ -53,7 +53,7 @@ fn anomalies_are_detected_in_a_csv_file_without_a_model() {
     cli(&["detect"]).fails_with(2, &["--live TOPIC"]);
     cli(&["detect", text(&file), "--sensitivity", "often"]).fails_with(2, &["such as 1 or 0.1"]);
     cli(&["detect", text(&file), "--field", "levl"]).fails_with(1, &["choose from: level, pump"]);
-    cli(&["detect", text(&file), "model.twm"]).fails_with(1, &["one CSV file at a time"]);
+    cli(&["detect", text(&file), text(&file)]).fails_with(1, &["one CSV file at a time"]);
     std::fs::write(&file, "time;note\n2026-03-01;a\n2026-03-02;b\n").unwrap();
     cli(&["detect", text(&file)]).fails_with(1, &["no numeric column"]);
 }
