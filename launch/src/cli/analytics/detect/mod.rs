@@ -23,7 +23,8 @@ use crate::kinds::detect;
                   tidewire detect --live '*' -d recordings/run1 --state plant.state\n  \
                   tidewire detect --ros --live /battery\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
-                  tidewire detect skab.twm -d recordings/skab --json\n  tidewire detect pump.twm february.csv\n\n\
+                  tidewire detect skab.twm -d recordings/skab --json\n  \
+                  tidewire detect pump.twm february.csv\n\n\
                   Without a model it detects novelty: values unlike all earlier ones.\n\
                   Anomalies that are close in time are shown as one incident: see `tidewire incident`.\n\
                   Live, anomalies are published on --output, and incidents on `incident`.\n\
