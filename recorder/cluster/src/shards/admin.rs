@@ -1,7 +1,10 @@
 //! The coordinator adds, drains and removes groups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tidewire_store::replication::shards::{Group, GroupChange, GroupId, ShardMap};
 
 use super::link::{Link, Target};
@@ -15,6 +18,11 @@ use crate::rpc::{GroupRequest, GroupResponse, Newcomer};
 pub const NOT_LEADER: &str = "it is not the leader";
 /// A map that removes a lost group skips this many versions, so that it also replaces those that only that group has.
 const SKIPPED_VERSIONS: u64 = 1000;
+/// After this time the other groups have learned that a captor has stored a sample.
+const CONFIRMATION_TIME: Duration = OFFER_DELAY.saturating_mul(2);
+
+/// When the removal of each drained group was first requested.
+pub type RemovalRequests = Mutex<BTreeMap<GroupId, Instant>>;
 
 impl Proposer {
     /// Commits a change of the map, unless `change` returns a response instead.
@@ -150,6 +158,7 @@ impl Proposer {
                 self.amend(|| self.coordinated_map(), remove).await?
             }
             GroupChange::Drain { name, stays } => {
+                self.groups.removal_requests.lock().clear();
                 let drain =
                     |map: &mut ShardMap| drain(map, name, !stays).err().map(GroupResponse::Refused);
                 self.amend(|| self.coordinated_map(), drain).await?
@@ -162,15 +171,26 @@ impl Proposer {
         Ok(response)
     }
 
-    /// Whether a drained group captures samples, or has until a moment ago. Other groups have yet to learn that it has stored them.
+    /// Whether a drained group captures samples, or may have until a moment ago.
+    ///
+    /// Other groups have yet to learn that it has stored them. If it were removed now, they would store them a second time.
     fn has_just_captured(&self, name: &str) -> Result<bool, String> {
         let map = self.coordinated_map().ok_or(NOT_LEADER)?;
         let Some(group) = map.named(name).filter(|it| !map.owns_anything(it.id)) else {
             return Ok(false);
         };
-        let since = self.open_store().map_err(text)?.now() - 2 * OFFER_DELAY.as_nanos() as i64;
+        if !map.groups.iter().any(|it| it.records) {
+            return Ok(false);
+        }
+        // It has stored samples with old times until its last rows moved, which may have been just now.
+        let requested =
+            *self.groups.removal_requests.lock().entry(group.id).or_insert_with(Instant::now);
+        if requested.elapsed() < CONFIRMATION_TIME {
+            return Ok(true);
+        }
+        let since = self.open_store().map_err(text)?.now() - CONFIRMATION_TIME.as_nanos() as i64;
         let mut captors = map.captors.within(&(since..=i64::MAX));
-        Ok(map.groups.iter().any(|it| it.records) && captors.any(|(_, it)| it.owners.has(group.id)))
+        Ok(captors.any(|(_, it)| it.owners.has(group.id)))
     }
 
     /// The first group that responds does this, since the coordinator may be the lost one.

@@ -45,6 +45,7 @@ pub struct GroupTasks {
     sharding: Option<WantedSharding>,
     slots: slots::SlotCache,
     announced: capture::Announced,
+    removal_requests: admin::RemovalRequests,
     copy: copy::CopyTask,
     lease: lease::Lease,
     write_rate: report::WriteRate,

@@ -1,5 +1,6 @@
 //! Queries in SQL, InfluxQL and Flux, compared with the model.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use rand::Rng;
@@ -45,7 +46,13 @@ pub fn rows(node: &Node, model: &mut Model) -> Result<(), String> {
             let series = row[tag].as_str().unwrap().parse().unwrap();
             ((table, series, row["ns"].as_i64().unwrap()), [row[x].as_f64(), row["y"].as_f64()])
         };
-        model.observe(table, rows.iter().map(row).collect())?;
+        let mut found = BTreeMap::new();
+        for (key, fields) in rows.iter().map(row) {
+            if found.insert(key, fields).is_some() {
+                return Err(format!("{key:?} is stored twice"));
+            }
+        }
+        model.observe(table, found)?;
     }
     Ok(())
 }

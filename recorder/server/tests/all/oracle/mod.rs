@@ -443,6 +443,13 @@ fn groups_equal_the_model_while_they_are_added_and_drained() {
     explore(Shape::Cluster(&[1, 1]), 2, generate_sharded);
 }
 
+/// A group was removed before the others had learned that it stored a late sample, so they stored it again.
+#[test]
+fn groups_equal_the_model_on_a_seed_that_has_failed() {
+    let script = generate_sharded(1_798_708_458);
+    assert_eq!(run(Shape::Cluster(&[1, 1]), &script[..56], false), Ok(()));
+}
+
 #[test]
 fn replicas_equal_the_model_and_each_other_after_faults() {
     explore(Shape::Cluster(&[3]), 1, generate_faulty);
