@@ -28,7 +28,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use tidewire_bus::{Participant, WriteError};
+use tidewire_bus::{Participant, RawWriter, WriteError, now_ns};
 
 pub use child::Child;
 pub use cluster::{Endpoint, FAKETIME_LIBRARY, Node, SECRET, cluster, with_secret};
@@ -131,6 +131,20 @@ pub fn retry_write(limit: Duration, write: impl Fn() -> Result<(), WriteError>) 
         assert!(matches!(error, WriteError::Timeout { .. }), "{error}");
         assert!(started.elapsed() < limit, "still blocked after {limit:?}: {error}");
     }
+}
+
+/// Writes a payload as [`retry_write`] does. Each attempt that fails is taken back, or its readers would count it as a lost sample.
+///
+/// # Panics
+/// As [`retry_write`], with [`TIMEOUT`] as the limit.
+pub fn write_patiently(writer: &RawWriter, payload: &[u8]) {
+    retry_write(TIMEOUT, || {
+        let written = writer.write(payload, now_ns(), None);
+        if written.is_err() {
+            writer.take_back();
+        }
+        written
+    });
 }
 
 /// A command line of the binary, run in the repository's root.

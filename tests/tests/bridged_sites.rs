@@ -15,7 +15,7 @@ use tidewire_idl::Sample;
 use tidewire_qos::{History, Qos, Reliability};
 use tidewire_tests::{
     Child, FAKETIME_LIBRARY, SlowLink, TIMEOUT, binary, cli, free_port, participant, query,
-    retry_write, scratch, text, tidewire, until, wait_for,
+    scratch, text, tidewire, until, wait_for, write_patiently,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -105,7 +105,7 @@ fn blob(topic: &str) -> RawTopic {
 }
 
 fn write(writer: &RawWriter, number: u8) {
-    retry_write(TIMEOUT, || writer.write(&[0, 1, 0, 0, number, 0, 0, 0], now_ns(), None));
+    write_patiently(writer, &[0, 1, 0, 0, number, 0, 0, 0]);
 }
 
 fn take(reader: &RawReader) -> Sample {
@@ -359,7 +359,7 @@ fn a_topic_on_demand_crosses_only_while_it_has_a_reader(log: &str) {
     let camera = robot.writer("camera", &Qos::reliable());
     let map = robot.writer("map", &latched(1));
     let frame = [&[0, 1, 0, 0][..], &[7; 100_000]].concat();
-    let shoot = || retry_write(TIMEOUT, || camera.write(&frame, now_ns(), None));
+    let shoot = || write_patiently(&camera, &frame);
     // Whether a burst of a megabyte leaves the link nearly idle.
     let is_kept_back = || {
         let before = link.carried();

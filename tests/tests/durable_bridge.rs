@@ -18,7 +18,7 @@ use tidewire_qos::{Durability, History, Qos, ResourceLimits};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
     Child, Impairment, Mesh, Namespace, SlowLink, SmallDisk, TIMEOUT, binary, cli, free_port, poll,
-    retry_write, text, until,
+    retry_write, text, until, write_patiently,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -132,7 +132,7 @@ fn write(writer: &RawWriter, numbers: impl IntoIterator<Item = u32>, size: usize
     for number in numbers {
         let mut payload = [[0, 1, 0, 0], number.to_le_bytes()].concat();
         payload.resize(size, 7);
-        retry_write(TIMEOUT, || writer.write(&payload, now_ns(), None));
+        write_patiently(writer, &payload);
     }
 }
 
