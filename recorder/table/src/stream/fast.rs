@@ -14,6 +14,9 @@ const LZ4: u8 = 8;
 /// One bit for each value, the first one lowest.
 const BITS: u8 = 9;
 
+/// So few bytes gain nothing by compression, and setting up a compressor costs more than all else that is done for their column.
+const MAX_UNCOMPRESSED_BYTES: usize = 64;
+
 /// Writes integers. `units` are candidates for a common divisor of their differences.
 pub fn put_quick(out: &mut Vec<u8>, values: &[i64], units: &[i64]) {
     if !put_packed(out, PACKED, values, units) {
@@ -110,8 +113,11 @@ pub fn put_flags(out: &mut Vec<u8>, flags: &[bool]) {
     let bits =
         |eight: &[bool]| eight.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag));
     let bytes: Vec<u8> = flags.chunks(8).map(bits).collect();
+    if bytes.len() <= MAX_UNCOMPRESSED_BYTES {
+        return put_stream(out, BITS, &bytes);
+    }
     match zstd::bulk::compress(&bytes, 1) {
-        Ok(small) if bytes.len() > 64 && small.len() < bytes.len() => put_stream(out, ZSTD, &small),
+        Ok(small) if small.len() < bytes.len() => put_stream(out, ZSTD, &small),
         _ => put_stream(out, BITS, &bytes),
     }
 }
@@ -124,7 +130,7 @@ pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a st
         bytes.extend_from_slice(text.as_bytes());
     }
     put_quick(out, &lens, &[]);
-    if bytes.len() > 64 {
+    if bytes.len() > MAX_UNCOMPRESSED_BYTES {
         let mut body = (bytes.len() as u32).to_le_bytes().to_vec();
         body.extend_from_slice(&lz4_flex::block::compress(&bytes));
         if body.len() < bytes.len() {
