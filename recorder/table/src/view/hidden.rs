@@ -1,5 +1,7 @@
 //! The columns that a view can read beside its fields: arrival numbers, and decimals and timestamps as they are stored.
 
+use hashbrown::HashMap;
+
 use super::TableView;
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
@@ -12,9 +14,9 @@ pub(super) struct Hidden {
     /// Their indices follow those of the fields.
     columns: Vec<HiddenColumn>,
     /// The fields that have a logical type.
-    types: Vec<(usize, LogicalType)>,
+    types: HashMap<usize, LogicalType>,
     /// The columns of all fields whose cells are converted.
-    conversions: Vec<(u32, Conversion)>,
+    conversions: HashMap<u32, Conversion>,
 }
 
 #[derive(Clone, Debug)]
@@ -54,7 +56,7 @@ impl Hidden {
     }
 
     fn conversion(&self, column: u32) -> Option<Conversion> {
-        self.conversions.iter().find(|(number, _)| *number == column).map(|(_, it)| *it)
+        self.conversions.get(&column).copied()
     }
 
     fn decimal(&self, column: u32) -> Option<DecimalType> {
@@ -80,7 +82,7 @@ impl TableView {
 
     /// The logical type of a field. Read by its own index, the field has floats or strings.
     pub fn logical_type(&self, field: usize) -> Option<&LogicalType> {
-        self.hidden.types.iter().find(|(at, _)| *at == field).map(|(_, ty)| ty)
+        self.hidden.types.get(&field)
     }
 
     /// The type of a field that holds exact decimals.
@@ -93,8 +95,11 @@ impl TableView {
 
     /// The indices of the columns of a decimal or timestamp field, as they are stored. A row has a value in at most one of them.
     pub fn stored_columns(&self, field: usize) -> Vec<usize> {
-        let all = (self.fields.len()..).zip(&self.hidden.columns);
-        all.filter(|(_, it)| it.of == Some(field)).map(|(at, _)| at).collect()
+        // The columns are in the order of their fields, and the arrival numbers come last.
+        let columns = &self.hidden.columns;
+        let start = columns.partition_point(|column| column.of.is_some_and(|of| of < field));
+        let count = columns[start..].partition_point(|column| column.of == Some(field));
+        (self.fields.len() + start..).take(count).collect()
     }
 
     /// The same for a decimal field, each with its type. One without a type has plain numbers.
