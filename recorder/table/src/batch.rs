@@ -1,14 +1,15 @@
 //! A write batch: rows that are collected column by column.
 
-use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use hashbrown::HashMap;
 use tidewire_text::Decimal;
 
-use crate::cells::{Cells, Kind, Value};
+use crate::cells::{Kind, Value};
 use crate::decimal::{DecimalOverflow, DecimalType, PendingDecimals};
 use crate::name::TableName;
+use crate::pending::PendingColumn;
 use crate::registry::{Registry, Table};
 use crate::run::Run;
 use crate::schema::Column;
@@ -60,7 +61,7 @@ pub struct Rows {
     pub(crate) table: Arc<Table>,
     pub(crate) series: Vec<u32>,
     pub(crate) times: Vec<i64>,
-    pub(crate) columns: Vec<(Column, u32, Cells)>,
+    pub(crate) columns: Vec<PendingColumn>,
     decimals: Vec<PendingDecimals>,
     /// The index in `columns` of each column number of the schema.
     places: HashMap<u32, usize>,
@@ -247,8 +248,7 @@ impl Rows {
     }
 
     pub fn get(&self, column: usize, row: usize) -> Option<Value<'_>> {
-        let cells = self.columns.get(column).map(|(.., cells)| cells)?;
-        if row < cells.len() { cells.get(row) } else { None }
+        self.columns.get(column)?.get(row)
     }
 
     pub fn series<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
@@ -259,17 +259,38 @@ impl Rows {
     pub fn column(&mut self, name: &str, kind: Kind) -> usize {
         // Callers usually request the columns in the same order for each row.
         for place in [self.latest + 1, 0] {
-            let column = self.columns.get(place).map(|(column, ..)| column);
+            let column = self.columns.get(place).map(|pending| &pending.column);
             if column.is_some_and(|column| *column.name == *name && column.kind == kind) {
                 self.latest = place;
                 return place;
             }
         }
-        let column = Column { name: name.into(), kind };
-        let number = self.table.column(&column);
+        let schema = self.table.schema.read();
+        let known = schema.number_of(name, kind);
+        let column = match known {
+            Some(number) => schema.columns()[number as usize].clone(),
+            None => Column { name: name.into(), kind },
+        };
+        drop(schema);
+        let number = known.unwrap_or_else(|| self.table.column(&column));
+        self.place_of(column, number)
+    }
+
+    /// The index and the kind of a column with this name, if the table has one. Unlike [`Rows::column`], it never changes the schema.
+    #[doc(hidden)]
+    pub fn existing_column(&mut self, name: &str) -> Option<(usize, Kind)> {
+        let schema = self.table.schema.read();
+        let number = schema.first_named(name)?;
+        let column = schema.columns()[number as usize].clone();
+        drop(schema);
+        let kind = column.kind;
+        Some((self.place_of(column, number), kind))
+    }
+
+    fn place_of(&mut self, column: Column, number: u32) -> usize {
         let columns = &mut self.columns;
         self.latest = *self.places.entry(number).or_insert_with(|| {
-            columns.push((column, number, Cells::new(kind)));
+            columns.push(PendingColumn::new(column, number));
             columns.len() - 1
         });
         self.latest
@@ -299,7 +320,7 @@ impl Rows {
             std::mem::take(&mut self.decimals).into_iter().filter_map(|it| it.finish(rows))
         {
             let place = self.column(&column.name, column.kind);
-            let own = &mut self.columns[place].2;
+            let own = self.columns[place].dense();
             if own.is_empty() {
                 *own = cells;
             } else {
@@ -310,17 +331,14 @@ impl Rows {
 
     /// The columns so far, by index.
     pub fn columns(&self) -> impl ExactSizeIterator<Item = &Column> {
-        self.columns.iter().map(|(column, ..)| column)
+        self.columns.iter().map(|pending| &pending.column)
     }
 
     /// Sets a value of the current row, replacing an earlier one. It must be of the column's kind.
     #[inline(always)]
     pub fn set(&mut self, column: usize, value: Value<'_>) {
         let row = self.times.len();
-        let cells = &mut self.columns[column].2;
-        if !cells.append(row, value) {
-            cells.put(row, value);
-        }
+        self.columns[column].set(row, value);
     }
 
     /// Ends a row, which may have no values.
@@ -334,32 +352,26 @@ impl Rows {
     #[inline]
     pub fn unset(&mut self, column: usize) {
         let row = self.times.len();
-        self.columns[column].2.truncate(row);
+        self.columns[column].truncate(row);
     }
 
     /// Clears all values of the current row.
     pub fn cancel(&mut self) {
         let rows = self.times.len();
-        self.columns.iter_mut().for_each(|(.., cells)| cells.truncate(rows));
+        self.columns.iter_mut().for_each(|column| column.truncate(rows));
         self.decimals.iter_mut().for_each(|it| it.truncate(rows));
     }
 
     fn into_run(mut self) -> Run {
         self.cancel();
         self.finish_decimals();
-        let rows = self.times.len();
-        let mut columns: Vec<(u32, Cells)> = Vec::with_capacity(self.columns.len());
-        for (_, number, mut cells) in self.columns {
-            if !cells.is_empty() {
-                cells.fill_to(rows);
-                columns.push((number, cells));
-            }
-        }
-        columns.sort_unstable_by_key(|(number, _)| *number);
+        self.columns.retain(|column| !column.is_empty());
+        self.columns.sort_unstable_by_key(|column| column.number);
         let fields = || self.table.schema.read().field_of_columns();
-        match self.table.is_events() {
-            true => Run::sorted_events(&self.series, self.times, columns, fields()),
-            false => Run::sorted(&self.series, self.times, columns, fields),
+        if self.table.is_events() {
+            Run::sorted_events(&self.series, self.times, self.columns, fields)
+        } else {
+            Run::sorted(&self.series, self.times, self.columns, fields)
         }
     }
 }

@@ -226,6 +226,10 @@ impl Cells {
         cells
     }
 
+    pub(crate) fn reserve(&mut self, rows: usize) {
+        self.values.reserve(rows);
+    }
+
     /// The row count, including NULLs.
     pub fn len(&self) -> usize {
         self.values.len()
@@ -355,6 +359,30 @@ impl Cells {
         };
         Self { values, valid }
     }
+
+    /// The values at these indices, none of which is NULL, and a NULL for each `None`.
+    pub(crate) fn pick(&self, indices: &[Option<u32>]) -> Self {
+        let has_nulls = indices.contains(&None);
+        let valid = has_nulls.then(|| indices.iter().map(Option::is_some).collect());
+        let values = match &self.values {
+            Values::Float(values) => Values::Float(pick_or_default(values, indices)),
+            Values::Integer(values) => Values::Integer(pick_or_default(values, indices)),
+            Values::Unsigned(values) => Values::Unsigned(pick_or_default(values, indices)),
+            Values::Boolean(values) => Values::Boolean(pick_or_default(values, indices)),
+            Values::Text(texts) => {
+                let mut picked = Texts::default();
+                for index in indices {
+                    picked.push(index.map_or("", |index| texts.get(index as usize)));
+                }
+                Values::Text(picked)
+            }
+        };
+        Self { values, valid }
+    }
+}
+
+fn pick_or_default<T: Copy + Default>(values: &[T], indices: &[Option<u32>]) -> Vec<T> {
+    indices.iter().map(|index| index.map_or(T::default(), |index| values[index as usize])).collect()
 }
 
 #[cfg(test)]

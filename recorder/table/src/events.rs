@@ -6,7 +6,7 @@
 use crate::batch::{Batch, Rows};
 use crate::cells::{Cells, Kind, Value, Values};
 use crate::name::TableName;
-use crate::schema::Column;
+use crate::schema::{Column, shared_fields};
 
 /// The name of the column of arrival numbers.
 pub const ARRIVAL: &str = "\0arrival";
@@ -85,14 +85,14 @@ impl Rows {
     pub fn is_numbered(&self) -> bool {
         self.columns
             .iter()
-            .any(|(column, _, cells)| column.is_arrival() && cells.len() == self.times.len())
+            .any(|pending| pending.column.is_arrival() && pending.end() == self.times.len())
     }
 
     /// Sets the arrival number of each row, which makes the table an event table.
     pub fn set_arrivals(&mut self, numbers: Vec<i64>) {
         assert_eq!(numbers.len(), self.times.len(), "each row has a number");
         let place = self.column(ARRIVAL, Kind::Integer);
-        self.columns[place].2 = Cells { values: Values::Integer(numbers), valid: None };
+        *self.columns[place].dense() = Cells { values: Values::Integer(numbers), valid: None };
     }
 
     /// The rows that overwrite a value of an earlier one, because they have its series and time.
@@ -110,29 +110,40 @@ impl Rows {
         if group_count == self.times.len() {
             return 0;
         }
-        let mut columns: Vec<(&str, &Cells)> =
-            self.columns.iter().map(|(column, _, cells)| (column.field(), cells)).collect();
-        columns.sort_unstable_by_key(|(field, _)| *field);
-
-        // It goes column by column, since that is the order of the cells in memory.
         let mut last_field_of_group = vec![usize::MAX; group_count];
         let mut overwrites = vec![false; self.times.len()];
-        let mut rows = Vec::new();
-        for (field, own_columns) in columns.chunk_by(|a, b| a.0 == b.0).enumerate() {
-            rows.clear();
-            for (_, cells) in own_columns {
-                let ended_rows = cells.len().min(self.times.len());
-                rows.extend((0..ended_rows).filter(|row| cells.has(*row)));
-            }
-            rows.sort_unstable();
-            rows.dedup();
-            for &row in &rows {
+        let mut field = 0;
+        self.for_rows_of_each_field(|rows| {
+            for &row in rows {
                 let last_field = &mut last_field_of_group[group_of_row[row]];
                 overwrites[row] |= *last_field == field;
                 *last_field = field;
             }
-        }
+            field += 1;
+        });
         overwrites.into_iter().filter(|does| *does).count() as u64
+    }
+
+    /// Passes the ended rows that have a value, ascending: for each column, and then for each field that has several columns.
+    fn for_rows_of_each_field(&self, mut visit: impl FnMut(&[usize])) {
+        let mut rows = Vec::new();
+        for column in 0..self.columns.len() {
+            rows.clear();
+            rows.extend(self.ended_rows_with(column));
+            visit(&rows);
+        }
+        let fields = self.table.schema.read().field_of_columns();
+        for columns in shared_fields(self.columns.iter().map(|column| column.number), &fields) {
+            rows.clear();
+            rows.extend(columns.into_iter().flat_map(|column| self.ended_rows_with(column)));
+            rows.sort_unstable();
+            rows.dedup();
+            visit(&rows);
+        }
+    }
+
+    fn ended_rows_with(&self, column: usize) -> impl Iterator<Item = usize> {
+        self.columns[column].entries().map(|entry| entry.row).filter(|row| *row < self.times.len())
     }
 
     fn has_ties(&self) -> bool {

@@ -14,6 +14,7 @@ mod events;
 mod logical;
 mod name;
 pub mod part;
+mod pending;
 pub mod registry;
 mod run;
 mod schema;

@@ -1,7 +1,9 @@
 //! The schema of a table. Columns are added, and never removed.
 
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
+
+use hashbrown::HashMap;
+use smallvec::SmallVec;
 
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
@@ -20,7 +22,8 @@ pub struct Column {
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
     columns: Vec<Column>,
-    known: HashMap<Column, u32>,
+    /// The columns of each name, ascending. They differ in their kind.
+    named: HashMap<Arc<str>, SmallVec<[u32; 2]>>,
     /// The column of arrival numbers, in an event table.
     arrival: Option<u32>,
     /// The columns of each field that have a logical type.
@@ -48,23 +51,35 @@ impl Schema {
 
     /// The number of a column, if it is there.
     pub fn find(&self, column: &Column) -> Option<u32> {
-        self.known.get(column).copied()
+        self.number_of(&column.name, column.kind)
+    }
+
+    pub(crate) fn number_of(&self, name: &str, kind: Kind) -> Option<u32> {
+        let mut numbers = self.named.get(name)?.iter().copied();
+        numbers.find(|number| self.columns[*number as usize].kind == kind)
+    }
+
+    /// The number of the oldest column with exactly this name.
+    pub(crate) fn first_named(&self, name: &str) -> Option<u32> {
+        self.named.get(name).map(|numbers| numbers[0])
     }
 
     /// The number of a column, which is created if it is missing.
     pub fn add(&mut self, column: &Column) -> u32 {
-        *self.known.entry(column.clone()).or_insert_with(|| {
-            let number = self.columns.len() as u32;
-            self.columns.push(column.clone());
-            self.field_of_columns.take();
-            if column.is_arrival() {
-                self.arrival = Some(number);
-            } else if column.has_logical_type() {
-                self.typed.entry(column.field().into()).or_default().push(number);
-                self.has_timestamps_or_lists |= column.decimal().is_none();
-            }
-            number
-        })
+        if let Some(number) = self.find(column) {
+            return number;
+        }
+        let number = self.columns.len() as u32;
+        self.columns.push(column.clone());
+        self.named.entry(column.name.clone()).or_default().push(number);
+        self.field_of_columns.take();
+        if column.is_arrival() {
+            self.arrival = Some(number);
+        } else if column.has_logical_type() {
+            self.typed.entry(column.field().into()).or_default().push(number);
+            self.has_timestamps_or_lists |= column.decimal().is_none();
+        }
+        number
     }
 
     /// The column of arrival numbers, if it is an event table.
@@ -84,10 +99,7 @@ impl Schema {
 
     fn first(&self, name: &str) -> Option<&Column> {
         let typed = self.typed.get(name).map(|columns| columns[0]);
-        let name: Arc<str> = name.into();
-        let kinds = [Kind::Float, Kind::Integer, Kind::Unsigned, Kind::Boolean, Kind::Text];
-        let column = |kind| self.find(&Column { name: name.clone(), kind });
-        let first = kinds.into_iter().filter_map(column).chain(typed).min()?;
+        let first = self.first_named(name).into_iter().chain(typed).min()?;
         Some(&self.columns[first as usize])
     }
 
@@ -187,11 +199,33 @@ impl Schema {
     fn free_name(&self, name: &str, family: Kind) -> Arc<str> {
         let mut free =
             format!("{name}_{}", if family.is_number() { "number" } else { family.name() });
-        while self.columns.iter().any(|column| column.field() == free) {
+        while self.first(&free).is_some() {
             free.push('_');
         }
         free.into()
     }
+}
+
+/// For each field that has several of these columns, their indices in `numbers`. `fields` is [`Schema::field_of_columns`].
+pub(crate) fn shared_fields(
+    numbers: impl Iterator<Item = u32> + Clone,
+    fields: &[u32],
+) -> Vec<Vec<usize>> {
+    let with_field = |(index, number): (usize, u32)| Some((*fields.get(number as usize)?, index));
+    let columns = numbers.enumerate().filter_map(with_field);
+    // Hardly any field has several columns, so only those are sorted.
+    let mut column_counts = vec![0u32; fields.len()];
+    for (field, _) in columns.clone() {
+        // The arrival numbers are no field, and have no count.
+        if let Some(count) = column_counts.get_mut(field as usize) {
+            *count += 1;
+        }
+    }
+    let is_shared = |field: u32| column_counts.get(field as usize).is_some_and(|count| *count > 1);
+    let mut shared: Vec<(u32, usize)> = columns.filter(|(field, _)| is_shared(*field)).collect();
+    shared.sort_unstable();
+    let groups = shared.chunk_by(|a, b| a.0 == b.0);
+    groups.map(|group| group.iter().map(|(_, index)| *index).collect()).collect()
 }
 
 #[cfg(test)]

@@ -72,11 +72,9 @@ impl Rows {
         self.cancel();
         self.finish_decimals();
         let Self { table, series, times, columns, .. } = self;
-        let columns = columns.into_iter().filter(|(.., cells)| !cells.is_empty());
-        let columns = columns.map(|(column, _, mut cells)| {
-            cells.fill_to(times.len());
-            (column, cells)
-        });
+        let columns = columns.into_iter().filter(|pending| !pending.is_empty());
+        let columns =
+            columns.map(|pending| (pending.column.clone(), pending.into_dense(times.len())));
         let columns = columns.collect();
         Columns { table, series, times, columns }
     }
@@ -87,7 +85,7 @@ impl Rows {
         let before = self.times.len();
         for (Column { name, kind }, cells) in columns {
             let place = self.column(&name, kind);
-            let own = &mut self.columns[place].2;
+            let own = self.columns[place].dense();
             if before == 0 && own.is_empty() {
                 *own = cells;
             } else {

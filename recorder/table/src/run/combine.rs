@@ -6,6 +6,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use super::{Run, Span, within};
 use crate::cells::Cells;
 use crate::events::{ARRIVAL_FIELD, arrival, arrivals};
+use crate::schema::shared_fields;
 
 pub struct Input<'a> {
     pub times: &'a [i64],
@@ -172,12 +173,13 @@ fn interleave<T: Ord + Copy>(
 }
 
 /// The columns of each field that has several of them among `numbers`. Most fields have one.
-fn shared_fields(numbers: &[u32], fields: &[u32]) -> HashMap<u32, Vec<u32>> {
-    let with_field = |number: &u32| Some((*fields.get(*number as usize)?, *number));
-    let mut columns: Vec<(u32, u32)> = numbers.iter().filter_map(with_field).collect();
-    columns.sort_unstable();
-    let shared = columns.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
-    shared.map(|same| (same[0].0, same.iter().map(|(_, number)| *number).collect())).collect()
+fn columns_by_field(numbers: &[u32], fields: &[u32]) -> HashMap<u32, Vec<u32>> {
+    let mut by_field = HashMap::new();
+    for indices in shared_fields(numbers.iter().copied(), fields) {
+        let columns: Vec<u32> = indices.into_iter().map(|index| numbers[index]).collect();
+        by_field.insert(fields[columns[0] as usize], columns);
+    }
+    by_field
 }
 
 /// Copies the selected rows, column by column.
@@ -205,7 +207,7 @@ pub fn assemble(
     numbers.sort_unstable();
     numbers.dedup();
     let columns_of =
-        if merged.is_empty() { HashMap::new() } else { shared_fields(&numbers, fields) };
+        if merged.is_empty() { HashMap::new() } else { columns_by_field(&numbers, fields) };
     let mut of: Vec<Option<&Cells>> = Vec::with_capacity(inputs.len());
     let columns = numbers.iter().map(|&number| {
         let same = fields.get(number as usize).and_then(|field| columns_of.get(field));
@@ -256,8 +258,21 @@ mod tests {
 
     use super::*;
     use crate::cells::{Kind, Value, Values};
+    use crate::pending::PendingColumn;
+    use crate::schema::Column;
 
     type Model = BTreeMap<(u32, i64), BTreeMap<u32, i64>>;
+
+    fn sorted(series: &[u32], times: Vec<i64>, columns: Vec<(u32, Cells)>) -> Run {
+        let mut all = Vec::new();
+        for (number, cells) in columns {
+            let column = Column { name: format!("v{number}").into(), kind: cells.kind() };
+            let mut pending = PendingColumn::new(column, number);
+            *pending.dense() = cells;
+            all.push(pending);
+        }
+        Run::sorted(series, times, all, Vec::new)
+    }
 
     fn read(run: &Run) -> Model {
         let mut all = Model::new();
@@ -300,7 +315,7 @@ mod tests {
                         }
                     }
                 }
-                runs.push(Run::sorted(&series, times, columns, Vec::new));
+                runs.push(sorted(&series, times, columns));
             }
             let combined = combine(&runs.iter().collect::<Vec<_>>(), &(i64::MIN..=i64::MAX));
             assert_eq!(read(&combined), model, "round {round}");
@@ -334,7 +349,7 @@ mod tests {
         let run = |number, value: Value<'_>| {
             let mut cells = Cells::new(value.kind());
             cells.push(value);
-            Run::sorted(&[1], vec![5], vec![(number, cells)], Vec::new)
+            sorted(&[1], vec![5], vec![(number, cells)])
         };
         let (old, new) = (run(1, Value::Integer(5)), run(0, Value::Float(7.0)));
         let combined = |fields: &[u32]| combine_fields(&[&old, &new], &(0..=9), fields);
@@ -348,7 +363,7 @@ mod tests {
     #[test]
     fn rows_in_order_are_not_touched() {
         let cells = Cells { values: Values::Float(vec![1.0, 2.0, 3.0]), valid: None };
-        let run = Run::sorted(&[1, 1, 2], vec![5, 6, 1], vec![(0, cells)], Vec::new);
+        let run = sorted(&[1, 1, 2], vec![5, 6, 1], vec![(0, cells)]);
         assert_eq!(run.spans[1], Span { series: 2, start: 2, end: 3 });
         assert_eq!(run.times(), Some((1, 6)));
         assert_eq!(run.rows(1, &(6..=9)), 1..2);

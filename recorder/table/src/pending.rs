@@ -1,0 +1,226 @@
+//! A column of a batch, while its rows are collected.
+
+use crate::cells::{Cells, Value};
+use crate::schema::Column;
+
+/// A sparse column starts with room for this many cells. Growing it would cost more than reading its few values.
+const FIRST_SPARSE_CAPACITY: usize = 8;
+
+/// The values that the rows of a batch give to one column.
+///
+/// A wide row often arrives as many points, each with a few of its fields. A NULL for each field that a point lacks would make the
+/// cost grow with the square of the columns. So a column becomes *sparse* at its first gap: it then notes the row of each cell.
+#[derive(Debug)]
+pub(crate) struct PendingColumn {
+    pub column: Column,
+    /// The column's number in the schema.
+    pub number: u32,
+    cells: Cells,
+    /// The row of each cell, ascending. It is empty unless the column is sparse.
+    rows: Vec<u32>,
+}
+
+/// A value of a pending column.
+#[derive(Clone, Copy)]
+pub(crate) struct Entry {
+    pub row: usize,
+    /// The value's index in [`PendingColumn::cells`].
+    pub cell: usize,
+}
+
+impl PendingColumn {
+    pub fn new(column: Column, number: u32) -> Self {
+        let cells = Cells::new(column.kind);
+        Self { column, number, cells, rows: Vec::new() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.cells.is_empty()
+    }
+
+    pub fn is_sparse(&self) -> bool {
+        !self.rows.is_empty()
+    }
+
+    /// The row after that of the last cell.
+    pub fn end(&self) -> usize {
+        self.rows.last().map_or(self.cells.len(), |last| *last as usize + 1)
+    }
+
+    pub fn cells(&self) -> &Cells {
+        &self.cells
+    }
+
+    /// The values, ascending by row.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        let cells = (0..self.cells.len()).filter(|cell| self.cells.has(*cell));
+        cells.map(|cell| Entry { row: self.rows.get(cell).map_or(cell, |row| *row as usize), cell })
+    }
+
+    pub fn get(&self, row: usize) -> Option<Value<'_>> {
+        if row >= self.end() {
+            return None;
+        }
+        let cell =
+            if self.is_sparse() { self.rows.binary_search(&(row as u32)).ok()? } else { row };
+        self.cells.get(cell)
+    }
+
+    /// Sets the value of the newest row.
+    #[inline(always)]
+    pub fn set(&mut self, row: usize, value: Value<'_>) {
+        if self.is_sparse() || !self.cells.append(row, value) {
+            self.set_slowly(row, value);
+        }
+    }
+
+    #[inline(never)]
+    fn set_slowly(&mut self, row: usize, value: Value<'_>) {
+        if row < self.end() {
+            self.truncate(row);
+        }
+        if self.is_sparse() {
+            self.rows.push(row as u32);
+        } else if self.cells.len() < row {
+            self.cells.reserve(FIRST_SPARSE_CAPACITY);
+            self.rows.reserve(self.cells.len() + FIRST_SPARSE_CAPACITY);
+            self.rows.extend(0..self.cells.len() as u32);
+            self.rows.push(row as u32);
+        }
+        self.cells.push(value);
+    }
+
+    /// Removes the values of all but the first `row_count` rows.
+    pub fn truncate(&mut self, row_count: usize) {
+        let mut kept = row_count;
+        if self.is_sparse() {
+            kept = self.rows.partition_point(|row| (*row as usize) < row_count);
+            self.rows.truncate(kept);
+        }
+        self.cells.truncate(kept);
+    }
+
+    /// The cells with a NULL in each gap, so that the index of a cell is its row.
+    pub fn dense(&mut self) -> &mut Cells {
+        if self.is_sparse() {
+            let mut cell_of_row = vec![None; self.end()];
+            for entry in self.entries() {
+                cell_of_row[entry.row] = Some(entry.cell as u32);
+            }
+            self.cells = self.cells.pick(&cell_of_row);
+            self.rows.clear();
+        }
+        &mut self.cells
+    }
+
+    /// One cell for each of so many rows.
+    pub fn into_dense(mut self, row_count: usize) -> Cells {
+        self.dense().fill_to(row_count);
+        self.cells
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rand::{Rng, SeedableRng, rngs::StdRng};
+
+    use crate::{Batch, Kind, Rows, Run, Table, TableName, Value};
+
+    type Point = BTreeMap<String, Value<'static>>;
+
+    #[test]
+    fn the_parts_of_wide_rows_take_one_cell_for_each_value() {
+        let mut batch = Batch::new(Default::default());
+        let rows = batch.rows(&TableName::new("scans"));
+        let series = rows.series([]);
+        for time in 0..3 {
+            for field in 0..200 {
+                let column = rows.column(&format!("v{field}"), Kind::Integer);
+                rows.set(column, Value::Integer(time + field));
+                rows.end(series, time);
+            }
+        }
+        assert_eq!(rows.overwriting(), 0);
+        assert!(rows.columns.iter().all(|column| column.cells.len() == 3));
+
+        let (_, run) = batch.into_runs().remove(0);
+        assert_eq!(run.times, [0, 1, 2]);
+        assert!(run.columns.iter().all(|(_, cells)| cells.valid.is_none()));
+        assert_eq!(run.column(199).unwrap().get(2), Some(Value::Integer(201)));
+    }
+
+    /// Sets, replaces and clears values of the current row, and returns those that are left.
+    fn fill_row(rows: &mut Rows, rng: &mut StdRng) -> Point {
+        let mut point = Point::new();
+        let has_float_level = rng.random();
+        for _ in 0..rng.random_range(0..5) {
+            let (name, value) = match rng.random_range(0..4) {
+                0 if has_float_level => ("level", Value::Float(rng.random())),
+                0 => ("level", Value::Integer(rng.random())),
+                1 => ("count", Value::Integer(rng.random())),
+                2 => ("open", Value::Boolean(rng.random())),
+                _ => ("state", Value::Text(["", "idle", "läuft"][rng.random_range(0..3)])),
+            };
+            let column = rows.column(name, value.kind());
+            if rng.random_ratio(1, 5) {
+                rows.unset(column);
+                point.remove(name);
+            } else {
+                rows.set(column, value);
+                point.insert(name.to_owned(), value);
+            }
+            assert_eq!(rows.get(column, rows.times.len()), point.get(name).copied());
+        }
+        point
+    }
+
+    fn assert_row(table: &Table, run: &Run, row: usize, expected: &Point) {
+        let schema = table.schema.read();
+        let mut value_count = 0;
+        for (number, cells) in &run.columns {
+            let column = &schema.columns()[*number as usize];
+            if cells.has(row) && !column.is_arrival() {
+                assert_eq!(cells.get(row), expected.get(&*column.name).copied());
+                value_count += 1;
+            }
+        }
+        assert_eq!(value_count, expected.len());
+    }
+
+    #[test]
+    fn rows_with_gaps_are_merged_like_maps_unless_they_are_events() {
+        let mut rng = StdRng::seed_from_u64(3);
+        for round in 0..1000 {
+            let is_events = round % 3 == 0;
+            let mut batch = Batch::new(Default::default());
+            let rows = batch.rows(&TableName::new("valves"));
+            let mut model: BTreeMap<(u32, i64, usize), Point> = BTreeMap::new();
+            let mut overwriting = 0;
+            for arrival in 0..rng.random_range(1..12) {
+                if rng.random_ratio(1, 4) {
+                    fill_row(rows, &mut rng);
+                    rows.cancel();
+                }
+                let point = fill_row(rows, &mut rng);
+                let series = rows.series([("valve", ["a", "b"][rng.random_range(0..2)])]);
+                let time = rng.random_range(0..4);
+                rows.end(series, time);
+                let row =
+                    model.entry((series, time, if is_events { arrival } else { 0 })).or_default();
+                overwriting += u64::from(point.keys().any(|name| row.contains_key(name)));
+                row.extend(point);
+            }
+            batch.number_events(&|_| is_events, &|_| 1);
+            assert_eq!(batch.tables()[0].overwriting(), overwriting, "round {round}");
+
+            let (table, run) = batch.into_runs().remove(0);
+            assert_eq!(run.len(), model.len(), "round {round}");
+            for (row, ((series, time, _), point)) in model.iter().enumerate() {
+                assert!(run.rows(*series, &(*time..=*time)).contains(&row), "round {round}");
+                assert_row(&table, &run, row, point);
+            }
+        }
+    }
+}
