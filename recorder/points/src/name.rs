@@ -13,11 +13,20 @@ pub struct Name {
 
 impl Name {
     pub fn new(text: Box<[u8]>) -> Self {
-        let mut padded = text.to_vec();
-        padded.resize(text.len().max(8), 0);
+        let mut padded = [0; 8];
+        let mut bytes = &*text;
+        if text.len() < 8 {
+            padded[..text.len()].copy_from_slice(&text);
+            bytes = &padded;
+        }
         let mask = if text.len() < 8 { (1 << (8 * text.len())) - 1 } else { u64::MAX };
-        let (first, last) = (word(&padded), word(&padded[padded.len() - 8..]));
-        Self { first: first.unwrap_or(0), last: last.unwrap_or(0), mask, text }
+        let first = word(bytes).unwrap_or(0);
+        let last = word(&bytes[bytes.len() - 8..]).unwrap_or(0);
+        Self { text, first, last, mask }
+    }
+
+    pub fn text(&self) -> &[u8] {
+        &self.text
     }
 
     pub fn len(&self) -> usize {

@@ -52,7 +52,11 @@ impl Lines<'_> {
         let rows = self.batch.at(shape.index);
         let (mut at, mut expected, mut count) = (start + len + 1, 0, tags as usize);
         let time = loop {
-            let index = shape.field(bytes, at, expected)?;
+            let rest = bytes.get(at..)?;
+            let index = match shape.fields.get(expected) {
+                Some(field) if field.name.begins(rest) => expected,
+                _ => unexpected_field(rest, shape, rows, &mut self.cells_left)?,
+            };
             if index != expected {
                 self.begun.push(std::mem::replace(&mut self.run, index..index));
             }
@@ -107,28 +111,35 @@ impl Lines<'_> {
     }
 }
 
-impl Shape {
-    /// The index of the field that begins at `at`: usually the predicted one.
-    #[inline]
-    fn field(&self, bytes: &[u8], at: usize, expected: usize) -> Option<usize> {
-        let rest = bytes.get(at..)?;
-        match self.fields.get(expected) {
-            Some(field) if field.name.begins(rest) => Some(expected),
-            _ => self.search(rest),
-        }
+/// The index of the field that `rest` begins with, if the batch or its table has that field.
+#[inline(never)]
+fn unexpected_field(
+    rest: &[u8],
+    shape: &mut Shape,
+    rows: &mut Rows,
+    cells_left: &mut i64,
+) -> Option<usize> {
+    let written = written_name(rest)?;
+    if let Some(index) = shape.find(written) {
+        return Some(index);
     }
+    let index = shape.adopt(written, rows)?;
+    // The earlier rows get nulls in the new column.
+    *cells_left -= shape.rows;
+    Some(index)
+}
 
-    fn search(&self, rest: &[u8]) -> Option<usize> {
-        let mut before = b'=';
-        for (end, byte) in rest.iter().enumerate() {
-            match byte {
-                b'=' if before != b'\\' => return self.find(&rest[..=end]),
-                b'\n' => return None,
-                _ => before = *byte,
-            }
+/// The name that `rest` begins with, including its `=`.
+fn written_name(rest: &[u8]) -> Option<&[u8]> {
+    let mut before = b'=';
+    for (end, byte) in rest.iter().enumerate() {
+        match byte {
+            b'=' if before != b'\\' => return Some(&rest[..=end]),
+            b'\n' => return None,
+            _ => before = *byte,
         }
-        None
     }
+    None
 }
 
 /// Reads a value of a type into a column, and returns the offset after it and the byte there.

@@ -1,7 +1,7 @@
 //! Line protocol into columns.
 //!
-//! `fast` reads a line that looks like earlier ones: its head is cached, and its fields have the names and types of an
-//! earlier line. It gives up at anything else. `slow` then parses the line completely and explains any error; what
+//! `fast` reads a line that looks like earlier ones: its head is cached, and its fields have names and types that the
+//! table knows. It gives up at anything else. `slow` then parses the line completely and explains any error; what
 //! it learns lets the next such line take the fast path.
 
 mod contexts;
@@ -367,6 +367,23 @@ mod tests {
         }
         assert_eq!(at, text.len());
         lines.slow.scanned
+    }
+
+    #[test]
+    fn fields_of_earlier_batches_take_the_fast_path() {
+        let heads = Heads::default();
+        let registry = Arc::default();
+        let text: String = (0..100).map(|field| format!("scan v{field}=1 7\n")).collect();
+        let scan_batch = || {
+            let mut lines =
+                Lines::new(&heads, Batch::new(Arc::clone(&registry)), Target::default());
+            lines.read(text.as_bytes(), true);
+            assert_eq!(lines.report.taken, 100);
+            lines.slow.scanned
+        };
+        let with_new_fields = scan_batch();
+        // Only the first line is slow, since it adds the table to the batch.
+        assert!(scan_batch() <= with_new_fields / 100);
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! The fields that the lines of one measurement have.
 
-use hashbrown::HashMap;
-use tidewire_table::Kind;
+use std::hash::BuildHasher;
+
+use hashbrown::{DefaultHashBuilder, HashTable};
+use tidewire_table::{Kind, Rows, TIME};
 
 use crate::name::Name;
 
@@ -12,7 +14,16 @@ pub struct Shape {
     pub index: usize,
     pub fields: Vec<Field>,
     pub rows: i64,
-    names: HashMap<Box<[u8]>, usize>,
+    /// For each name, the field whose type the lines had last.
+    names: HashTable<NameEntry>,
+    hasher: DefaultHashBuilder,
+}
+
+#[derive(Debug)]
+struct NameEntry {
+    /// It is kept so that the table can grow without reading the names again.
+    hash: u64,
+    field: usize,
 }
 
 #[derive(Debug)]
@@ -27,24 +38,47 @@ pub struct Field {
 
 impl Shape {
     pub fn new(index: usize) -> Self {
-        Self { index, fields: Vec::new(), rows: 0, names: HashMap::new() }
+        Self {
+            index,
+            fields: Vec::new(),
+            rows: 0,
+            names: HashTable::new(),
+            hasher: DefaultHashBuilder::default(),
+        }
     }
 
     /// The index of a field by its written name, including the `=`.
     pub fn find(&self, name: &[u8]) -> Option<usize> {
-        self.names.get(name).copied()
+        let is_it = |entry: &NameEntry| self.fields[entry.field].name.text() == name;
+        self.names.find(self.hasher.hash_one(name), is_it).map(|entry| entry.field)
     }
 
-    /// Adds a field. A column of the same name and another type stays.
-    pub fn add(&mut self, name: Box<[u8]>, column: usize, kind: Kind) {
+    /// Adds a field, and returns its index. A column of the same name and another type stays.
+    pub fn add(&mut self, name: Box<[u8]>, column: usize, kind: Kind) -> usize {
+        let hash = self.hasher.hash_one(&*name);
         let next = self.fields.len();
-        if let Some(known) = self.names.insert(name.clone(), next)
-            && let Some(index) = self.fields.iter().position(|field| field.column == column)
-        {
-            debug_assert_ne!(known, index, "it was found");
-            self.names.insert(name, index);
-            return;
+        let is_it = |entry: &NameEntry| *self.fields[entry.field].name.text() == *name;
+        if let Some(entry) = self.names.find_mut(hash, is_it) {
+            let earlier = self.fields.iter().position(|field| field.column == column);
+            entry.field = earlier.unwrap_or(next);
+            if let Some(earlier) = earlier {
+                return earlier;
+            }
+        } else {
+            self.names.insert_unique(hash, NameEntry { hash, field: next }, |entry| entry.hash);
         }
         self.fields.push(Field { name: Name::new(name), column, kind, line: 0 });
+        next
+    }
+
+    /// Adds a field that the table has from an earlier batch, and returns its index. Names with escapes are left to the slow path.
+    pub fn adopt(&mut self, written: &[u8], rows: &mut Rows) -> Option<usize> {
+        let name = written.strip_suffix(b"=")?;
+        let is_plain = |byte: &u8| *byte > b' ' && !matches!(byte, b',' | b'\\' | b'"');
+        if name.is_empty() || name == TIME.as_bytes() || !name.iter().all(is_plain) {
+            return None;
+        }
+        let (column, kind) = rows.existing_column(str::from_utf8(name).ok()?)?;
+        Some(self.add(written.into(), column, kind))
     }
 }
