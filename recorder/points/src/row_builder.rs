@@ -410,7 +410,7 @@ impl Row<'_> {
         let plain = [b"\0", name.as_bytes()].concat();
         let index = *names.entry(plain.into()).or_insert_with(|| {
             fields.push(Field {
-                written: Name::new(written.into()),
+                written: Name::new(written),
                 first: self.rows.table().schema.read().kind(&name),
                 name: name.into(),
                 columns: [NONE; 5],

@@ -64,7 +64,7 @@ pub struct Rows {
     pub(crate) columns: Vec<PendingColumn>,
     decimals: Vec<PendingDecimals>,
     /// The index in `columns` of each column number of the schema.
-    places: HashMap<u32, usize>,
+    places: Vec<Option<u32>>,
     /// The index that was requested last.
     latest: usize,
 }
@@ -233,7 +233,7 @@ impl Rows {
             times: Vec::new(),
             columns: Vec::new(),
             decimals: Vec::new(),
-            places: HashMap::new(),
+            places: Vec::new(),
             latest: 0,
         }
     }
@@ -280,7 +280,11 @@ impl Rows {
     #[doc(hidden)]
     pub fn existing_column(&mut self, name: &str) -> Option<(usize, Kind)> {
         let schema = self.table.schema.read();
-        let number = schema.first_named(name)?;
+        // Fields usually come in the order in which they were created, which saves the lookup.
+        let next = self.columns.last().map_or(0, |last| last.number + 1);
+        let is_next =
+            schema.columns().get(next as usize).is_some_and(|column| *column.name == *name);
+        let number = if is_next { next } else { schema.first_named(name)? };
         let column = schema.columns()[number as usize].clone();
         drop(schema);
         let kind = column.kind;
@@ -288,11 +292,14 @@ impl Rows {
     }
 
     fn place_of(&mut self, column: Column, number: u32) -> usize {
-        let columns = &mut self.columns;
-        self.latest = *self.places.entry(number).or_insert_with(|| {
-            columns.push(PendingColumn::new(column, number));
-            columns.len() - 1
+        if self.places.len() <= number as usize {
+            self.places.resize((number as usize + 1).next_power_of_two(), None);
+        }
+        let place = self.places[number as usize].get_or_insert_with(|| {
+            self.columns.push(PendingColumn::new(column, number));
+            self.columns.len() as u32 - 1
         });
+        self.latest = *place as usize;
         self.latest
     }
 

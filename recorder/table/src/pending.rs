@@ -1,5 +1,7 @@
 //! A column of a batch, while its rows are collected.
 
+use smallvec::SmallVec;
+
 use crate::cells::{Cells, Value};
 use crate::schema::Column;
 
@@ -16,39 +18,32 @@ pub(crate) struct PendingColumn {
     /// The column's number in the schema.
     pub number: u32,
     cells: Cells,
+    is_sparse: bool,
     /// The row of each cell, ascending. It is empty unless the column is sparse.
-    rows: Vec<u32>,
+    rows: SmallVec<[u32; FIRST_SPARSE_CAPACITY]>,
 }
 
 /// A value of a pending column.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub row: usize,
-    /// The value's index in [`PendingColumn::cells`].
+    /// The value's index among the column's cells.
     pub cell: usize,
 }
 
 impl PendingColumn {
     pub fn new(column: Column, number: u32) -> Self {
         let cells = Cells::new(column.kind);
-        Self { column, number, cells, rows: Vec::new() }
+        Self { column, number, cells, is_sparse: false, rows: SmallVec::new() }
     }
 
     pub fn is_empty(&self) -> bool {
         self.cells.is_empty()
     }
 
-    pub fn is_sparse(&self) -> bool {
-        !self.rows.is_empty()
-    }
-
     /// The row after that of the last cell.
     pub fn end(&self) -> usize {
         self.rows.last().map_or(self.cells.len(), |last| *last as usize + 1)
-    }
-
-    pub fn cells(&self) -> &Cells {
-        &self.cells
     }
 
     /// The values, ascending by row.
@@ -61,29 +56,26 @@ impl PendingColumn {
         if row >= self.end() {
             return None;
         }
-        let cell =
-            if self.is_sparse() { self.rows.binary_search(&(row as u32)).ok()? } else { row };
+        let cell = if self.is_sparse { self.rows.binary_search(&(row as u32)).ok()? } else { row };
         self.cells.get(cell)
     }
 
     /// Sets the value of the newest row.
     #[inline(always)]
     pub fn set(&mut self, row: usize, value: Value<'_>) {
-        if self.is_sparse() || !self.cells.append(row, value) {
+        if self.is_sparse || !self.cells.append(row, value) {
             self.set_slowly(row, value);
         }
     }
 
     #[inline(never)]
     fn set_slowly(&mut self, row: usize, value: Value<'_>) {
-        if row < self.end() {
-            self.truncate(row);
-        }
-        if self.is_sparse() {
+        self.truncate(row);
+        if self.is_sparse {
             self.rows.push(row as u32);
         } else if self.cells.len() < row {
+            self.is_sparse = true;
             self.cells.reserve(FIRST_SPARSE_CAPACITY);
-            self.rows.reserve(self.cells.len() + FIRST_SPARSE_CAPACITY);
             self.rows.extend(0..self.cells.len() as u32);
             self.rows.push(row as u32);
         }
@@ -91,9 +83,17 @@ impl PendingColumn {
     }
 
     /// Removes the values of all but the first `row_count` rows.
+    #[inline]
     pub fn truncate(&mut self, row_count: usize) {
+        if row_count < self.end() {
+            self.cut_at(row_count);
+        }
+    }
+
+    #[cold]
+    fn cut_at(&mut self, row_count: usize) {
         let mut kept = row_count;
-        if self.is_sparse() {
+        if self.is_sparse {
             kept = self.rows.partition_point(|row| (*row as usize) < row_count);
             self.rows.truncate(kept);
         }
@@ -102,15 +102,22 @@ impl PendingColumn {
 
     /// The cells with a NULL in each gap, so that the index of a cell is its row.
     pub fn dense(&mut self) -> &mut Cells {
-        if self.is_sparse() {
+        if self.is_sparse {
             let mut cell_of_row = vec![None; self.end()];
             for entry in self.entries() {
                 cell_of_row[entry.row] = Some(entry.cell as u32);
             }
             self.cells = self.cells.pick(&cell_of_row);
             self.rows.clear();
+            self.is_sparse = false;
         }
         &mut self.cells
+    }
+
+    /// The values of these cells, and a NULL for each `None`.
+    pub fn into_picked(self, cells: &[Option<u32>]) -> Cells {
+        let all_in_order = (0..self.cells.len() as u32).map(Some);
+        if all_in_order.eq(cells.iter().copied()) { self.cells } else { self.cells.pick(cells) }
     }
 
     /// One cell for each of so many rows.

@@ -112,6 +112,7 @@ impl Lines<'_> {
 }
 
 /// The index of the field that `rest` begins with, if the batch or its table has that field.
+#[cold]
 #[inline(never)]
 fn unexpected_field(
     rest: &[u8],
@@ -123,9 +124,9 @@ fn unexpected_field(
     if let Some(index) = shape.find(written) {
         return Some(index);
     }
+    let cells_before = shape.cell_count();
     let index = shape.adopt(written, rows)?;
-    // The earlier rows get nulls in the new column.
-    *cells_left -= shape.rows;
+    *cells_left -= shape.cell_count() - cells_before;
     Some(index)
 }
 

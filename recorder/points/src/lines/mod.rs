@@ -268,12 +268,12 @@ impl<'a> Lines<'a> {
             });
         }
         let rows = self.batch.at(index);
+        let cells_before = shape.cell_count();
         for (written, column) in new {
-            // The earlier rows get nulls in the new column.
-            self.cells_left -= shape.rows;
             let index = rows.column(&column.name, column.kind);
-            shape.add(written.clone(), index, column.kind);
+            shape.add(written, index, column.kind);
         }
+        self.cells_left -= shape.cell_count() - cells_before;
         for (written, (_, value)) in written.iter().zip(&line.fields) {
             let Some(at) = shape.find(written) else { continue };
             rows.set(shape.fields[at].column, plain(value));

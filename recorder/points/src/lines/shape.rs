@@ -1,8 +1,6 @@
 //! The fields that the lines of one measurement have.
 
-use std::hash::BuildHasher;
-
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::HashMap;
 use tidewire_table::{Kind, Rows, TIME};
 
 use crate::name::Name;
@@ -14,16 +12,10 @@ pub struct Shape {
     pub index: usize,
     pub fields: Vec<Field>,
     pub rows: i64,
-    /// For each name, the field whose type the lines had last.
-    names: HashTable<NameEntry>,
-    hasher: DefaultHashBuilder,
-}
-
-#[derive(Debug)]
-struct NameEntry {
-    /// It is kept so that the table can grow without reading the names again.
-    hash: u64,
-    field: usize,
+    /// The fields that were not predicted, by name. Of several types, it has the one that the lines had last.
+    names: HashMap<Box<[u8]>, usize>,
+    /// The field of each column of the rows.
+    field_of_column: Vec<Option<usize>>,
 }
 
 #[derive(Debug)]
@@ -42,36 +34,39 @@ impl Shape {
             index,
             fields: Vec::new(),
             rows: 0,
-            names: HashTable::new(),
-            hasher: DefaultHashBuilder::default(),
+            names: HashMap::new(),
+            field_of_column: Vec::new(),
         }
     }
 
     /// The index of a field by its written name, including the `=`.
     pub fn find(&self, name: &[u8]) -> Option<usize> {
-        let is_it = |entry: &NameEntry| self.fields[entry.field].name.text() == name;
-        self.names.find(self.hasher.hash_one(name), is_it).map(|entry| entry.field)
+        self.names.get(name).copied()
     }
 
-    /// Adds a field, and returns its index. A column of the same name and another type stays.
-    pub fn add(&mut self, name: Box<[u8]>, column: usize, kind: Kind) -> usize {
-        let hash = self.hasher.hash_one(&*name);
-        let next = self.fields.len();
-        let is_it = |entry: &NameEntry| *self.fields[entry.field].name.text() == *name;
-        if let Some(entry) = self.names.find_mut(hash, is_it) {
-            let earlier = self.fields.iter().position(|field| field.column == column);
-            entry.field = earlier.unwrap_or(next);
-            if let Some(earlier) = earlier {
-                return earlier;
-            }
-        } else {
-            self.names.insert_unique(hash, NameEntry { hash, field: next }, |entry| entry.hash);
+    /// Makes [`Self::find`] return the field of this column. A column of the same name and another type stays.
+    pub fn add(&mut self, name: &[u8], column: usize, kind: Kind) {
+        let field = self.field_of(name, column, kind);
+        self.names.insert(name.into(), field);
+    }
+
+    /// The index of a column's field, which is created if it is missing.
+    fn field_of(&mut self, name: &[u8], column: usize, kind: Kind) -> usize {
+        if self.field_of_column.len() <= column {
+            self.field_of_column.resize((column + 1).next_power_of_two(), None);
         }
-        self.fields.push(Field { name: Name::new(name), column, kind, line: 0 });
-        next
+        *self.field_of_column[column].get_or_insert_with(|| {
+            self.fields.push(Field { name: Name::new(name), column, kind, line: 0 });
+            self.fields.len() - 1
+        })
     }
 
-    /// Adds a field that the table has from an earlier batch, and returns its index. Names with escapes are left to the slow path.
+    /// Its rows times its columns. A new column adds a null to each earlier row.
+    pub fn cell_count(&self) -> i64 {
+        self.rows * self.fields.len() as i64
+    }
+
+    /// The index of a field that the table has, though [`Self::find`] lacks it. Names with escapes are left to the slow path.
     pub fn adopt(&mut self, written: &[u8], rows: &mut Rows) -> Option<usize> {
         let name = written.strip_suffix(b"=")?;
         let is_plain = |byte: &u8| *byte > b' ' && !matches!(byte, b',' | b'\\' | b'"');
@@ -79,6 +74,12 @@ impl Shape {
             return None;
         }
         let (column, kind) = rows.existing_column(str::from_utf8(name).ok()?)?;
-        Some(self.add(written.into(), column, kind))
+        let field_count = self.fields.len();
+        let field = self.field_of(written, column, kind);
+        // Most fields are predicted from now on, so a name is only kept once it is needed again.
+        if field < field_count {
+            self.names.insert(written.into(), field);
+        }
+        Some(field)
     }
 }

@@ -113,7 +113,7 @@ impl RowMerge {
                     cell_of_target[target] = Some(entry.cell as u32);
                 }
             }
-            merged.push((column.number, column.cells().pick(&cell_of_target)));
+            merged.push((column.number, column.into_picked(&cell_of_target)));
         }
         merged
     }
