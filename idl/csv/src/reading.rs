@@ -1,6 +1,7 @@
 //! Streamed tables: the format is inferred from their beginning, and then applied row by row.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
@@ -141,7 +142,11 @@ impl Reading {
     /// The column names without their units, unless only the units distinguish two of them.
     pub fn names(&self) -> Vec<&str> {
         let names: Vec<&str> = self.columns().iter().map(Column::stem).collect();
-        let is_unique = |name: &&str| names.iter().filter(|other| *other == name).count() == 1;
+        let mut counts: HashMap<&str, usize> = HashMap::new();
+        for name in &names {
+            *counts.entry(name).or_default() += 1;
+        }
+        let is_unique = |name: &&str| counts[name] == 1;
         let own = names.iter().zip(self.columns());
         own.map(|(name, column)| if is_unique(name) { *name } else { &*column.name }).collect()
     }
