@@ -1,5 +1,7 @@
 //! Compiles columns to function nodes and formulas.
 
+use indexmap::{IndexMap, IndexSet};
+
 use crate::error::QueryError;
 use crate::formula::{Formula, Math, literal};
 use crate::plan::expand::{kind_of, names, result, takes};
@@ -13,7 +15,7 @@ use crate::value::{FieldType, Value};
 /// See [`Query`](crate::plan::Query) for the fields.
 #[derive(Default)]
 pub(crate) struct Compiled {
-    pub reads: Vec<Read>,
+    pub reads: IndexSet<Read>,
     pub direct: Vec<usize>,
     pub leaves: Vec<Leaf>,
     pub calls: Vec<Node>,
@@ -24,8 +26,8 @@ pub(crate) struct Compiled {
 /// The functions and the names outside of them, each once.
 #[derive(Default)]
 struct Symbols<'a> {
-    calls: Vec<(String, &'a Expr)>,
-    names: Vec<&'a Name>,
+    calls: IndexMap<String, &'a Expr>,
+    names: IndexSet<&'a Name>,
 }
 
 /// Compiles checked and typed columns.
@@ -37,7 +39,7 @@ pub(crate) fn columns(selected: &[Selected], grid: Option<&Grid>) -> Result<Comp
         let read = read(&mut out.reads, name);
         out.direct.push(read);
     }
-    for (_, call) in &symbols.calls {
+    for call in symbols.calls.values() {
         let node = out.node(call, 0, grid, &symbols.names)?;
         out.calls.push(node);
         out.kinds.push(result(call)?.map(|kind| kind.field_type()));
@@ -54,26 +56,22 @@ pub(crate) fn columns(selected: &[Selected], grid: Option<&Grid>) -> Result<Comp
 }
 
 /// The index of a name among the reads.
-pub(crate) fn read(reads: &mut Vec<Read>, name: &Name) -> usize {
+pub(crate) fn read(reads: &mut IndexSet<Read>, name: &Name) -> usize {
     let read = Read { name: name.name.clone(), kind: kind_of(name) };
-    reads.iter().position(|known| *known == read).unwrap_or_else(|| {
-        reads.push(read);
-        reads.len() - 1
-    })
+    reads.insert_full(read).0
 }
 
 impl<'a> Symbols<'a> {
     fn collect(&mut self, expr: &'a Expr) {
         match expr {
-            Expr::Name(name) if !self.names.contains(&name) => self.names.push(name),
+            Expr::Name(name) => {
+                self.names.insert(name);
+            }
             Expr::Call(name, args) if Math::named(name).is_some() => {
                 args.iter().for_each(|arg| self.collect(arg));
             }
             Expr::Call(..) => {
-                let text = expr.to_string();
-                if !self.calls.iter().any(|(known, _)| *known == text) {
-                    self.calls.push((text, expr));
-                }
+                self.calls.entry(expr.to_string()).or_insert(expr);
             }
             Expr::Binary(_, left, right) => {
                 self.collect(left);
@@ -86,14 +84,14 @@ impl<'a> Symbols<'a> {
     fn formula(&self, expr: &Expr) -> Formula {
         match expr {
             Expr::Name(name) => {
-                let index = self.names.iter().position(|known| *known == name);
+                let index = self.names.get_index_of(name);
                 Formula::Slot(self.calls.len() + index.unwrap_or(0))
             }
             Expr::Call(name, args) => match Math::named(name) {
                 Some(math) => Formula::Math(math, args.iter().map(|a| self.formula(a)).collect()),
                 None => {
                     let text = expr.to_string();
-                    let index = self.calls.iter().position(|(known, _)| *known == text);
+                    let index = self.calls.get_index_of(&text);
                     Formula::Slot(index.unwrap_or(0))
                 }
             },
@@ -113,13 +111,13 @@ impl Compiled {
         call: &Expr,
         back: usize,
         grid: Option<&Grid>,
-        names: &[&Name],
+        names: &IndexSet<&Name>,
     ) -> Result<Node, QueryError> {
         let unfit = || {
             QueryError::new(format!("`{call}` cannot be calculated"), "calculate it in a subquery")
         };
         let Expr::Call(name, args) = call else { return Err(unfit()) };
-        let index = |tag: &Name| names.iter().position(|known| *known == tag).unwrap_or(0);
+        let index = |tag: &Name| names.get_index_of(tag).unwrap_or(0);
         if let Some(fold) = fold(name, args, index) {
             // count(distinct(field)) is one step.
             let field = match &args[0] {

@@ -9,7 +9,7 @@ use crate::statement::{Measurement, Name, Type, Which};
 use crate::value::FieldType;
 
 /// What a name refers to. If inputs differ, the least one wins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
     Field(FieldType),
     Tag,
@@ -34,9 +34,10 @@ impl Input<'_> {
     fn kind(&self, name: &str) -> Option<Kind> {
         match self {
             Self::Table { table, .. } => {
-                let field = table.fields().iter().find(|field| field.name == name);
+                let fields = table.fields();
+                let field = fields.binary_search_by(|field| field.name.as_str().cmp(name)).ok();
                 let tag = || table.tags().iter().any(|tag| tag == name).then_some(Kind::Tag);
-                field.map(|field| Kind::Field(field.kind)).or_else(tag)
+                field.map(|at| Kind::Field(fields[at].kind)).or_else(tag)
             }
             Self::Query(query) => {
                 let column = query.columns.iter().find(|column| column.name == name);

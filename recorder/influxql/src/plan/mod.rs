@@ -58,7 +58,7 @@ pub(crate) struct Query<'s> {
 }
 
 /// A field or a tag to read.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Read {
     pub name: String,
     /// `None` if no input has it.
@@ -131,6 +131,7 @@ pub(crate) fn plan<'s>(
     let shown = reads.len();
     let condition = condition.map(|condition| expand::typed(&condition, &inputs));
     let filter = Filter::new(condition.as_ref(), &mut reads);
+    let reads = Vec::from_iter(reads);
     if options.strict {
         names::check(&reads, shown, &by, &inputs)?;
     }

@@ -1,5 +1,7 @@
 //! Evaluates `WHERE` without its time range. What a series' tags decide is not evaluated for each row.
 
+use indexmap::IndexSet;
+
 use crate::formula::{Formula, binary, literal};
 use crate::plan::Read;
 use crate::plan::compile::read;
@@ -60,7 +62,7 @@ impl TextTest {
 
 impl Filter {
     /// Compiles a checked and typed condition.
-    pub fn new(condition: Option<&Expr>, reads: &mut Vec<Read>) -> Self {
+    pub fn new(condition: Option<&Expr>, reads: &mut IndexSet<Read>) -> Self {
         match condition {
             None => Self::Known(true),
             Some(Expr::Literal(Literal::Boolean(value))) => Self::Known(*value),
@@ -80,7 +82,7 @@ impl Filter {
         }
     }
 
-    fn comparison(expr: &Expr, reads: &mut Vec<Read>) -> Self {
+    fn comparison(expr: &Expr, reads: &mut IndexSet<Read>) -> Self {
         if let Expr::Binary(op, left, right) = expr {
             let simple = match (&**left, &**right) {
                 (Expr::Name(name), with) => Self::simple(name, *op, with, reads),
@@ -97,7 +99,7 @@ impl Filter {
     }
 
     /// A name compared with a value.
-    fn simple(name: &Name, op: Op, with: &Expr, reads: &mut Vec<Read>) -> Option<Self> {
+    fn simple(name: &Name, op: Op, with: &Expr, reads: &mut IndexSet<Read>) -> Option<Self> {
         let kind = kind_of(name);
         let is_tag = matches!(kind, None | Some(Kind::Tag));
         if let (Expr::Name(other), true) = (with, is_tag) {
@@ -268,7 +270,7 @@ pub(crate) fn mask(passes: &mut [bool], column: &Column<'_>) {
     }
 }
 
-fn formula(expr: &Expr, reads: &mut Vec<Read>, used: &mut Vec<usize>) -> Formula {
+fn formula(expr: &Expr, reads: &mut IndexSet<Read>, used: &mut Vec<usize>) -> Formula {
     Formula::of(expr, &mut |name| {
         let read = read(reads, name);
         used.push(read);

@@ -76,13 +76,13 @@ impl Collector<'_> {
     ) -> Result<(), QueryError> {
         let query = self.query;
         // Rows that only have a field of the condition do not count.
-        let is_shown = |field: usize| {
-            query
-                .direct
-                .iter()
-                .any(|read| matches!(bound.indices[*read], Binding::Field(at, _) if at == field))
-        };
-        let exact = !open && (0..bound.fields.len()).all(is_shown);
+        let mut is_shown = vec![false; bound.fields.len()];
+        for read in &query.direct {
+            if let Binding::Field(field, _) = bound.indices[*read] {
+                is_shown[field] = true;
+            }
+        }
+        let exact = !open && !is_shown.contains(&false);
         let limited = self.wanted != usize::MAX;
         let scan = Scan {
             series,

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use indexmap::IndexSet;
+
 use crate::plan::Read;
 use crate::plan::input::Kind;
 use crate::source::{Cells, Chunk, Column, Summary, Table};
@@ -30,11 +32,11 @@ pub(crate) struct BoundTable<'t> {
 
 impl<'t> BoundTable<'t> {
     pub fn new(table: &'t dyn Table, reads: &[Read], inner: bool) -> Self {
-        let mut fields = Vec::new();
+        let mut fields = IndexSet::new();
         let indices: Vec<Binding> =
             reads.iter().map(|read| index(table, read, inner, &mut fields)).collect();
         let plain = (0..).zip(&indices).all(|(at, index)| *index == Binding::Field(at, None));
-        Self { table, indices, fields, plain, inner }
+        Self { table, indices, fields: Vec::from_iter(fields), plain, inner }
     }
 
     /// The table's summary of a series.
@@ -122,7 +124,7 @@ impl Rows<'_> {
     }
 }
 
-fn index(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -> Binding {
+fn index(table: &dyn Table, read: &Read, inner: bool, fields: &mut IndexSet<usize>) -> Binding {
     let tag = || {
         let tag = table.tags().iter().position(|tag| *tag == read.name);
         tag.map_or(Binding::Nothing, Binding::Tag)
@@ -139,10 +141,7 @@ fn index(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -
     if kind != wanted && !(kind.is_number() && wanted.is_number()) {
         return Binding::Nothing;
     }
-    let at = fields.iter().position(|known| *known == field).unwrap_or_else(|| {
-        fields.push(field);
-        fields.len() - 1
-    });
+    let (at, _) = fields.insert_full(field);
     Binding::Field(at, (kind != wanted).then_some(wanted))
 }
 

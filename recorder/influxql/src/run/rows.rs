@@ -22,8 +22,10 @@ impl<'q> Writer<'q> {
         let symbols = vec![Value::Null; query.calls.len() + query.direct.len()];
         let indices = query.columns.iter().map(|column| column.formula.place());
         let plain = indices.collect::<Option<Vec<usize>>>().filter(|indices| {
-            let is_first = |(at, index): (usize, &usize)| !indices[..at].contains(index);
-            query.fill == Fill::Null && indices.iter().enumerate().all(is_first)
+            let mut is_used = vec![false; symbols.len()];
+            let are_distinct =
+                indices.iter().all(|index| !std::mem::replace(&mut is_used[*index], true));
+            query.fill == Fill::Null && are_distinct
         });
         Self { query, symbols, plain, cells: Vec::new() }
     }

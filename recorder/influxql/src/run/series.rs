@@ -1,5 +1,7 @@
 //! Selects series by tags and time, for statements that list or delete them.
 
+use indexmap::IndexSet;
+
 use crate::error::QueryError;
 use crate::plan::constant::Clock;
 use crate::plan::times::{TimeRange, split};
@@ -55,9 +57,9 @@ impl SeriesPredicate {
             return self.alive(table, table.alive());
         };
         self.check(table)?;
-        let mut reads = Vec::new();
+        let mut reads = IndexSet::new();
         let filter = Filter::new(Some(&as_tags(condition)), &mut reads);
-        let bound = BoundTable::new(table, &reads, false);
+        let bound = BoundTable::new(table, &Vec::from_iter(reads), false);
         let alive = table.alive();
         let series = matching(&filter, &bound).into_iter().map(|(series, _)| series);
         // An index also lists series whose rows are gone.

@@ -125,10 +125,8 @@ impl Table for RowSeries {
         {
             let tags = self.tags.iter().map(|tag| view.all_series().tag(tag)).collect();
             let place = |field: &Field| {
-                let place = view
-                    .fields()
-                    .iter()
-                    .position(|it| *it.name == *field.name && series_field(it) == *field);
+                let place = view.fields().binary_search_by(|it| (*it.name).cmp(&field.name)).ok();
+                let place = place.filter(|at| series_field(&view.fields()[*at]) == *field);
                 place.ok_or_else(|| FieldTypeChanged(field.name.clone()))
             };
             let fields = self.fields.iter().map(place).collect::<Result<_, _>>()?;
