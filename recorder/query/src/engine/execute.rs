@@ -15,7 +15,7 @@ use crate::source::shards::Attempt;
 use crate::source::{Diagnostics, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{
-    asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series,
+    asof, batch_bytes, buffer_start, column_names, decimals, limits, lists, series, wide,
 };
 use crate::{continuous, distributed};
 
@@ -124,11 +124,13 @@ impl Shared {
         };
         let plan = series::fill(plan, &mut notes)
             .and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
+        let plan = plan.map_err(failed)?;
+        let column_count = plan.schema().fields().len();
         let has_events = tables.iter().any(|table| table.arrival_column().is_some());
-        let plan =
-            plan.and_then(|plan| if has_events { events::order_ties(plan) } else { Ok(plan) });
+        let plan = if has_events { wide::order_ties(plan) } else { Ok(plan) };
         let plan = plan.and_then(asof::join).map_err(failed)?;
-        let names = column_names(plan.schema(), &used, &tables);
+        let mut names = column_names(plan.schema(), &used, &tables);
+        names.truncate(column_count);
         let restart = Restart::allow(&context);
         let is_explain = matches!(plan, LogicalPlan::Explain(_));
         let stream = match (catalog.session(), self.coordinator.get()) {
@@ -141,6 +143,7 @@ impl Shared {
             Ok(stream) if may_lose_files => buffer_start(stream).await,
             other => other,
         };
+        let stream = stream.and_then(|stream| wide::keep_first_columns(stream, column_count));
         let stream = decimals::check_digits(stream.map_err(failed)?);
         // `EXPLAIN` shows an error of planning as its result.
         if is_explain && attempt.was_interrupted() && attempt.next().is_some() {

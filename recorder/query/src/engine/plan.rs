@@ -21,7 +21,7 @@ use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::{self, PatternTable};
 use crate::sql::{
     Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables, syntax, temporal,
-    workarounds,
+    wide, workarounds,
 };
 
 /// A statement before any row is read.
@@ -187,7 +187,7 @@ impl Shared {
             workarounds::mark_distinct_keys(sql);
         }
         let mut logical =
-            workarounds::plan_statement(&mut state, statement).await.map_err(failed)?;
+            wide::plan_statement(&mut state, statement, &tables).await.map_err(failed)?;
         logical = workarounds::resolve_result_columns(logical).map_err(failed)?;
         logical = workarounds::resolve_distinct_keys(logical).map_err(failed)?;
         logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;

@@ -34,4 +34,5 @@ mod shortcuts;
 mod sql;
 mod syntax;
 mod times;
+mod wide;
 mod workarounds;
