@@ -1,5 +1,6 @@
 //! Merges row files into one, optionally without some rows.
 
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
@@ -50,14 +51,13 @@ impl Shared {
         for file in files {
             open.push(file.open(&self.registry(), &self.cache)?);
         }
-        let mut tables: Vec<(Arc<Table>, Vec<Layer>)> = Vec::new();
+        let mut by_id: BTreeMap<u32, (Arc<Table>, Vec<Layer>)> = BTreeMap::new();
         for own in open.iter().flat_map(|part| part.tables()) {
-            let layer = Layer::Part(own.clone());
-            match tables.iter_mut().find(|(table, _)| table.id == own.table().id) {
-                Some((_, layers)) => layers.push(layer),
-                None => tables.push((own.table().clone(), vec![layer])),
-            }
+            let table = own.table();
+            let (_, layers) = by_id.entry(table.id).or_insert_with(|| (table.clone(), Vec::new()));
+            layers.push(Layer::Part(own.clone()));
         }
+        let mut tables: Vec<_> = by_id.into_values().collect();
         tables.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         let mut whole = true;
         let entry = self.write_part(seq, numbers, |writer, output| {
