@@ -133,9 +133,9 @@ impl ApiError {
         Self { retry_after: Some(1), ..Self::new(503, text) }
     }
 
-    /// Status 503 if the error of a query's source is an unavailable group.
+    /// Status 503 if the error of a query's source says that its data is out of reach for now.
     pub fn unavailable(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        matches!(error.downcast_ref()?, StoreError::GroupUnavailable { .. })
+        is_out_of_reach(error.downcast_ref()?)
             .then(|| Self { retry_after: Some(1), ..Self::new(503, error.to_string()) })
     }
 
@@ -231,14 +231,21 @@ impl IntoResponse for ApiError {
     }
 }
 
+/// Whether the data is in a group, a volume or a tier that does not answer.
+fn is_out_of_reach(error: &StoreError) -> bool {
+    match error {
+        StoreError::GroupUnavailable { .. } | StoreError::Unlent { .. } => true,
+        StoreError::Io { source, .. } => source.kind() == std::io::ErrorKind::NotConnected,
+        _ => false,
+    }
+}
+
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         let text = error.to_string();
         let retry_after = match error {
-            StoreError::Busy { .. }
-            | StoreError::Alone { .. }
-            | StoreError::GroupUnavailable { .. }
-            | StoreError::Closed => Some(1),
+            _ if is_out_of_reach(&error) => Some(1),
+            StoreError::Busy { .. } | StoreError::Alone { .. } | StoreError::Closed => Some(1),
             StoreError::DiskFull { .. } | StoreError::Refusing { .. } => Some(10),
             StoreError::TooLarge { .. } => return Self::new(413, text),
             _ => None,

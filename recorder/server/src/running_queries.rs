@@ -5,7 +5,6 @@ use tidewire_query::arrow::array::RecordBatch;
 use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
 use tidewire_query::influxql::DAMAGE;
 use tidewire_query::{Encoder, Encoding, QueryError, ReadScope, Running};
-use tidewire_store::StoreError;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -143,13 +142,6 @@ impl From<QueryError> for ApiError {
             return problem;
         }
         let status = match &error {
-            QueryError::Store { source: StoreError::Unlent { .. }, .. } => 503,
-            // A tier or another recorder has the file.
-            QueryError::Store { source: StoreError::Io { source, .. }, .. }
-                if source.kind() == std::io::ErrorKind::NotConnected =>
-            {
-                503
-            }
             QueryError::Store { .. } | QueryError::Runtime(_) | QueryError::Write(_) => 500,
             QueryError::ReadOnly(_) => 405,
             _ => 400,
