@@ -20,6 +20,7 @@
 mod arm;
 mod curve;
 mod error;
+mod gaps;
 mod options;
 pub mod page;
 mod plots;

@@ -13,6 +13,7 @@ use tidewire_store::{
 use tidewire_stream::RecordedPoints;
 
 use crate::curve::Curve;
+use crate::gaps::Gaps;
 use crate::plots::plots;
 use crate::renderer::Renderer;
 use crate::robot::{LOCAL_ROBOT, Skeletons, VideoFrame, is_fleet, robot_of_point};
@@ -76,7 +77,7 @@ impl<'a> Recorded<'a> {
     /// The file cannot be written, or the recording not be read.
     pub fn save(&self, recording: &StoreReader, path: &Path) -> Result<u64, ViewError> {
         let stream = sink::file(path)?;
-        let unknown = self.draw(recording, &stream)?;
+        let unknown = self.draw(recording, &stream, &mut Gaps::default())?;
         stream.flush_blocking().map_err(|error| ViewError::Rerun(error.to_string()))?;
         Ok(unknown)
     }
@@ -84,10 +85,13 @@ impl<'a> Recorded<'a> {
     /// The same in memory.
     ///
     /// # Errors
-    /// The recording cannot be read, or [`Self::goes_on`] cancelled.
+    /// A part of the time range cannot be read, or [`Self::goes_on`] cancelled.
     pub fn to_bytes(&self, recording: &StoreReader) -> Result<Vec<u8>, ViewError> {
         let (stream, storage) = sink::builder().memory()?;
-        self.draw(recording, &stream)?;
+        let mut gaps = Gaps::default();
+        self.draw(recording, &stream, &mut gaps)?;
+        // The bytes go to a client, which never sees the warnings in our log.
+        gaps.refuse(recording.dir())?;
         storage.drain_as_bytes().map_err(|error| ViewError::Rerun(error.to_string()))
     }
 
@@ -95,14 +99,15 @@ impl<'a> Recorded<'a> {
         &self,
         recording: &StoreReader,
         out: &RecordingStream,
+        gaps: &mut Gaps,
     ) -> Result<u64, ViewError> {
         let mut scene = Scene::default();
-        let (mut sent, unknown) = self.topics(recording, out, &mut scene)?;
+        let (mut sent, unknown) = self.topics(recording, out, &mut scene, gaps)?;
         let tables = recording.tables();
         for table in &tables.catalog().tables {
             let title = tables.catalog().title(table);
             if (self.sees)(&title) {
-                sent = self.table(&tables, table, &title, out, &mut scene, sent)?;
+                sent = self.table(&tables, table, out, &mut scene, gaps, sent)?;
             }
         }
         scene.send(out)?;
@@ -134,6 +139,7 @@ impl<'a> Recorded<'a> {
         recording: &StoreReader,
         out: &RecordingStream,
         scene: &mut Scene,
+        gaps: &mut Gaps,
     ) -> Result<(usize, u64), ViewError> {
         let mut topics = recording.topics();
         topics.retain(|topic| (self.sees)(&topic.meta.name) && topic.meta.name != ROS_GRAPH);
@@ -172,7 +178,7 @@ impl<'a> Recorded<'a> {
             let (topic, mut sample) = match sample {
                 Ok(sample) => sample,
                 Err(error) => {
-                    tracing::warn!(%error, "a part of the recording is not shown");
+                    gaps.note(error);
                     continue;
                 }
             };
@@ -213,13 +219,13 @@ impl<'a> Recorded<'a> {
         &self,
         tables: &Tables,
         table: &TableName,
-        title: &str,
         out: &RecordingStream,
         scene: &mut Scene,
+        gaps: &mut Gaps,
         mut sent: usize,
     ) -> Result<usize, ViewError> {
-        let mut warn = |error| tracing::warn!(%error, "a part of the recording is not shown");
-        let view = tables.view_past_damage(table, &self.times, &mut warn)?;
+        let title = &tables.catalog().title(table);
+        let view = tables.view_past_damage(table, &self.times, &mut |error| gaps.note(error))?;
         let Some(view) = view else { return Ok(sent) };
         let Some((first, last)) = span(&view) else { return Ok(sent) };
         let hz = self.hz(first, last);
@@ -260,7 +266,7 @@ impl<'a> Recorded<'a> {
                     }
                     ControlFlow::Continue(())
                 },
-                &mut |error| tracing::warn!(%error, "a part of the recording is not shown"),
+                &mut |error| gaps.note(error),
             );
             let peaks: Vec<_> = curves.iter().map(|curve| Some(curve.peak)).collect();
             for curve in &mut curves {

@@ -155,7 +155,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         record(dir.path(), points);
         let (stream, storage) = rerun::RecordingStreamBuilder::new("test").memory().unwrap();
-        Recorded::all("office").draw(&StoreReader::open(dir.path()).unwrap(), &stream).unwrap();
+        Recorded::all("office")
+            .draw(&StoreReader::open(dir.path()).unwrap(), &stream, &mut Default::default())
+            .unwrap();
         let chunks = storage.take().into_iter().filter_map(|message| match message {
             LogMsg::ArrowMsg(_, arrow) => Some(format!("{:?}", arrow.batch)),
             _ => None,
