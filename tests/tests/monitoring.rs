@@ -117,6 +117,10 @@ fn a_bucket_that_is_down_shows_while_nothing_is_to_be_moved() {
     until("the health warns", || health(&server).1["status"] == "warn");
     let (status, said) = server.call("POST /api/v1/sql", &[], "SELECT v FROM old");
     assert_eq!(status, 503, "{said}");
+    let (status, said) = server.call("GET /query?q=SELECT+v+FROM+old", &[], "");
+    assert_eq!(status, 503, "{said}");
+    let (status, said) = server.call("GET /api/v1/recording.rrd", &[], "");
+    assert_eq!(status, 500, "{said}");
 }
 
 #[test]

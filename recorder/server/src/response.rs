@@ -135,8 +135,10 @@ impl ApiError {
 
     /// Status 503 if the error of a query's source says that its data is out of reach for now.
     pub fn unavailable(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        is_out_of_reach(error.downcast_ref()?)
-            .then(|| Self { retry_after: Some(1), ..Self::new(503, error.to_string()) })
+        let mut causes = std::iter::successors(Some(error), |error| error.source());
+        let cause: &StoreError = causes.find_map(|error| error.downcast_ref())?;
+        is_out_of_reach(cause)
+            .then(|| Self { retry_after: Some(1), ..Self::new(503, cause.to_string()) })
     }
 
     pub fn too_large(limit: usize) -> Self {
