@@ -3,7 +3,7 @@
 # those of `make build`. A profile cannot say this: it has one level for a crate and its tests.
 shopt -s extglob
 case " $* " in
-*" analytics/novelty/src/lib.rs "*) level=s ;; # its unit tests score millions of values
+*" analytics/novelty/src/lib.rs "*) level=3 ;; # its loops need SIMD, without which a live detector takes many times the CPU
 *" --test "* | *"examples/"*".rs "*) level=0 ;;
 # These take longer to optimise than their tests take to run.
 *" --crate-name tidewire "* | *" --crate-name tidewire_"@(query|server|bridge|bench|soak|tests|viewer|graph|alert)" "* | \
