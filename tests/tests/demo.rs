@@ -19,18 +19,34 @@ fn lock_demo() -> std::fs::File {
     file
 }
 
-fn up(out: &Path, extra: &[&str]) -> Child {
+/// A running demo that is stopped in order if its test fails. The nodes of a killed launcher live on for a while, and would publish
+/// into the domains of the next test.
+struct StoppedOnDrop(Child);
+
+impl Drop for StoppedOnDrop {
+    fn drop(&mut self) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        if !self.0.ended() {
+            self.0.signal(libc::SIGINT);
+        }
+        while !self.0.ended() && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+}
+
+fn up(out: &Path, extra: &[&str]) -> StoppedOnDrop {
     let out = out.to_str().expect("a UTF-8 path");
     let mut args = vec!["demo", "--json", "-o", out, "view:=false"];
     args.extend(extra);
-    Child::spawn(&mut tidewire(&args))
+    StoppedOnDrop(Child::spawn(&mut tidewire(&args)))
 }
 
-fn report(mut run: Child, limit: Duration) -> (Value, bool) {
-    let lines = run.rest(limit);
+fn report(mut run: StoppedOnDrop, limit: Duration) -> (Value, bool) {
+    let lines = run.0.rest(limit);
     let last = lines.last().expect("one JSON object");
     let report = serde_json::from_str(last).unwrap_or_else(|e| panic!("{e}: {last}"));
-    (report, run.wait(Duration::from_secs(10)).success())
+    (report, run.0.wait(Duration::from_secs(10)).success())
 }
 
 fn assert_counts_match(report: &Value) -> u64 {
@@ -96,7 +112,7 @@ fn an_interrupt_ends_the_graph_cleanly_and_leaves_nothing_behind() {
     let run = up(scratch.path(), &["--for", "0"]);
     wait_for_samples(scratch.path());
     assert!(residue().len() > before.len(), "the demo is not in {DOMAINS:?}");
-    run.signal(libc::SIGINT);
+    run.0.signal(libc::SIGINT);
     let (report, ok) = report(run, Duration::from_secs(60));
     assert_counts_match(&report);
     assert!(ok, "{report}");
@@ -187,7 +203,8 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
     let scratch = tempfile::tempdir().unwrap();
     let out = text(scratch.path());
     let demo = Child::spawn(&mut tidewire(&["demo", "--for", "0", "-o", out, "view:=false"]));
-    let link = demo.line_where(Duration::from_secs(60), |line| line.starts_with("dashboard: "));
+    let demo = StoppedOnDrop(demo);
+    let link = demo.0.line_where(Duration::from_secs(60), |line| line.starts_with("dashboard: "));
     let mut browser = Peer::python("newcomer.py")
         .arg(link.split(' ').nth(1).unwrap())
         .stdout(Stdio::piped())
@@ -199,8 +216,8 @@ fn a_new_user_finds_the_faulty_pump_on_the_dashboard() {
         rustix::process::kill_process(recorder, rustix::process::Signal::KILL).unwrap();
     }
     assert!(browser.wait().unwrap().success());
-    demo.signal(libc::SIGINT);
-    demo.rest(Duration::from_secs(60));
+    demo.0.signal(libc::SIGINT);
+    demo.0.rest(Duration::from_secs(60));
 }
 
 #[test]
@@ -236,7 +253,8 @@ fn the_demo_sends_nothing_to_the_network_by_default() {
         let mut demo = host.command(binary());
         demo.args(["demo", "--json", "--for", "1s", "-o"]).arg(dir.path().join("run"));
         demo.arg(format!("target:=save:{}", text(&dir.path().join("view.rrd")))).args(options);
-        let (report, succeeded) = report(Child::spawn(&mut demo), Duration::from_secs(120));
+        let demo = StoppedOnDrop(Child::spawn(&mut demo));
+        let (report, succeeded) = report(demo, Duration::from_secs(120));
         assert!(succeeded, "{report}");
         neighbour.received("eth0")
     };
