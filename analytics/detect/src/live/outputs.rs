@@ -4,6 +4,7 @@
 
 use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use tidewire_bus::{BusError, Participant, Reader, Writer};
 use tidewire_qos::{Profile, Qos};
@@ -15,6 +16,9 @@ use crate::{DetectStats, point};
 
 /// It is created for the first explanation, since many detectors never have one.
 type ExplanationWriter = Option<Writer<event::IncidentExplanation>>;
+
+/// How long the first explanation waits for the recorders to find its topic.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Outputs {
     anomalies: Writer<Anomaly>,
@@ -38,12 +42,7 @@ impl Outputs {
             let participant = participant.clone();
             let topic = incident::explanation_topic(incidents);
             let qos = qos.clone();
-            move || {
-                let writer = participant.writer(&topic, &qos);
-                writer
-                    .inspect_err(|error| tracing::warn!(%error, "explanations are not published"))
-                    .ok()
-            }
+            move || open_explanation_writer(&participant, &topic, &qos)
         };
         let incidents = participant.writer(incidents, &qos);
         let incidents =
@@ -101,4 +100,14 @@ impl Outputs {
         };
         std::iter::from_fn(next).collect()
     }
+}
+
+fn open_explanation_writer(participant: &Participant, topic: &str, qos: &Qos) -> ExplanationWriter {
+    let writer = participant.writer(topic, qos);
+    let writer = writer
+        .inspect_err(|error| tracing::warn!(%error, "explanations are not published"))
+        .ok()?;
+    // The first explanation may be the detector's last sample. Its history ends with the process, before a recorder could ask for it.
+    writer.wait_for_followers(FOLLOWER_TIMEOUT);
+    Some(writer)
 }
