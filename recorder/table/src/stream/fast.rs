@@ -140,6 +140,17 @@ pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a st
     put_stream(out, PLAIN, &bytes);
 }
 
+/// The bits of each byte, the lowest first. Looking them up is many times faster than shifting for each.
+static FLAGS_OF_BYTE: [[bool; 8]; 256] = {
+    let mut table = [[false; 8]; 256];
+    let mut bit = 0;
+    while bit < 8 * 256 {
+        table[bit / 8][bit % 8] = (bit / 8) >> (bit % 8) & 1 == 1;
+        bit += 1;
+    }
+    table
+};
+
 impl Streams<'_> {
     /// What [`put_quick`] and [`put_steps`] wrote, and any other column of `n` integers.
     pub fn integers(&mut self, n: usize) -> Result<Vec<i64>, DecodeError> {
@@ -205,7 +216,11 @@ impl Streams<'_> {
         if bytes.len() != n.div_ceil(8) {
             return Err("a column has the wrong number of values");
         }
-        Ok((0..n).map(|i| bytes[i / 8] >> (i % 8) & 1 == 1).collect())
+        let eights: Vec<[bool; 8]> =
+            bytes.into_iter().map(|byte| FLAGS_OF_BYTE[usize::from(byte)]).collect();
+        let mut flags = eights.into_flattened();
+        flags.truncate(n);
+        Ok(flags)
     }
 
     /// Reads what [`put_quick_texts`] wrote: the end offsets, and the concatenated strings.
