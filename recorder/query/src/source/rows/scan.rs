@@ -23,6 +23,9 @@ use crate::source::{
 /// So few series are read without checking first that they have rows in the range, which takes a pass over all series.
 const MAX_NAMED_SERIES: usize = 16;
 
+/// A batch has a cell for each row and column, NULL or not, so that of a very wide table has fewer rows.
+const MAX_BATCH_CELLS: usize = 1 << 22;
+
 /// How a scan applies a filter.
 pub(super) enum Pushed {
     /// As a time range.
@@ -212,7 +215,8 @@ impl BatchScan for RowScan {
         sink: &mut dyn BatchSink,
     ) -> Result<()> {
         let series = &partition.series;
-        let (mut batch, fields) = self.builder(columns, sink.batch_rows())?;
+        let batch_rows = sink.batch_rows().min(MAX_BATCH_CELLS.div_ceil(columns.len().max(1)));
+        let (mut batch, fields) = self.builder(columns, batch_rows)?;
         let places = batch.places();
         let (bounds, takes_summaries) = (self.bounds(&fields), sink.takes_summaries());
         let (mut left, mut runs) = (self.limit.unwrap_or(usize::MAX), Vec::new());
