@@ -26,10 +26,12 @@ impl Conflicts {
         before: &TableView,
         times: &RangeInclusive<i64>,
     ) -> (u64, u64) {
-        let series = series_of(rows, before, times);
+        let mut series = series_of(rows, before, times);
         if series.is_empty() {
             return (0, 0);
         }
+        // In file order each block is opened once.
+        before.all_series().sort(&mut series);
         // Of rows with equal series and time, the last one wins.
         let indices: HashMap<(u32, i64), usize> =
             rows.places().enumerate().map(|(row, place)| (place, row)).collect();
@@ -38,7 +40,8 @@ impl Conflicts {
         for (column, about) in rows.columns().enumerate() {
             let own = about.field_kind();
             let fits = |kind: Kind| kind == own || kind.is_number() && own.is_number();
-            let field = fields.iter().position(|it| *it.name == *about.field() && fits(it.kind));
+            let field = fields.binary_search_by(|it| (*it.name).cmp(about.field())).ok();
+            let field = field.filter(|field| fits(fields[*field].kind));
             columns.extend(field.map(|field| (column, field)));
         }
         let decimals: Vec<_> = rows.columns().map(|about| about.decimal()).collect();

@@ -88,7 +88,9 @@ pub fn of_recording(
         }
     }
     drop(schema);
-    let series = view.series_in(times);
+    let mut series = view.series_in(times);
+    // In file order each block is opened once.
+    view.all_series().sort(&mut series);
     let want = Want { times: times.clone(), ..Want::new(&series, &wanted) };
     let mut take = |_: u32, piece: &Piece<'_>| {
         for (place, cells) in places.iter().zip(piece.cells) {
