@@ -526,3 +526,20 @@ fn deep_and_long_statements_leave_the_server_up() {
         }
     });
 }
+
+/// A gateway that reports by exception sends such rows. They are less than 1 MiB, and have 180 million cells.
+#[test]
+fn rows_with_one_of_thousands_of_fields_take_memory_by_their_values() {
+    capped(|server| {
+        server.write_lines(joined(60_000, "\n", |row| format!("d f{}={row} {row}", row % 3000)));
+        let totals = "SELECT count(*), count(f7), max(f2999) FROM d";
+        assert_eq!(server.sql(totals), "60000,20,59999");
+
+        // A deletion flushes the rows and rewrites their file.
+        let (status, body) = influxql(server, "DELETE FROM d WHERE time >= 7 AND time < 10");
+        assert!(status == 200 && !body.contains("error"), "{body}");
+        assert_eq!(server.sql(totals), "59997,19,59999");
+        let first_row = server.sql("SELECT * FROM d LIMIT 1");
+        assert_eq!(first_row.split(',').filter(|cell| !cell.is_empty()).count(), 2);
+    });
+}

@@ -11,7 +11,7 @@ use crate::decimal::{DecimalOverflow, DecimalType, PendingDecimals};
 use crate::name::TableName;
 use crate::pending::PendingColumn;
 use crate::registry::{Registry, Table};
-use crate::run::Run;
+use crate::run::{Run, SortedRuns, UnsortedRows};
 use crate::schema::Column;
 use crate::watch::Watch;
 
@@ -215,13 +215,18 @@ impl Batch {
         removed
     }
 
-    /// The rows of each table, sorted.
+    /// The rows of each table, sorted. A table whose rows have few of its many columns each has several runs, which share no row.
     pub fn into_runs(self) -> Vec<(Arc<Table>, Run)> {
         let some = self
             .tables
             .into_iter()
             .filter(|rows| !rows.times.is_empty() && !rows.table.is_scratch());
-        some.map(|rows| (rows.table.clone(), rows.into_run())).collect()
+        let mut runs = Vec::new();
+        for rows in some {
+            let table = rows.table.clone();
+            runs.extend(rows.into_runs().map(|run| (table.clone(), run)));
+        }
+        runs
     }
 }
 
@@ -248,7 +253,7 @@ impl Rows {
     }
 
     pub fn get(&self, column: usize, row: usize) -> Option<Value<'_>> {
-        self.columns.get(column)?.get(row)
+        self.columns.get(column)?.cells.get(row)
     }
 
     pub fn series<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
@@ -327,7 +332,7 @@ impl Rows {
             std::mem::take(&mut self.decimals).into_iter().filter_map(|it| it.finish(rows))
         {
             let place = self.column(&column.name, column.kind);
-            let own = self.columns[place].dense();
+            let own = self.columns[place].cells.dense();
             if own.is_empty() {
                 *own = cells;
             } else {
@@ -345,7 +350,7 @@ impl Rows {
     #[inline(always)]
     pub fn set(&mut self, column: usize, value: Value<'_>) {
         let row = self.times.len();
-        self.columns[column].set(row, value);
+        self.columns[column].cells.set(row, value);
     }
 
     /// Ends a row, which may have no values.
@@ -359,26 +364,30 @@ impl Rows {
     #[inline]
     pub fn unset(&mut self, column: usize) {
         let row = self.times.len();
-        self.columns[column].truncate(row);
+        self.columns[column].cells.truncate(row);
     }
 
     /// Clears all values of the current row.
     pub fn cancel(&mut self) {
         let rows = self.times.len();
-        self.columns.iter_mut().for_each(|column| column.truncate(rows));
+        self.columns.iter_mut().for_each(|column| column.cells.truncate(rows));
         self.decimals.iter_mut().for_each(|it| it.truncate(rows));
     }
 
-    fn into_run(mut self) -> Run {
+    fn into_runs(mut self) -> SortedRuns {
         self.cancel();
         self.finish_decimals();
-        self.columns.retain(|column| !column.is_empty());
+        self.columns.retain(|column| !column.cells.is_empty());
         self.columns.sort_unstable_by_key(|column| column.number);
         let fields = || self.table.schema.read().field_of_columns();
-        if self.table.is_events() {
-            Run::sorted_events(&self.series, self.times, self.columns, fields)
+        let arrivals = if self.table.is_events() {
+            self.columns.iter().position(|pending| pending.column.is_arrival())
         } else {
-            Run::sorted(&self.series, self.times, self.columns, fields)
-        }
+            None
+        };
+        let columns = self.columns.into_iter().map(|pending| (pending.number, pending.cells));
+        let rows =
+            UnsortedRows { series: self.series, times: self.times, columns: columns.collect() };
+        rows.sorted(arrivals, fields)
     }
 }

@@ -192,6 +192,13 @@ impl Values {
         }
     }
 
+    /// Whether all values are the same, bit for bit.
+    pub(crate) fn same(&self, other: &Self) -> bool {
+        let (Self::Float(ours), Self::Float(theirs)) = (self, other) else { return self == other };
+        let differences = ours.iter().zip(theirs).map(|(a, b)| a.to_bits() ^ b.to_bits());
+        ours.len() == theirs.len() && differences.fold(0, |all, bits| all | bits) == 0
+    }
+
     fn resize(&mut self, rows: usize) {
         each!(self, values => values.resize(rows, Default::default()), texts => {
             texts.truncate(rows);
@@ -253,6 +260,14 @@ impl Cells {
 
     pub fn bytes(&self) -> usize {
         self.values.bytes() + self.valid.as_ref().map_or(0, Vec::len)
+    }
+
+    /// How many of some rows are not NULL.
+    pub(crate) fn value_count(&self, rows: Range<usize>) -> usize {
+        match &self.valid {
+            Some(valid) => count_set(&valid[rows]),
+            None => rows.len(),
+        }
     }
 
     /// Appends NULLs until there are `rows` rows.
@@ -328,20 +343,6 @@ impl Cells {
         self.values.extend(&other.values, rows);
     }
 
-    /// Whether all cells are the same, bit for bit.
-    pub(crate) fn same(&self, other: &Self) -> bool {
-        self.valid == other.valid
-            && match (&self.values, &other.values) {
-                (Values::Float(ours), Values::Float(theirs)) => {
-                    let bits = |values: &[f64]| -> Vec<u64> {
-                        values.iter().map(|v| v.to_bits()).collect()
-                    };
-                    ours.len() == theirs.len() && bits(ours) == bits(theirs)
-                }
-                (ours, theirs) => ours == theirs,
-            }
-    }
-
     /// The rows at these indices, in this order.
     pub fn gather(&self, order: &[u32]) -> Self {
         let places = || order.iter().map(|row| *row as usize);
@@ -379,6 +380,12 @@ impl Cells {
         };
         Self { values, valid }
     }
+}
+
+pub(crate) fn count_set(flags: &[bool]) -> usize {
+    // Sums that fit into a byte let the compiler add many flags with one instruction.
+    let count_chunk = |chunk: &[bool]| chunk.iter().map(|flag| u8::from(*flag)).sum::<u8>();
+    flags.chunks(128).map(|chunk| usize::from(count_chunk(chunk))).sum()
 }
 
 fn pick_or_default<T: Copy + Default>(values: &[T], indices: &[Option<u32>]) -> Vec<T> {

@@ -85,14 +85,15 @@ impl Rows {
     pub fn is_numbered(&self) -> bool {
         self.columns
             .iter()
-            .any(|pending| pending.column.is_arrival() && pending.end() == self.times.len())
+            .any(|pending| pending.column.is_arrival() && pending.cells.end() == self.times.len())
     }
 
     /// Sets the arrival number of each row, which makes the table an event table.
     pub fn set_arrivals(&mut self, numbers: Vec<i64>) {
         assert_eq!(numbers.len(), self.times.len(), "each row has a number");
         let place = self.column(ARRIVAL, Kind::Integer);
-        *self.columns[place].dense() = Cells { values: Values::Integer(numbers), valid: None };
+        *self.columns[place].cells.dense() =
+            Cells { values: Values::Integer(numbers), valid: None };
     }
 
     /// The rows that overwrite a value of an earlier one, because they have its series and time.
@@ -143,7 +144,11 @@ impl Rows {
     }
 
     fn ended_rows_with(&self, column: usize) -> impl Iterator<Item = usize> {
-        self.columns[column].entries().map(|entry| entry.row).filter(|row| *row < self.times.len())
+        self.columns[column]
+            .cells
+            .entries()
+            .map(|entry| entry.row)
+            .filter(|row| *row < self.times.len())
     }
 
     fn has_ties(&self) -> bool {

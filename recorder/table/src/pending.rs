@@ -1,22 +1,30 @@
-//! A column of a batch, while its rows are collected.
+//! A column whose rows are still being collected.
+
+use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use crate::cells::{Cells, Value};
+use crate::cells::{Cells, Kind, Value, Values};
 use crate::schema::Column;
 
 /// A sparse column starts with room for this many cells. Growing it would cost more than reading its few values.
 const FIRST_SPARSE_CAPACITY: usize = 8;
 
-/// The values that the rows of a batch give to one column.
-///
-/// A wide row often arrives as many points, each with a few of its fields. A NULL for each field that a point lacks would make the
-/// cost grow with the square of the columns. So a column becomes *sparse* at its first gap: it then notes the row of each cell.
+/// A column of a batch.
 #[derive(Debug)]
 pub(crate) struct PendingColumn {
     pub column: Column,
     /// The column's number in the schema.
     pub number: u32,
+    pub cells: PendingCells,
+}
+
+/// The values that some rows give to one column.
+///
+/// A wide row often arrives as many points, each with a few of its fields. A NULL for each field that a point lacks would make the
+/// cost grow with the square of the columns. So a column becomes *sparse* at its first gap: it then notes the row of each cell.
+#[derive(Debug)]
+pub(crate) struct PendingCells {
     cells: Cells,
     is_sparse: bool,
     /// The row of each cell, ascending. It is empty unless the column is sparse.
@@ -33,8 +41,34 @@ pub(crate) struct Entry {
 
 impl PendingColumn {
     pub fn new(column: Column, number: u32) -> Self {
-        let cells = Cells::new(column.kind);
-        Self { column, number, cells, is_sparse: false, rows: SmallVec::new() }
+        let cells = PendingCells::new(column.kind);
+        Self { column, number, cells }
+    }
+}
+
+impl From<Cells> for PendingCells {
+    fn from(cells: Cells) -> Self {
+        Self { cells, is_sparse: false, rows: SmallVec::new() }
+    }
+}
+
+impl PendingCells {
+    pub fn new(kind: Kind) -> Self {
+        Cells::new(kind).into()
+    }
+
+    /// Values without a NULL, each with its row. The rows ascend.
+    pub fn at_rows(values: Values, rows: Vec<u32>) -> Self {
+        Self { cells: Cells { values, valid: None }, is_sparse: true, rows: rows.into() }
+    }
+
+    pub fn value_count(&self) -> usize {
+        self.cells.value_count(0..self.cells.len())
+    }
+
+    /// The cells that [`Entry::cell`] is an index into.
+    pub fn stored(&self) -> &Cells {
+        &self.cells
     }
 
     pub fn is_empty(&self) -> bool {
@@ -80,6 +114,15 @@ impl PendingColumn {
             self.rows.push(row as u32);
         }
         self.cells.push(value);
+    }
+
+    /// Appends the values in some rows of a column, as the rows from `first_row` on.
+    pub fn append(&mut self, first_row: usize, other: &Cells, rows: Range<usize>) {
+        for (row, other_row) in (first_row..).zip(rows) {
+            if let Some(value) = other.get(other_row) {
+                self.set(row, value);
+            }
+        }
     }
 
     /// Removes the values of all but the first `row_count` rows.
@@ -150,7 +193,7 @@ mod tests {
             }
         }
         assert_eq!(rows.overwriting(), 0);
-        assert!(rows.columns.iter().all(|column| column.cells.len() == 3));
+        assert!(rows.columns.iter().all(|column| column.cells.stored().len() == 3));
 
         let (_, run) = batch.into_runs().remove(0);
         assert_eq!(run.times, [0, 1, 2]);

@@ -72,9 +72,9 @@ impl Rows {
         self.cancel();
         self.finish_decimals();
         let Self { table, series, times, columns, .. } = self;
-        let columns = columns.into_iter().filter(|pending| !pending.is_empty());
+        let columns = columns.into_iter().filter(|pending| !pending.cells.is_empty());
         let columns =
-            columns.map(|pending| (pending.column.clone(), pending.into_dense(times.len())));
+            columns.map(|pending| (pending.column, pending.cells.into_dense(times.len())));
         let columns = columns.collect();
         Columns { table, series, times, columns }
     }
@@ -85,12 +85,13 @@ impl Rows {
         let before = self.times.len();
         for (Column { name, kind }, cells) in columns {
             let place = self.column(&name, kind);
-            let own = self.columns[place].dense();
+            let own = &mut self.columns[place].cells;
             if before == 0 && own.is_empty() {
-                *own = cells;
+                *own = cells.into();
+            } else if own.stored().len() == before {
+                own.dense().extend(&cells, 0..times.len());
             } else {
-                own.fill_to(before);
-                own.extend(&cells, 0..times.len());
+                own.append(before, &cells, 0..times.len());
             }
         }
         self.series.extend_from_slice(series);

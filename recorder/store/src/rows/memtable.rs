@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use tidewire_table::{Run, Table, combine_fields};
+use tidewire_table::{Run, Table, combine_in_slices};
 
 /// A merged run of this size is not merged again.
 const MAX_MERGED_ROWS: usize = 1 << 18;
@@ -29,16 +29,41 @@ pub struct Memtable {
     /// Some of the rows were not replicated.
     pub is_own: bool,
     /// Runs that readers have merged, by table. All snapshots of this memtable share them.
-    merged: Arc<Mutex<HashMap<u32, Vec<MergedRun>>>>,
+    merged: Arc<Mutex<HashMap<u32, Vec<MergedWrites>>>>,
 }
 
-/// Adjacent runs, merged into one.
+/// The rows of consecutive writes.
 #[derive(Clone, Debug)]
-struct MergedRun {
+struct MergedWrites {
     /// The journal seq of the first and the last of them.
     first: u64,
     last: u64,
-    run: Arc<Run>,
+    rows: usize,
+    /// One run, unless the rows are sparse.
+    runs: Vec<Arc<Run>>,
+}
+
+impl MergedWrites {
+    /// `runs` all have the same seq.
+    fn of_one_write(runs: &[(u64, Arc<Run>)]) -> Self {
+        let seq = runs[0].0;
+        Self::new(seq, seq, runs.iter().map(|(_, run)| run.clone()).collect())
+    }
+
+    fn merge(parts: &[Self], table: &Table) -> Self {
+        if let [one] = parts {
+            return one.clone();
+        }
+        let runs: Vec<&Run> = parts.iter().flat_map(|part| &part.runs).map(|run| &**run).collect();
+        let fields = table.schema.read().field_of_columns();
+        let merged = combine_in_slices(&runs, &(i64::MIN..=i64::MAX), &fields);
+        let last = parts[parts.len() - 1].last;
+        Self::new(parts[0].first, last, merged.into_iter().map(Arc::new).collect())
+    }
+
+    fn new(first: u64, last: u64, runs: Vec<Arc<Run>>) -> Self {
+        Self { first, last, rows: runs.iter().map(|run| run.len()).sum(), runs }
+    }
 }
 
 impl Memtable {
@@ -71,42 +96,32 @@ impl Memtable {
         let fresh = &own[own.partition_point(|(seq, _)| *seq <= through)..];
         if known < merged.len() {
             // A newer snapshot has merged runs that this one lacks.
-            let known = merged[..known].iter().map(|merged| merged.run.clone());
+            let known = merged[..known].iter().flat_map(|merged| merged.runs.iter().cloned());
             return known.chain(fresh.iter().map(|(_, run)| run.clone())).collect();
         }
-        let one =
-            |(seq, run): &(u64, Arc<Run>)| MergedRun { first: *seq, last: *seq, run: run.clone() };
-        let mut fresh: Vec<MergedRun> = fresh.iter().map(one).collect();
-        let mut rows: usize = fresh.iter().map(|merged| merged.run.len()).sum();
+        let mut fresh: Vec<MergedWrites> =
+            fresh.chunk_by(|a, b| a.0 == b.0).map(MergedWrites::of_one_write).collect();
+        let mut rows: usize = fresh.iter().map(|write| write.rows).sum();
         // Each row is copied only a few times, since a run is merged only with runs of similar size.
-        let small = |merged: &&mut MergedRun, rows: usize| {
-            merged.run.len() < MAX_MERGED_ROWS && merged.run.len() < 2 * rows
-        };
-        while let Some(before) = merged.last_mut().filter(|merged| small(merged, rows)) {
-            rows += before.run.len();
-            fresh.extend(merged.pop());
+        while let Some(before) =
+            merged.pop_if(|before| before.rows < MAX_MERGED_ROWS && before.rows < 2 * rows)
+        {
+            rows += before.rows;
+            fresh.push(before);
         }
         fresh.sort_unstable_by_key(|merged| merged.first);
         let mut rest = &fresh[..];
-        while let Some(first) = rest.first() {
+        while !rest.is_empty() {
             let mut rows = 0;
             let enough = rest.iter().position(|merged| {
-                rows += merged.run.len();
+                rows += merged.rows;
                 rows >= MAX_MERGED_ROWS
             });
             let (some, others) = rest.split_at(enough.map_or(rest.len(), |at| at + 1));
-            let run = match some {
-                [one] => one.run.clone(),
-                _ => {
-                    let runs: Vec<&Run> = some.iter().map(|merged| &*merged.run).collect();
-                    let fields = table.schema.read().field_of_columns();
-                    Arc::new(combine_fields(&runs, &(i64::MIN..=i64::MAX), &fields))
-                }
-            };
-            merged.push(MergedRun { first: first.first, last: some[some.len() - 1].last, run });
+            merged.push(MergedWrites::merge(some, table));
             rest = others;
         }
-        merged.iter().map(|merged| merged.run.clone()).collect()
+        merged.iter().flat_map(|merged| merged.runs.iter().cloned()).collect()
     }
 
     /// Drops the rows up to a seq, which are in files now.
@@ -126,7 +141,7 @@ impl Memtable {
 
 #[cfg(test)]
 mod tests {
-    use tidewire_table::{Batch, TableName, Value, combine};
+    use tidewire_table::{Batch, Kind, Registry, TableName, Value, combine};
 
     use super::*;
 
@@ -168,5 +183,28 @@ mod tests {
             assert_eq!(whole(&state.runs(&table)), whole(&own));
         }
         assert!(memtable.runs(&table).len() <= 8);
+    }
+
+    #[test]
+    fn writes_of_different_fields_are_merged_without_a_cell_for_each_field_and_row() {
+        const WRITES: usize = 2000;
+        let registry = Arc::new(Registry::default());
+        let name = TableName::new("plant");
+        let mut memtable = Memtable::default();
+        for seq in 1..=WRITES {
+            let mut batch = Batch::new(registry.clone());
+            let rows = batch.rows(&name);
+            let column = rows.column(&format!("signal{seq}"), Kind::Integer);
+            rows.set(column, Value::Integer(1));
+            rows.end(rows.series([]), seq as i64);
+            let runs = batch.into_runs().into_iter();
+            memtable.add(seq as u64, runs.map(|(table, run)| (table, Arc::new(run))));
+        }
+
+        let runs = memtable.runs(&registry.table(&name));
+        assert_eq!(runs.iter().map(|run| run.len()).sum::<usize>(), WRITES);
+        assert!(runs.len() < WRITES / 20, "{} runs", runs.len());
+        let bytes: usize = runs.iter().map(|run| run.bytes()).sum();
+        assert!(bytes < 400 * WRITES, "{bytes} bytes");
     }
 }

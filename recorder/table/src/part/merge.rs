@@ -4,16 +4,21 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
-use super::PartWriter;
+use super::{PartTable, PartWriter};
 use crate::cells::Cells;
 use crate::error::TableError;
 use crate::registry::Table;
+use crate::run::sparse::{MAX_CELLS_PER_VALUE, MAX_DENSE_COLUMNS, is_sparse};
 use crate::run::{Run, Span};
 use crate::view::{Layer, Piece, TableView, Want};
 
 /// Approximate limits of the rows in memory at a time.
 const MAX_RUN_ROWS: u64 = 1 << 19;
 const MAX_RUN_BYTES: u64 = 256 << 20;
+/// A run of up to so many cells is not divided for being sparse: its receiver has work for each column of each run.
+const MAX_SPARSE_RUN_CELLS: usize = 1 << 20;
+/// A NULL takes a placeholder and a flag.
+const BYTES_PER_NULL: usize = 9;
 
 /// Rows to omit.
 #[derive(Clone, Debug)]
@@ -62,7 +67,10 @@ pub fn merge_runs(
             to += 1;
         }
         let mut series = order[from..to].to_vec();
-        series.sort_unstable();
+        // A run lists its series by number, which saves sorting it. Those of a wide table may fill several runs, and keep their order.
+        if fields.len() <= MAX_DENSE_COLUMNS {
+            series.sort_unstable();
+        }
         let bounds = series.iter().map(|series| (weights[series].1, weights[series].2));
         let (first, last) = bounds.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).unwrap_or_default();
         let (first, last) = (first.max(*times.start()), last.min(*times.end()));
@@ -79,11 +87,11 @@ pub fn merge_runs(
             };
             let end = if slice + 1 == slices { last } else { at(slice + 1) - 1 };
             let want = Want { times: at(slice)..=end, ..Want::new(&series, &fields) };
-            let mut run = read(&view, &want)?;
-            if let Some(Without { series, times }) = without {
-                run = run.without(series, times);
-            }
-            if take(run).is_break() {
+            let flow = read(&view, &want, &mut |run| match without {
+                Some(Without { series, times }) => take(run.without(series, times)),
+                None => take(run),
+            })?;
+            if flow.is_break() {
                 return Ok(());
             }
         }
@@ -101,16 +109,27 @@ fn row_bytes(layers: &[Layer]) -> Result<u64, TableError> {
             Layer::Part(part) if part.blocks() == 0 => continue,
             Layer::Part(part) => {
                 let block = part.blocks() / 2;
-                let mut bytes = 0;
-                for column in part.columns() {
-                    bytes += part.cells(block, *column)?.map_or(0, |cells| cells.bytes() as u64);
-                }
-                (bytes, part.block_len(block))
+                (block_bytes(part, block)? as u64, part.block_len(block))
             }
         };
         widest = widest.max(bytes / rows.max(1));
     }
     Ok(widest)
+}
+
+/// Estimates the memory that the rows of a block take as runs.
+fn block_bytes(part: &PartTable, block: usize) -> Result<usize, TableError> {
+    let rows = part.block_len(block) as usize;
+    let mut bytes = 0;
+    let mut values = 0;
+    let mut nulls = 0;
+    for column in part.columns() {
+        let Some(cells) = part.values(block, *column)? else { continue };
+        bytes += cells.stored().bytes();
+        values += cells.stored().len();
+        nulls += rows.saturating_sub(cells.stored().len());
+    }
+    Ok(bytes + BYTES_PER_NULL * nulls.min(MAX_CELLS_PER_VALUE * (values + rows)))
 }
 
 /// The approximate row count, first time and last time of each series.
@@ -146,33 +165,92 @@ fn weights(layers: &[Layer]) -> HashMap<u32, (u64, i64, i64)> {
     weights
 }
 
-fn read(view: &TableView, want: &Want<'_>) -> Result<Run, TableError> {
-    let mut run = Run::default();
-    let columns = view.fields().iter().map(|field| (field.columns[0], Cells::new(field.kind)));
-    run.columns = columns.collect();
+/// Reads rows into one run, or into several if it would be mostly NULLs.
+fn read(
+    view: &TableView,
+    want: &Want<'_>,
+    take: &mut dyn FnMut(Run) -> ControlFlow<()>,
+) -> Result<ControlFlow<()>, TableError> {
+    let mut builder = RunBuilder::new(view);
+    let mut flow = ControlFlow::Continue(());
     view.read(want, &mut |series, piece| {
-        add(&mut run, series, piece);
-        ControlFlow::Continue(())
+        flow?;
+        if !builder.try_add(series, piece) {
+            flow = take(builder.take());
+            builder.try_add(series, piece);
+        }
+        flow
     })?;
-    let rows = run.len();
-    run.columns.retain(|(_, cells)| !cells.is_empty());
-    run.columns.iter_mut().for_each(|(_, cells)| cells.fill_to(rows));
-    run.columns.sort_unstable_by_key(|(number, _)| *number);
-    Ok(run)
+    Ok(if flow.is_break() { flow } else { take(builder.take()) })
 }
 
-fn add(run: &mut Run, series: u32, piece: &Piece<'_>) {
-    let start = run.times.len() as u32;
-    run.times.extend_from_slice(piece.times);
-    let end = run.times.len() as u32;
-    match run.spans.last_mut() {
-        Some(span) if span.series == series => span.end = end,
-        _ => run.spans.push(Span { series, start, end }),
+/// Copies pieces of a view whose fields are the table's columns into a run.
+struct RunBuilder {
+    run: Run,
+    /// The number and the cells of each field of the view.
+    columns: Vec<(u32, Cells)>,
+    /// The indices of the columns that have cells.
+    used: Vec<usize>,
+    value_count: usize,
+}
+
+impl RunBuilder {
+    fn new(view: &TableView) -> Self {
+        let columns = view.fields().iter().map(|field| (field.columns[0], Cells::new(field.kind)));
+        Self { run: Run::default(), columns: columns.collect(), used: Vec::new(), value_count: 0 }
     }
-    for ((_, own), cells) in run.columns.iter_mut().zip(piece.cells) {
-        if let Some(cells) = cells {
+
+    /// Adds a piece, unless the run has rows and would become large and sparse.
+    fn try_add(&mut self, series: u32, piece: &Piece<'_>) -> bool {
+        if self.columns.len() > MAX_DENSE_COLUMNS && !self.count_if_dense(piece) {
+            return false;
+        }
+        let start = self.run.len() as u32;
+        self.run.times.extend_from_slice(piece.times);
+        let end = self.run.len() as u32;
+        match self.run.spans.last_mut() {
+            Some(span) if span.series == series => span.end = end,
+            _ => self.run.spans.push(Span { series, start, end }),
+        }
+        for (index, cells) in piece.cells.iter().enumerate() {
+            let Some(cells) = cells else { continue };
+            let own = &mut self.columns[index].1;
+            if own.is_empty() {
+                self.used.push(index);
+            }
             own.fill_to(start as usize);
             own.extend(cells, piece.rows.clone());
         }
+        true
+    }
+
+    /// Counts the values of a piece, and returns whether it may be added.
+    fn count_if_dense(&mut self, piece: &Piece<'_>) -> bool {
+        let rows = self.run.len() + piece.times.len();
+        let mut columns = self.used.len();
+        let mut values = self.value_count;
+        for ((_, own), cells) in self.columns.iter().zip(piece.cells) {
+            let Some(cells) = cells else { continue };
+            columns += usize::from(own.is_empty());
+            values += cells.value_count(piece.rows.clone());
+        }
+        self.value_count = values;
+        self.run.is_empty()
+            || rows * columns <= MAX_SPARSE_RUN_CELLS
+            || !is_sparse(rows, columns, values)
+    }
+
+    /// Returns the rows so far, and continues without any.
+    fn take(&mut self) -> Run {
+        let mut run = std::mem::take(&mut self.run);
+        for index in self.used.drain(..) {
+            let (number, own) = &mut self.columns[index];
+            let mut cells = std::mem::replace(own, Cells::new(own.kind()));
+            cells.fill_to(run.len());
+            run.columns.push((*number, cells));
+        }
+        run.columns.sort_unstable_by_key(|(number, _)| *number);
+        self.value_count = 0;
+        run.ordered()
     }
 }

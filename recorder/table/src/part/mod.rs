@@ -36,6 +36,7 @@ mod read_at;
 mod renumber;
 mod repair;
 mod salvage;
+mod stored;
 mod write;
 
 pub use cache::{Cache, CacheLookups};

@@ -10,9 +10,11 @@ use parking_lot::Mutex;
 use super::cache::{Cache, Decoded};
 use super::directory::{Block, ColumnStats, Directory, Entry};
 use super::read_at::ReadAt;
+use super::stored::StoredCells;
 use super::{HEADER_BYTES, MAGIC, TRAILER_BYTES, VERSION};
-use crate::cells::{Cells, Kind, Texts, Values};
+use crate::cells::{Cells, Texts};
 use crate::error::TableError;
+use crate::pending::PendingCells;
 use crate::registry::{Registry, Table};
 use crate::stream::{DecodeError, Streams};
 
@@ -353,24 +355,43 @@ impl PartTable {
 
     /// The cells of a column in a block; `None` if no row of it has a value.
     pub fn cells(&self, block: usize, column: u32) -> Result<Option<Arc<Cells>>, TableError> {
-        let Some(at) = self.place_of(column) else {
-            return Ok(None);
-        };
-        let entry = &self.entry.blocks[block];
-        if entry.streams[at + 2].0 == 0 {
-            return Ok(None);
-        }
+        let Some(at) = self.place_with_values(block, column) else { return Ok(None) };
         let key = self.key(block, at + 2);
         if let Some(Decoded::Cells(cells)) = self.source.cache.get(key) {
             return Ok(Some(cells));
         }
-        let column = &self.entry.columns[at];
-        let (rows, count) = (entry.rows as usize, column.counts[block] as usize);
-        let kind = column.column.kind;
-        let cells = self.decode(entry, at + 2, |streams| get_cells(streams, kind, rows, count))?;
-        let cells = Arc::new(cells);
+        let cells = Arc::new(self.decode_column(block, at)?.into_cells());
         self.source.cache.put(key, Decoded::Cells(cells.clone()));
         Ok(Some(cells))
+    }
+
+    /// As [`Self::cells`], without a cell for each NULL, and past the cache.
+    pub(crate) fn values(
+        &self,
+        block: usize,
+        column: u32,
+    ) -> Result<Option<PendingCells>, TableError> {
+        let Some(at) = self.place_with_values(block, column) else { return Ok(None) };
+        Ok(Some(self.decode_column(block, at)?.into_pending()))
+    }
+
+    /// How many values a column has in a block.
+    pub(crate) fn value_count(&self, block: usize, column: u32) -> usize {
+        self.place_of(column).map_or(0, |at| self.entry.columns[at].counts[block] as usize)
+    }
+
+    fn decode_column(&self, block: usize, at: usize) -> Result<StoredCells, TableError> {
+        let entry = &self.entry.blocks[block];
+        let column = &self.entry.columns[at];
+        let count = column.counts[block] as usize;
+        self.decode(entry, at + 2, |streams| {
+            StoredCells::get(streams, column.column.kind, entry.rows as usize, count)
+        })
+    }
+
+    /// The index of a column in this file, if some row of a block has a value in it.
+    fn place_with_values(&self, block: usize, column: u32) -> Option<usize> {
+        self.place_of(column).filter(|at| self.entry.blocks[block].streams[at + 2].0 > 0)
     }
 
     /// The index of a column in this file.
@@ -427,56 +448,4 @@ impl PartTable {
 
 fn offset(block: &Block, stream: usize) -> u64 {
     block.offset + block.streams[..stream].iter().map(|(len, _)| u64::from(*len)).sum::<u64>()
-}
-
-/// The cells of a block: `count` values for `rows` rows.
-pub fn get_cells(
-    mut streams: Streams<'_>,
-    kind: Kind,
-    rows: usize,
-    count: usize,
-) -> Result<Cells, DecodeError> {
-    let valid = if count < rows { Some(streams.flags(rows)?) } else { None };
-    if valid.as_ref().is_some_and(|valid| valid.iter().filter(|has| **has).count() != count) {
-        return Err("a column has the wrong number of values");
-    }
-    let values = match kind {
-        Kind::Float => Values::Float(expand(streams.floats(count)?, valid.as_deref())),
-        Kind::Integer => Values::Integer(expand(streams.integers(count)?, valid.as_deref())),
-        Kind::Unsigned => {
-            let values = streams.integers(count)?.into_iter().map(i64::cast_unsigned).collect();
-            Values::Unsigned(expand(values, valid.as_deref()))
-        }
-        Kind::Boolean => Values::Boolean(expand(streams.flags(count)?, valid.as_deref())),
-        Kind::Text => {
-            let (ends, bytes) = streams.texts(count)?;
-            let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
-            if ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
-                return Err("a string is not UTF-8");
-            }
-            let ends = match valid.as_deref() {
-                None => ends,
-                Some(valid) => {
-                    let mut next = ends.into_iter();
-                    let mut end = 0;
-                    let of = |has: &bool| {
-                        if *has {
-                            end = next.next().unwrap_or(end);
-                        }
-                        end
-                    };
-                    valid.iter().map(of).collect()
-                }
-            };
-            Values::Text(Texts { ends, text })
-        }
-    };
-    Ok(Cells { values, valid })
-}
-
-/// Expands dense values to the rows that are not NULL.
-fn expand<T: Default>(values: Vec<T>, valid: Option<&[bool]>) -> Vec<T> {
-    let Some(valid) = valid else { return values };
-    let mut next = values.into_iter();
-    valid.iter().map(|has| if *has { next.next() } else { None }.unwrap_or_default()).collect()
 }

@@ -3,13 +3,16 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::directory::{Block, ColumnEntry, Directory, Entry, put_numbers};
-use super::read::get_cells;
+use hashbrown::HashSet;
+
+use super::directory::{Block, ColumnEntry, Directory, Entry};
+use super::stored::StoredCells;
 use super::{HEADER_BYTES, MAGIC, VERSION};
-use crate::cells::{Cells, Texts, Values};
+use crate::cells::{Cells, Texts};
 use crate::registry::Table;
 use crate::run::Run;
-use crate::stream::{Streams, put_flags, put_integers, put_plain, put_steps, put_texts};
+use crate::run::sparse::{SparseRows, is_slice};
+use crate::stream::{put_integers, put_steps};
 
 /// A block with this many rows ends with its current series.
 const TARGET_BLOCK_ROWS: usize = 1 << 13;
@@ -28,6 +31,8 @@ pub struct PartWriter {
     seq: u64,
     replaces: Vec<u64>,
     tables: Vec<PendingTable>,
+    /// Rows of the last table that are in no block yet.
+    gathered: SparseRows,
     rows: u64,
     times: Option<(i64, i64)>,
 }
@@ -39,6 +44,7 @@ struct PendingTable {
     series: Vec<u32>,
     /// With the numbers that the table gives them.
     columns: Vec<(u32, ColumnEntry)>,
+    column_numbers: HashSet<u32>,
     blocks: Vec<Block>,
 }
 
@@ -59,7 +65,16 @@ impl PartWriter {
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&VERSION.to_le_bytes());
         out.resize(HEADER_BYTES, 0);
-        Self { out, taken: 0, seq, replaces, tables: Vec::new(), rows: 0, times: None }
+        Self {
+            out,
+            taken: 0,
+            seq,
+            replaces,
+            tables: Vec::new(),
+            gathered: SparseRows::default(),
+            rows: 0,
+            times: None,
+        }
     }
 
     pub fn write(&mut self, table: &Arc<Table>, run: &Run) {
@@ -74,16 +89,27 @@ impl PartWriter {
             return;
         }
         if self.tables.last().is_none_or(|pending| pending.table.id != table.id) {
+            self.write_gathered();
             self.tables.push(PendingTable {
                 table: table.clone(),
                 series: Vec::new(),
                 columns: Vec::new(),
+                column_numbers: HashSet::new(),
                 blocks: Vec::new(),
             });
         }
         self.rows += run.len() as u64;
         let times = run.times().into_iter().chain(self.times);
         self.times = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        if self.should_gather(run) {
+            self.gather(run, order);
+        } else {
+            self.write_gathered();
+            self.write_blocks(run, order);
+        }
+    }
+
+    fn write_blocks(&mut self, run: &Run, order: &[u32]) {
         let mut waiting: Vec<(u32, Range<usize>)> = Vec::new();
         let mut rows = 0;
         for series in order.iter().copied() {
@@ -121,10 +147,68 @@ impl PartWriter {
         pending.series.len() as u32 - 1
     }
 
+    /// Writes some rows of a run as a block. Each piece has the index of its series in the file.
     fn block(&mut self, run: &Run, pieces: &[(u32, Range<usize>)]) {
+        let times: Vec<i64> =
+            pieces.iter().flat_map(|(_, rows)| &run.times[rows.clone()]).copied().collect();
+        self.add_columns(run.columns.iter().map(|(number, _)| *number));
+        self.put_block(pieces, &times, &|number| {
+            let cells = run.column(number)?;
+            let mut own = Cells::with_capacity(cells.kind(), times.len());
+            pieces.iter().for_each(|(_, rows)| own.extend(cells, rows.clone()));
+            Some(own.into())
+        });
+    }
+
+    /// Whether a run should share a block with its neighbours. Sparse rows come as many short runs, and a block for each of them
+    /// would fill the directory, which has an entry for every column of every block.
+    fn should_gather(&self, run: &Run) -> bool {
+        run.len() < TARGET_BLOCK_ROWS && (!self.gathered.is_empty() || is_slice(run))
+    }
+
+    fn gather(&mut self, run: &Run, order: &[u32]) {
+        if self.gathered.len() + run.len() > MAX_BLOCK_ROWS {
+            self.write_gathered();
+        }
+        for series in order.iter().copied() {
+            self.gathered.append(series, run, run.rows(series, &(i64::MIN..=i64::MAX)));
+        }
+    }
+
+    /// Writes the gathered rows as a block, if there are any.
+    fn write_gathered(&mut self) {
+        if self.gathered.is_empty() {
+            return;
+        }
+        let rows = std::mem::take(&mut self.gathered);
+        let pieces: Vec<_> =
+            rows.spans().iter().map(|span| (self.place(span.series), span.rows())).collect();
+        self.add_columns(rows.columns().keys().copied());
+        self.put_block(&pieces, rows.times(), &|number| {
+            Some(StoredCells::of_pending(rows.columns().get(&number)?, rows.len()))
+        });
+    }
+
+    /// Adds those of some columns that the current table lacks in this file.
+    fn add_columns(&mut self, numbers: impl Iterator<Item = u32>) {
+        let pending = self.tables.last_mut().expect("a table has begun");
+        for number in numbers {
+            if pending.column_numbers.insert(number) {
+                let column = pending.table.schema.read().columns()[number as usize].clone();
+                pending.columns.push((number, ColumnEntry::new(column, pending.blocks.len())));
+            }
+        }
+    }
+
+    /// Encodes a block. It asks for one column at a time, so that no more are in memory.
+    fn put_block(
+        &mut self,
+        pieces: &[(u32, Range<usize>)],
+        times: &[i64],
+        cells_of: &dyn Fn(u32) -> Option<StoredCells>,
+    ) {
         let offset = self.taken + self.out.len() as u64;
         let (out, pending) = (&mut self.out, self.tables.last_mut().expect("a table has begun"));
-        let rows: usize = pieces.iter().map(|(_, rows)| rows.len()).sum();
         let mut streams = Vec::with_capacity(pending.columns.len() + 2);
         let mut stream = |put: &dyn Fn(&mut Vec<u8>)| {
             let start = out.len();
@@ -139,36 +223,21 @@ impl PartWriter {
                 put_integers(out, &lens)
             }
         }));
-        let times: Vec<i64> =
-            pieces.iter().flat_map(|(_, rows)| &run.times[rows.clone()]).copied().collect();
         streams.push(stream(&|out| {
-            if !put_steps(out, &times) {
-                put_integers(out, &times)
+            if !put_steps(out, times) {
+                put_integers(out, times)
             }
         }));
-        for (number, _) in &run.columns {
-            if pending.columns.iter().all(|(known, _)| known != number) {
-                let column = pending.table.schema.read().columns()[*number as usize].clone();
-                pending.columns.push((*number, ColumnEntry::new(column, pending.blocks.len())));
-            }
-        }
         for (number, entry) in &mut pending.columns {
-            let Some(cells) = run.column(*number) else {
+            let Some(cells) = cells_of(*number).filter(|cells| !cells.values.is_empty()) else {
                 streams.push((0, 0));
                 continue;
             };
-            let mut own = Cells::with_capacity(cells.kind(), rows);
-            pieces.iter().for_each(|(_, rows)| own.extend(cells, rows.clone()));
-            let own = dense(own);
-            if own.values.is_empty() {
-                streams.push((0, 0));
-                continue;
-            }
-            streams.push(stream(&|out| put_checked(out, &own, rows)));
-            entry.push(&own.values);
+            streams.push(stream(&|out| cells.put_checked(out, times.len())));
+            entry.push(&cells.values);
         }
         pending.blocks.push(Block {
-            rows: rows as u32,
+            rows: times.len() as u32,
             first: pieces[0].0,
             series: pieces.len() as u32,
             min: times.iter().copied().min().unwrap_or_default(),
@@ -192,6 +261,7 @@ impl PartWriter {
     }
 
     pub fn finish(mut self) -> Finished {
+        self.write_gathered();
         let offset = self.taken + self.out.len() as u64;
         let tables =
             std::mem::take(&mut self.tables).into_iter().map(PendingTable::entry).collect();
@@ -234,53 +304,5 @@ impl PendingTable {
             columns: self.columns.into_iter().map(|(_, entry)| entry).collect(),
             blocks: self.blocks,
         }
-    }
-}
-
-/// Removes the placeholder values of NULL rows.
-fn dense(mut cells: Cells) -> Cells {
-    if let Some(valid) = &cells.valid {
-        let rows: Vec<u32> =
-            (0..).zip(valid).filter(|(_, has)| **has).map(|(row, _)| row).collect();
-        if rows.len() == valid.len() {
-            cells.valid = None;
-        } else {
-            cells.values = cells.gather(&rows).values;
-        }
-    }
-    cells
-}
-
-/// Encodes cells and verifies the round trip. Should a codec ever fail, numbers are stored uncompressed.
-fn put_checked(out: &mut Vec<u8>, cells: &Cells, rows: usize) {
-    let start = out.len();
-    put_cells(out, cells);
-    let streams = Streams::within(&out[start..], usize::MAX);
-    let back = get_cells(streams, cells.kind(), rows, cells.values.len());
-    if back.is_ok_and(|back| dense(back).same(cells)) {
-        return;
-    }
-    debug_assert!(false, "a codec lost values");
-    out.truncate(start);
-    if let Some(valid) = &cells.valid {
-        put_flags(out, valid);
-    }
-    match &cells.values {
-        Values::Float(values) => put_plain(out, values),
-        Values::Integer(values) => put_plain(out, values),
-        Values::Unsigned(values) => put_plain(out, values),
-        other => put_cells(out, &Cells { values: other.clone(), valid: None }),
-    }
-}
-
-/// Encodes the validity, if there are NULLs, and the values.
-fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
-    if let Some(valid) = &cells.valid {
-        put_flags(out, valid);
-    }
-    match &cells.values {
-        Values::Boolean(values) => put_flags(out, values),
-        Values::Text(texts) => put_texts(out, &texts.ends, texts.text.as_bytes()),
-        numbers => put_numbers(out, numbers),
     }
 }

@@ -3,6 +3,9 @@
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
+use hashbrown::HashSet;
+
+use super::sparse::{MAX_DENSE_COLUMNS, SparseRows, is_sparse};
 use super::{Run, Span, within};
 use crate::cells::Cells;
 use crate::events::{ARRIVAL_FIELD, arrival, arrivals};
@@ -40,8 +43,19 @@ pub fn combine_fields(runs: &[&Run], times: &RangeInclusive<i64>, fields: &[u32]
     merge_pieces(runs, &pieces(runs, times), fields)
 }
 
+/// As [`combine_fields`], but rows that have few of many columns each come as several runs, in order and without a row in common.
+#[doc(hidden)]
+pub fn combine_in_slices(runs: &[&Run], times: &RangeInclusive<i64>, fields: &[u32]) -> Vec<Run> {
+    let pieces = pieces(runs, times);
+    if !are_sparse(runs, &pieces) {
+        return vec![merge_pieces(runs, &pieces, fields)];
+    }
+    collect_values(runs, pieces).into_merged(fields).map(Run::ordered).collect()
+}
+
 /// As [`combine_fields`], in parts of at least `rows` rows except the last. That is faster than one large copy, because the parts reuse
-/// memory. `sort` orders the series, and no series is split. `each` gets a part and its series in that order.
+/// memory. `sort` orders the series, and `each` gets a part and its series in that order. Only if the rows have few of many columns
+/// each are the parts smaller, and a series may then continue in the next.
 pub fn combine_in_parts(
     runs: &[&Run],
     times: &RangeInclusive<i64>,
@@ -70,6 +84,13 @@ pub fn combine_in_parts(
         }
         let (own, others) = rest.split_at(count);
         rest = others;
+        if are_sparse(runs, &part) {
+            for slice in collect_values(runs, part).into_merged(fields) {
+                let own: Vec<u32> = slice.spans.iter().map(|span| span.series).collect();
+                each(&slice.ordered(), &own)?;
+            }
+            continue;
+        }
         part.sort_unstable();
         each(&merge_pieces(runs, &part, fields), own)?;
     }
@@ -92,6 +113,42 @@ fn pieces(runs: &[&Run], times: &RangeInclusive<i64>) -> Vec<Piece> {
     }
     pieces.sort_unstable();
     pieces
+}
+
+/// Whether one run of these pieces would be mostly NULLs.
+fn are_sparse(runs: &[&Run], pieces: &[Piece]) -> bool {
+    let is_narrow = |run: &&Run| {
+        run.columns.last().is_none_or(|(number, _)| (*number as usize) < MAX_DENSE_COLUMNS)
+    };
+    if runs.iter().all(is_narrow) {
+        return false;
+    }
+    let mut is_counted = vec![false; runs.len()];
+    let mut columns = HashSet::new();
+    let mut rows = 0;
+    let mut values = 0;
+    for (_, _, index, from, to) in pieces.iter().copied() {
+        let run = runs[index as usize];
+        rows += (to - from) as usize;
+        values += run.value_count(from as usize..to as usize);
+        if !std::mem::replace(&mut is_counted[index as usize], true) {
+            columns.extend(run.columns.iter().map(|(number, _)| *number));
+        }
+    }
+    is_sparse(rows, columns.len(), values)
+}
+
+/// Copies the values of pieces that are grouped by series.
+fn collect_values(runs: &[&Run], mut pieces: Vec<Piece>) -> SparseRows {
+    let mut rows = SparseRows::default();
+    for own in pieces.chunk_by_mut(|a, b| a.0 == b.0) {
+        // Of two rows with one time the later one wins, so the runs come oldest first.
+        own.sort_unstable_by_key(|(_, _, run, ..)| *run);
+        for (series, _, run, from, to) in own.iter().copied() {
+            rows.append(series, runs[run as usize], from as usize..to as usize);
+        }
+    }
+    rows
 }
 
 /// Makes one run of pieces, which are sorted.
@@ -258,20 +315,14 @@ mod tests {
 
     use super::*;
     use crate::cells::{Kind, Value, Values};
-    use crate::pending::PendingColumn;
-    use crate::schema::Column;
+    use crate::run::UnsortedRows;
 
     type Model = BTreeMap<(u32, i64), BTreeMap<u32, i64>>;
 
     fn sorted(series: &[u32], times: Vec<i64>, columns: Vec<(u32, Cells)>) -> Run {
-        let mut all = Vec::new();
-        for (number, cells) in columns {
-            let column = Column { name: format!("v{number}").into(), kind: cells.kind() };
-            let mut pending = PendingColumn::new(column, number);
-            *pending.dense() = cells;
-            all.push(pending);
-        }
-        Run::sorted(series, times, all, Vec::new)
+        let columns = columns.into_iter().map(|(number, cells)| (number, cells.into())).collect();
+        let rows = UnsortedRows { series: series.to_vec(), times, columns };
+        rows.sorted(None, Vec::new).next().unwrap()
     }
 
     fn read(run: &Run) -> Model {

@@ -2,12 +2,14 @@
 
 mod combine;
 mod sort;
+pub(crate) mod sparse;
 
 use std::ops::{Range, RangeInclusive};
 
 use crate::cells::Cells;
 
-pub use combine::{combine, combine_fields, combine_in_parts};
+pub use combine::{combine, combine_fields, combine_in_parts, combine_in_slices};
+pub(crate) use sort::{SortedRuns, UnsortedRows};
 
 /// Rows sorted by series and time, without duplicates. Those of an event table may share both, and are then in order of arrival.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -108,6 +110,11 @@ impl Run {
         Self { spans, times, columns }
     }
 
+    /// How many cells of some rows are not NULL.
+    pub(crate) fn value_count(&self, rows: Range<usize>) -> usize {
+        self.columns.iter().map(|(_, cells)| cells.value_count(rows.clone())).sum()
+    }
+
     /// Sorts the spans by series, if necessary.
     pub(crate) fn ordered(self) -> Self {
         match self.spans.is_sorted_by(|a, b| a.series < b.series) {
@@ -120,6 +127,18 @@ impl Run {
         let cells: usize = self.columns.iter().map(|(_, cells)| cells.bytes()).sum();
         cells + 8 * self.times.len() + size_of::<Span>() * self.spans.len()
     }
+}
+
+/// The spans of rows that are grouped by series, given the series of each.
+fn spans(series_of_rows: impl Iterator<Item = u32>) -> Vec<Span> {
+    let mut spans: Vec<Span> = Vec::new();
+    for (row, series) in (0..).zip(series_of_rows) {
+        match spans.last_mut() {
+            Some(span) if span.series == series => span.end = row + 1,
+            _ => spans.push(Span { series, start: row, end: row + 1 }),
+        }
+    }
+    spans
 }
 
 /// The part of `rows` whose times are in a range.

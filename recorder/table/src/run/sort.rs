@@ -1,57 +1,58 @@
-//! Sorts the rows of a batch.
+//! Sorts the rows of a batch, and merges those that have the same key.
 
 use hashbrown::HashMap;
 
-use super::{Run, Span};
+use super::sparse::{MAX_DENSE_COLUMNS, Placed, Slices, is_sparse};
+use super::{Run, spans};
 use crate::cells::Cells;
 use crate::events::arrival;
-use crate::pending::PendingColumn;
+use crate::pending::PendingCells;
 use crate::schema::shared_fields;
 
-impl Run {
-    /// Sorts rows by series and time. Of rows that share both, the later value of each field
-    /// counts; `fields` has the field of each column.
-    pub(crate) fn sorted(
-        series: &[u32],
-        times: Vec<i64>,
-        columns: Vec<PendingColumn>,
+/// One run, or the slices of sparse rows.
+pub(crate) type SortedRuns = Box<dyn Iterator<Item = Run>>;
+
+/// Rows in order of arrival.
+pub(crate) struct UnsortedRows {
+    pub series: Vec<u32>,
+    pub times: Vec<i64>,
+    /// Columns by number, ascending.
+    pub columns: Vec<(u32, PendingCells)>,
+}
+
+impl UnsortedRows {
+    /// Sorts rows by series and time. Of rows that share both, the later value of each field counts; `fields` has the field of each
+    /// column. For an event table, `arrivals` is the index of the arrival numbers in the columns: rows merge only if they share that too.
+    pub fn sorted(
+        mut self,
+        arrivals: Option<usize>,
         fields: impl FnOnce() -> Vec<u32>,
-    ) -> Self {
-        Self::sorted_by(series, times, columns, fields, |_| ())
+    ) -> SortedRuns {
+        let Some(index) = arrivals else { return self.sorted_by(fields, |_| ()) };
+        let mut numbers = self.columns[index].1.dense().clone();
+        numbers.fill_to(self.times.len());
+        self.sorted_by(fields, |row| arrival(Some(&numbers), row))
     }
 
-    /// The same for an event table: only rows that also share their arrival number are merged.
-    pub(crate) fn sorted_events(
-        series: &[u32],
-        times: Vec<i64>,
-        mut columns: Vec<PendingColumn>,
-        fields: impl FnOnce() -> Vec<u32>,
-    ) -> Self {
-        let arrivals = columns.iter_mut().find(|pending| pending.column.is_arrival());
-        let mut numbers = arrivals.map(|pending| pending.dense().clone());
-        if let Some(numbers) = &mut numbers {
-            numbers.fill_to(times.len());
+    /// Whether its values would be sparse in so many rows.
+    fn is_sparse_in(&self, rows: usize) -> bool {
+        if self.columns.len() <= MAX_DENSE_COLUMNS {
+            return false;
         }
-        Self::sorted_by(series, times, columns, fields, |row| arrival(numbers.as_ref(), row))
+        let values = self.columns.iter().map(|(_, cells)| cells.value_count()).sum();
+        is_sparse(rows, self.columns.len(), values)
     }
 
     fn sorted_by<T: Ord>(
-        series: &[u32],
-        times: Vec<i64>,
-        columns: Vec<PendingColumn>,
+        self,
         fields: impl FnOnce() -> Vec<u32>,
         tie_breaker: impl Fn(usize) -> T,
-    ) -> Self {
-        let row_count = times.len();
+    ) -> SortedRuns {
+        let row_count = self.times.len();
+        let (series, times) = (&self.series[..], &self.times[..]);
         let key = |row: u32| (series[row as usize], times[row as usize], tie_breaker(row as usize));
         if (1..row_count as u32).all(|row| key(row - 1) < key(row)) {
-            let columns =
-                columns.into_iter().map(|column| (column.number, column.into_dense(row_count)));
-            return Self {
-                spans: spans(series.iter().copied()),
-                times,
-                columns: columns.collect(),
-            };
+            return self.into_runs_as_they_are();
         }
         // Most often the rows of each series are in order already.
         let mut order = by_series(series);
@@ -59,20 +60,41 @@ impl Run {
             order.sort_unstable_by_key(|row| (key(*row), *row));
         }
         let has_ties = order.windows(2).any(|pair| key(pair[0]) == key(pair[1]));
-        let columns = if has_ties {
-            let merge = RowMerge::new(row_count, order.chunk_by(|a, b| key(*a) == key(*b)));
-            order.dedup_by_key(|row| key(*row));
-            merge.apply(columns, &fields())
-        } else {
-            let columns = columns.into_iter();
-            columns
-                .map(|column| (column.number, column.into_dense(row_count).gather(&order)))
-                .collect()
-        };
-        Self {
-            spans: spans(order.iter().map(|row| series[*row as usize])),
-            times: order.iter().map(|row| times[*row as usize]).collect(),
-            columns,
+        if !has_ties && !self.is_sparse_in(row_count) {
+            return Box::new(std::iter::once(self.into_reordered(&order)));
+        }
+
+        let merge = RowMerge::new(row_count, order.chunk_by(|a, b| key(*a) == key(*b)));
+        order.dedup_by_key(|row| key(*row));
+        let series = order.iter().map(|row| series[*row as usize]);
+        let times = order.iter().map(|row| times[*row as usize]).collect();
+        if self.is_sparse_in(order.len()) {
+            let values = merge.place(&self.columns, &fields());
+            return Box::new(Slices::new(series.collect(), times, self.columns, values));
+        }
+        let columns = merge.apply(self.columns, &fields());
+        Box::new(std::iter::once(Run { spans: spans(series), times, columns }))
+    }
+
+    fn into_runs_as_they_are(self) -> SortedRuns {
+        let row_count = self.times.len();
+        if self.is_sparse_in(row_count) {
+            return Box::new(Slices::in_order(self.series, self.times, self.columns));
+        }
+        let columns = self.columns.into_iter();
+        let columns = columns.map(|(number, cells)| (number, cells.into_dense(row_count)));
+        let spans = spans(self.series.into_iter());
+        Box::new(std::iter::once(Run { spans, times: self.times, columns: columns.collect() }))
+    }
+
+    fn into_reordered(self, order: &[u32]) -> Run {
+        let columns = self.columns.into_iter();
+        let columns =
+            columns.map(|(number, cells)| (number, cells.into_dense(order.len()).gather(order)));
+        Run {
+            spans: spans(order.iter().map(|row| self.series[*row as usize])),
+            times: order.iter().map(|row| self.times[*row as usize]).collect(),
+            columns: columns.collect(),
         }
     }
 }
@@ -98,55 +120,76 @@ impl RowMerge {
         Self { targets, target_count }
     }
 
-    fn apply(&self, columns: Vec<PendingColumn>, fields: &[u32]) -> Vec<(u32, Cells)> {
-        let newest_rows = self.newest_rows_of_shared_fields(&columns, fields);
+    fn apply(&self, columns: Vec<(u32, PendingCells)>, fields: &[u32]) -> Vec<(u32, Cells)> {
+        let shared = SharedFields::new(self, &columns, fields);
         let mut merged = Vec::with_capacity(columns.len());
         let mut cell_of_target = vec![None; self.target_count];
-        for column in columns {
-            let newest =
-                fields.get(column.number as usize).and_then(|field| newest_rows.get(field));
+        for (number, cells) in columns {
             cell_of_target.fill(None);
-            for entry in column.entries() {
-                let target = self.targets[entry.row];
-                // A newer value of the field in another column replaces this one.
-                if newest.is_none_or(|newest| newest[target] == entry.row) {
-                    cell_of_target[target] = Some(entry.cell as u32);
-                }
-            }
-            merged.push((column.number, column.into_picked(&cell_of_target)));
+            self.for_each_value(number, &cells, &shared, |target, cell| {
+                cell_of_target[target] = Some(cell as u32);
+            });
+            merged.push((number, cells.into_picked(&cell_of_target)));
         }
         merged
     }
 
-    /// For each field with several columns, the last row of the batch that gives a value to each row of the run.
-    fn newest_rows_of_shared_fields(
-        &self,
-        columns: &[PendingColumn],
-        fields: &[u32],
-    ) -> HashMap<u32, Vec<usize>> {
-        let mut by_field = HashMap::new();
-        for indices in shared_fields(columns.iter().map(|column| column.number), fields) {
-            let mut newest = vec![0; self.target_count];
-            for entry in indices.iter().flat_map(|index| columns[*index].entries()) {
-                let target = self.targets[entry.row];
-                newest[target] = newest[target].max(entry.row);
-            }
-            by_field.insert(fields[columns[indices[0]].number as usize], newest);
+    /// Where the values go, without filling the gaps between them. A value comes after those that it replaces.
+    fn place(&self, columns: &[(u32, PendingCells)], fields: &[u32]) -> Vec<Placed> {
+        let shared = SharedFields::new(self, columns, fields);
+        let mut values = Vec::new();
+        for (column, (number, cells)) in (0..).zip(columns) {
+            self.for_each_value(*number, cells, &shared, |target, cell| {
+                values.push(Placed { row: target as u32, column, cell: cell as u32 });
+            });
         }
-        by_field
+        values
+    }
+
+    /// Passes the target row and the cell of each value, oldest first, unless another column has a newer value of its field.
+    #[inline]
+    fn for_each_value(
+        &self,
+        number: u32,
+        cells: &PendingCells,
+        shared: &SharedFields<'_>,
+        mut visit: impl FnMut(usize, usize),
+    ) {
+        let newest_rows = shared.newest_rows_of(number);
+        for entry in cells.entries() {
+            let target = self.targets[entry.row];
+            if newest_rows.is_none_or(|newest| newest[&target] == entry.row) {
+                visit(target, entry.cell);
+            }
+        }
     }
 }
 
-/// The spans of sorted rows, given the series of each.
-fn spans(series_of_rows: impl Iterator<Item = u32>) -> Vec<Span> {
-    let mut spans: Vec<Span> = Vec::new();
-    for (row, series) in (0..).zip(series_of_rows) {
-        match spans.last_mut() {
-            Some(span) if span.series == series => span.end = row + 1,
-            _ => spans.push(Span { series, start: row, end: row + 1 }),
+/// The fields that have several columns, such as one of integers and one of floats.
+struct SharedFields<'a> {
+    /// The field of each column.
+    fields: &'a [u32],
+    /// For each such field and each target row in which it has a value, the last row of the batch that gives it one.
+    newest_rows: HashMap<u32, HashMap<usize, usize>>,
+}
+
+impl<'a> SharedFields<'a> {
+    fn new(merge: &RowMerge, columns: &[(u32, PendingCells)], fields: &'a [u32]) -> Self {
+        let mut newest_rows = HashMap::new();
+        for indices in shared_fields(columns.iter().map(|(number, _)| *number), fields) {
+            let mut newest = HashMap::new();
+            for entry in indices.iter().flat_map(|index| columns[*index].1.entries()) {
+                let row = newest.entry(merge.targets[entry.row]).or_insert(0);
+                *row = entry.row.max(*row);
+            }
+            newest_rows.insert(fields[columns[indices[0]].0 as usize], newest);
         }
+        Self { fields, newest_rows }
     }
-    spans
+
+    fn newest_rows_of(&self, column: u32) -> Option<&HashMap<usize, usize>> {
+        self.newest_rows.get(self.fields.get(column as usize)?)
+    }
 }
 
 /// The row indices, stably sorted by series.

@@ -8,7 +8,7 @@ use super::{Fail, Layer, Piece, TableView, Take, Want};
 use crate::cells::Cells;
 use crate::error::TableError;
 use crate::part::ColumnStats;
-use crate::run::{Run, Span, combine_fields, within};
+use crate::run::{Run, Span, combine_in_slices, within};
 
 impl TableView {
     /// Passes rows to `take`, series by series.
@@ -95,7 +95,7 @@ impl TableView {
         let rows = self.open(series, segment, want, &mut open[segment.layer], fail)?;
         Ok(match rows.is_empty() {
             true => ControlFlow::Continue(()),
-            false => self.emit(series, segment.layer, rows, open, take),
+            false => self.emit(series, segment.layer, rows, want, open, take),
         })
     }
 
@@ -120,18 +120,17 @@ impl TableView {
                 let block = segment.block.map(|(block, _)| block);
                 let numbers = arrival.map(|column| self.column(segment.layer, block, column, fail));
                 let numbers = numbers.transpose()?.flatten();
-                runs.push(self.copy(series, segment.layer, rows, open, numbers.as_deref()));
+                let numbers = numbers.as_deref().map(|cells| (want.fields.len() as u32, cells));
+                runs.extend(self.copy(series, segment.layer, rows, open, numbers));
             }
         }
         let runs: Vec<&Run> = runs.iter().collect();
-        let all = combine_fields(&runs, &want.times, &together);
-        if all.is_empty() {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let cells: Vec<Option<&Cells>> =
-            (0..want.fields.len() as u32).map(|field| all.column(field)).collect();
-        let piece = Piece { times: &all.times, rows: 0..all.len(), cells: &cells, known: None };
-        Ok(take(series, &piece))
+        let merged = combine_in_slices(&runs, &want.times, &together);
+        Ok(in_wanted_order(merged.iter().filter(|run| !run.is_empty()), want, |run| {
+            let cells = by_field(run.columns.iter().map(|(index, cells)| (*index, cells)), want);
+            let piece = Piece { times: &run.times, rows: 0..run.len(), cells: &cells, known: None };
+            take(series, &piece)
+        }))
     }
 
     /// Opens a segment unless it is open, and finds the rows of a series in it.
@@ -145,7 +144,7 @@ impl TableView {
     ) -> Result<Range<usize>, TableError> {
         let block = segment.block.map(|(block, _)| block);
         if open.as_ref().is_none_or(|open| open.block != block) {
-            let (mut rows, mut cells) = (None, Vec::new());
+            let (mut rows, mut slices) = (None, Vec::new());
             let read = match (&self.layers[segment.layer], block) {
                 (Layer::Part(part), Some(block)) => part.block_rows(block).map(Some),
                 _ => Ok(None),
@@ -153,11 +152,11 @@ impl TableView {
             match read {
                 Ok(read) => {
                     rows = read;
-                    cells = self.cells(segment.layer, block, want.fields, fail)?;
+                    slices = self.slices(segment.layer, block, want.fields, fail)?;
                 }
                 Err(error) => fail(error)?,
             }
-            *open = Some(Open { block, rows, cells });
+            *open = Some(Open { block, rows, slices });
         }
         Ok(match (&self.layers[segment.layer], open, segment.block) {
             (Layer::Run(run), ..) => run.rows(series, &want.times),
@@ -182,35 +181,43 @@ impl TableView {
         series: u32,
         layer: usize,
         rows: Range<usize>,
+        want: &Want<'_>,
         open: &[Option<Open<'_>>],
         take: &mut Take<'_>,
     ) -> ControlFlow<()> {
-        let times = &self.times(layer, open)[rows.clone()];
-        let cells = open[layer].iter().flat_map(|open| &open.cells);
-        let cells: Vec<Option<&Cells>> = cells.map(|cells| cells.as_deref()).collect();
-        take(series, &Piece { times, rows, cells: &cells, known: None })
+        let times = self.times(layer, open);
+        let Some(open) = &open[layer] else { return ControlFlow::Continue(()) };
+        in_wanted_order(open.slices_of(rows), want, |(slice, rows)| {
+            let cells = slice.cells.iter().map(|(index, cells)| (*index, &**cells));
+            let cells = by_field(cells, want);
+            let times = &times[rows.clone()];
+            take(series, &Piece { times, rows: slice.cells_of(&rows), cells: &cells, known: None })
+        })
     }
 
-    /// Copies rows of a series. The columns are numbered as the requested fields, and `more` follows them.
+    /// Copies rows of a series. The columns are numbered as the requested fields, and `more` is a column that follows them.
     fn copy(
         &self,
         series: u32,
         layer: usize,
         rows: Range<usize>,
         open: &[Option<Open<'_>>],
-        more: Option<&Cells>,
-    ) -> Run {
-        let times = self.times(layer, open)[rows.clone()].to_vec();
-        let cells = open[layer].iter().flat_map(|open| &open.cells);
-        let columns =
-            (0..).zip(cells.map(Option::as_deref).chain([more])).filter_map(|(number, cells)| {
-                let cells = cells?;
-                let mut own = Cells::with_capacity(cells.kind(), rows.len());
-                own.extend(cells, rows.clone());
-                Some((number, own))
+        more: Option<(u32, &Cells)>,
+    ) -> Vec<Run> {
+        let times = self.times(layer, open);
+        let Some(open) = &open[layer] else { return Vec::new() };
+        let mut runs = Vec::with_capacity(1);
+        for (slice, rows) in open.slices_of(rows) {
+            let own = slice.cells.iter();
+            let own = own.map(|(index, cells)| (*index, copy_of(cells, slice.cells_of(&rows))));
+            let more = more.map(|(index, cells)| (index, copy_of(cells, rows.clone())));
+            runs.push(Run {
+                spans: vec![Span { series, start: 0, end: rows.len() as u32 }],
+                times: times[rows.clone()].to_vec(),
+                columns: own.chain(more).collect(),
             });
-        let columns = columns.collect();
-        Run { spans: vec![Span { series, start: 0, end: times.len() as u32 }], times, columns }
+        }
+        runs
     }
 
     /// The row count and the statistics of all requested fields, for a block of one series that is within the range.
@@ -232,4 +239,34 @@ impl TableView {
         });
         Some((part.block_len(block) as usize, known.collect::<Option<_>>()?))
     }
+}
+
+fn copy_of(cells: &Cells, rows: Range<usize>) -> Cells {
+    let mut copy = Cells::with_capacity(cells.kind(), rows.len());
+    copy.extend(cells, rows);
+    copy
+}
+
+/// The cells of each wanted field, given those that exist with their indices.
+fn by_field<'a>(
+    present: impl Iterator<Item = (u32, &'a Cells)>,
+    want: &Want<'_>,
+) -> Vec<Option<&'a Cells>> {
+    let mut all = vec![None; want.fields.len()];
+    for (index, cells) in present {
+        // The arrival numbers of a merge come after the fields.
+        if let Some(place) = all.get_mut(index as usize) {
+            *place = Some(cells);
+        }
+    }
+    all
+}
+
+/// Visits pieces that ascend in time, the newest first if that is wanted.
+fn in_wanted_order<T>(
+    mut pieces: impl DoubleEndedIterator<Item = T>,
+    want: &Want<'_>,
+    visit: impl FnMut(T) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    if want.newest_first { pieces.rev().try_for_each(visit) } else { pieces.try_for_each(visit) }
 }

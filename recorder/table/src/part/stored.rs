@@ -1,0 +1,158 @@
+//! One column of a block: which rows have a value, and those values.
+
+use super::directory::put_numbers;
+use crate::cells::{Cells, Kind, Texts, Values, count_set};
+use crate::pending::PendingCells;
+use crate::stream::{DecodeError, Streams, put_flags, put_plain, put_texts};
+
+/// The values of a block's column, as they are stored.
+pub struct StoredCells {
+    /// One for each row that is not NULL.
+    pub values: Values,
+    /// Which rows have a value; `None` if all have.
+    pub valid: Option<Vec<bool>>,
+}
+
+impl From<Cells> for StoredCells {
+    /// Removes the placeholders of NULL rows.
+    fn from(cells: Cells) -> Self {
+        let rows = cells.valid.as_deref().map(rows_with_values);
+        match rows {
+            Some(rows) if rows.len() < cells.len() => {
+                Self { values: cells.gather(&rows).values, valid: cells.valid }
+            }
+            _ => Self { values: cells.values, valid: None },
+        }
+    }
+}
+
+impl StoredCells {
+    /// The values that `cells` has for so many rows. None of its stored cells may be NULL.
+    pub fn of_pending(cells: &PendingCells, rows: usize) -> Self {
+        let mut valid = vec![false; rows];
+        cells.entries().for_each(|entry| valid[entry.row] = true);
+        let values = cells.stored().values.clone();
+        let has_nulls = values.len() < rows;
+        Self { values, valid: has_nulls.then_some(valid) }
+    }
+
+    /// Encodes them and verifies the round trip. Should a codec ever fail, numbers are stored uncompressed.
+    pub fn put_checked(&self, out: &mut Vec<u8>, rows: usize) {
+        let start = out.len();
+        self.put_validity(out);
+        self.put_values(out);
+        let streams = Streams::within(&out[start..], usize::MAX);
+        let back = Self::get(streams, self.values.kind(), rows, self.values.len());
+        if back.is_ok_and(|back| back.valid == self.valid && back.values.same(&self.values)) {
+            return;
+        }
+        debug_assert!(false, "a codec lost values");
+        out.truncate(start);
+        self.put_validity(out);
+        match &self.values {
+            Values::Float(values) => put_plain(out, values),
+            Values::Integer(values) => put_plain(out, values),
+            Values::Unsigned(values) => put_plain(out, values),
+            Values::Boolean(_) | Values::Text(_) => self.put_values(out),
+        }
+    }
+
+    fn put_validity(&self, out: &mut Vec<u8>) {
+        if let Some(valid) = &self.valid {
+            put_flags(out, valid);
+        }
+    }
+
+    fn put_values(&self, out: &mut Vec<u8>) {
+        match &self.values {
+            Values::Boolean(values) => put_flags(out, values),
+            Values::Text(texts) => put_texts(out, &texts.ends, texts.text.as_bytes()),
+            numbers => put_numbers(out, numbers),
+        }
+    }
+
+    /// Decodes `count` values for `rows` rows.
+    pub fn get(
+        mut streams: Streams<'_>,
+        kind: Kind,
+        rows: usize,
+        count: usize,
+    ) -> Result<Self, DecodeError> {
+        let valid = if count < rows { Some(streams.flags(rows)?) } else { None };
+        if valid.as_ref().is_some_and(|valid| count_set(valid) != count) {
+            return Err("a column has the wrong number of values");
+        }
+        let values = match kind {
+            Kind::Float => Values::Float(streams.floats(count)?),
+            Kind::Integer => Values::Integer(streams.integers(count)?),
+            Kind::Unsigned => {
+                let values = streams.integers(count)?;
+                Values::Unsigned(values.into_iter().map(i64::cast_unsigned).collect())
+            }
+            Kind::Boolean => Values::Boolean(streams.flags(count)?),
+            Kind::Text => {
+                let (ends, bytes) = streams.texts(count)?;
+                let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
+                if ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
+                    return Err("a string is not UTF-8");
+                }
+                Values::Text(Texts { ends, text })
+            }
+        };
+        Ok(Self { values, valid })
+    }
+
+    /// One cell for each row.
+    pub fn into_cells(self) -> Cells {
+        let Some(valid) = self.valid else { return Cells { values: self.values, valid: None } };
+        let values = match self.values {
+            Values::Float(values) => Values::Float(expand(values, &valid)),
+            Values::Integer(values) => Values::Integer(expand(values, &valid)),
+            Values::Unsigned(values) => Values::Unsigned(expand(values, &valid)),
+            Values::Boolean(values) => Values::Boolean(expand(values, &valid)),
+            Values::Text(Texts { ends, text }) => {
+                Values::Text(Texts { ends: expand_ends(ends, &valid), text })
+            }
+        };
+        Cells { values, valid: Some(valid) }
+    }
+
+    pub fn into_pending(self) -> PendingCells {
+        match self.valid {
+            Some(valid) => PendingCells::at_rows(self.values, rows_with_values(&valid)),
+            None => Cells { values: self.values, valid: None }.into(),
+        }
+    }
+}
+
+/// The indices of the flags that are set.
+fn rows_with_values(valid: &[bool]) -> Vec<u32> {
+    const CHUNK_ROWS: usize = 64;
+    let mut rows = Vec::new();
+    for (first, flags) in (0..).step_by(CHUNK_ROWS).zip(valid.chunks(CHUNK_ROWS)) {
+        // Most chunks of a sparse column have no value, which is quick to see.
+        if *flags != [false; CHUNK_ROWS] {
+            rows.extend((first..).zip(flags).filter(|(_, has)| **has).map(|(row, _)| row));
+        }
+    }
+    rows
+}
+
+/// Gives each NULL row an empty string.
+fn expand_ends(ends: Vec<u32>, valid: &[bool]) -> Vec<u32> {
+    let mut next = ends.into_iter();
+    let mut end = 0;
+    let end_of_row = |has: &bool| {
+        if *has {
+            end = next.next().unwrap_or(end);
+        }
+        end
+    };
+    valid.iter().map(end_of_row).collect()
+}
+
+/// Expands dense values to the rows that are not NULL.
+fn expand<T: Default>(values: Vec<T>, valid: &[bool]) -> Vec<T> {
+    let mut next = values.into_iter();
+    valid.iter().map(|has| if *has { next.next() } else { None }.unwrap_or_default()).collect()
+}
