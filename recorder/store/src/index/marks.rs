@@ -64,6 +64,12 @@ impl Marks {
         Self { uncounted: expired.clone(), expired, ..Self::unbuilt(lost) }
     }
 
+    /// Narrows what [`Self::adopted`] has guessed.
+    pub(crate) fn limit_expiry_to(&mut self, possible: &Ranges) {
+        self.expired = self.expired.within(possible).coarsened(MAX_RANGES);
+        self.uncounted = self.uncounted.within(&self.expired);
+    }
+
     /// The times at which rows may have expired.
     pub fn gone(&self) -> Ranges {
         self.expired.union(&self.lost)

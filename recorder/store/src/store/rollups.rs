@@ -133,7 +133,15 @@ impl Store {
                     let gone = known.and_then(|known| known.gone().outward(every).hull());
                     let complete = gone.map_or(complete, |gone| complete.min(gone.end));
                     let has_older = tables.first_time(&target).is_none_or(|own| own < complete);
-                    Marks::adopted(rollup, if has_older { complete } else { i64::MIN })
+                    let mut marks =
+                        Marks::adopted(rollup, if has_older { complete } else { i64::MIN });
+                    // If the other rollups cannot be read, the wider guess stands.
+                    if let Some(known) = known.filter(|_| !is_other_kind)
+                        && let Ok(possible) = tables.may_have_expired(source, known, rollup)
+                    {
+                        marks.limit_expiry_to(&possible);
+                    }
+                    marks
                 });
                 changes.push((source, is_topic, every, adopted));
             }

@@ -461,6 +461,13 @@ fn replicas_equal_the_model_on_a_seed_that_has_failed() {
     assert_eq!(run(Shape::Cluster(&[3]), &generate_faulty(5019)[..24], false), Ok(()));
 }
 
+/// Such a replica also took the times before the first expired row for expired. Once that rollup was no longer updated, it hid
+/// late rows of those times.
+#[test]
+fn a_rollup_from_peers_hides_no_late_rows_after_it_is_switched_off() {
+    assert_eq!(run(Shape::Cluster(&[3]), &generate_faulty(1_798_769_815)[..27], false), Ok(()));
+}
+
 #[test]
 fn groups_equal_the_model_after_one_is_lost_and_restored() {
     explore(Shape::Cluster(&[1, 1]), 1, generate_lost_groups);
