@@ -4,6 +4,7 @@ mod batches;
 mod budget;
 mod checksums;
 mod common;
+mod compaction_order;
 mod concurrent;
 mod crash;
 mod damage;

@@ -18,7 +18,7 @@ use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volumes};
 use crate::rows::{RowFile, TableState};
 use crate::samples::{MergeSizes, SampleFile, merge_blocks};
-use picker::{Candidate, MAX_FILE_ROWS, Threshold, pick, shortlist};
+use picker::{Candidate, MAX_FILE_ROWS, Threshold, bystanders, pick, shortlist};
 
 /// How often an idle thread checks for work.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
@@ -181,7 +181,8 @@ impl Compactor {
         let own = |file: &Arc<RowFile>| self.entry(&volumes, file.entry);
         let entries: Vec<Entry> = parts.files.iter().map(own).collect();
         let (mut near, mut files) = (Vec::new(), Vec::new());
-        for at in shortlist(&entries, &volumes, u64::MAX, self.threshold) {
+        let listed = shortlist(&entries, &volumes, u64::MAX, self.threshold);
+        for at in listed.iter().copied() {
             let file = parts.files[at].clone();
             let candidate = match file.open(&shared.registry(), &shared.cache) {
                 Ok(part) => {
@@ -197,6 +198,7 @@ impl Compactor {
             files.push(candidate);
             near.push(file);
         }
+        files.extend(bystanders(&entries, &listed));
         let Some(chosen) = pick(&files, u64::MAX, self.threshold) else { return Ok(false) };
         let chosen: Vec<Arc<RowFile>> = chosen.into_iter().map(|at| near[at].clone()).collect();
         let began = Instant::now();

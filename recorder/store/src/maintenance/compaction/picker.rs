@@ -71,6 +71,20 @@ pub fn shortlist(
     (0..entries.len()).filter(|at| near(&entries[*at])).collect()
 }
 
+/// The files that are not on a shortlist, which ascends. They are never picked, but [`pick`] has to know of them: a long file on the
+/// list may have rows that one of them has overwritten, and merging it with newer files would bring those back.
+pub fn bystanders(entries: &[Entry], shortlist: &[usize]) -> Vec<Candidate> {
+    let others = (0..entries.len()).filter(|at| shortlist.binary_search(at).is_err());
+    let bystander = |at: usize| Candidate {
+        // A full file is no member of any compaction.
+        entry: Entry { rows: MAX_FILE_ROWS, ..entries[at] },
+        volume: None,
+        age: None,
+        tables: None,
+    };
+    others.map(bystander).collect()
+}
+
 /// Picks several files of similar size that are close in time, and returns their positions. A row is rewritten only when its file
 /// grows severalfold, so write amplification is logarithmic.
 pub fn pick(files: &[Candidate], limit: u64, threshold: Threshold) -> Option<Vec<usize>> {
@@ -172,6 +186,20 @@ mod tests {
             assert!(files.len() < 16, "{} files", files.len());
         }
         assert!(written < 5 * 96 * 90_000, "{written} rows were written again");
+    }
+
+    #[test]
+    fn a_file_beyond_the_shortlist_stays_newer_than_a_long_one_on_it() {
+        let long = || file(1, 0..1001, 1000);
+        let correction = file(2, 0..1, 1_000_000);
+        let recent = || (3..7).map(|number| file(number, 1000..1001, 1000));
+        let all = [long(), correction].into_iter().chain(recent());
+        let entries: Vec<Entry> = all.map(|file| file.entry).collect();
+        let mut files: Vec<Candidate> = [long()].into_iter().chain(recent()).collect();
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3, 4]));
+
+        files.extend(bystanders(&entries, &[0, 2, 3, 4, 5]));
+        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![1, 2, 3, 4]));
     }
 
     #[test]
