@@ -136,7 +136,8 @@ impl Store {
                     let mut marks =
                         Marks::adopted(rollup, if has_older { complete } else { i64::MIN });
                     // If the other rollups cannot be read, the wider guess stands.
-                    if let Some(known) = known.filter(|_| !is_other_kind)
+                    if !is_other_kind
+                        && let Some(known) = known
                         && let Ok(possible) = tables.may_have_expired(source, known, rollup)
                     {
                         marks.limit_expiry_to(&possible);

@@ -49,7 +49,8 @@ impl UnsortedRows {
         tie_breaker: impl Fn(usize) -> T,
     ) -> SortedRuns {
         let row_count = self.times.len();
-        let (series, times) = (&self.series[..], &self.times[..]);
+        let series = &self.series[..];
+        let times = &self.times[..];
         let key = |row: u32| (series[row as usize], times[row as usize], tie_breaker(row as usize));
         if (1..row_count as u32).all(|row| key(row - 1) < key(row)) {
             return self.into_runs_as_they_are();

@@ -35,7 +35,7 @@ pub fn is_slice(run: &Run) -> bool {
 /// Collects the values of runs, series after series, and none of their NULLs.
 #[derive(Debug, Default)]
 pub struct SparseRows {
-    /// In the order in which the series were added.
+    /// Unlike those of a run, these spans keep the order in which their series were added.
     spans: Vec<Span>,
     times: Vec<i64>,
     columns: BTreeMap<u32, PendingCells>,
@@ -122,7 +122,7 @@ pub struct Slices {
     series: Vec<u32>,
     times: Vec<i64>,
     columns: Vec<(u32, PendingCells)>,
-    /// Ascending by row.
+    /// The values that no slice has taken yet ascend by row.
     values: Vec<Placed>,
     next_row: usize,
     next_value: usize,

@@ -144,7 +144,8 @@ impl TableView {
     ) -> Result<Range<usize>, TableError> {
         let block = segment.block.map(|(block, _)| block);
         if open.as_ref().is_none_or(|open| open.block != block) {
-            let (mut rows, mut slices) = (None, Vec::new());
+            let mut rows = None;
+            let mut slices = Vec::new();
             let read = match (&self.layers[segment.layer], block) {
                 (Layer::Part(part), Some(block)) => part.block_rows(block).map(Some),
                 _ => Ok(None),
