@@ -316,9 +316,14 @@ impl StateMachine {
         }
         if is_new {
             if !rows.is_empty() {
-                self.change_store(entry, |store| match head.moved {
-                    true => store.apply_moved_rows(&rows),
-                    false => store.apply_rows(&rows),
+                self.change_store(entry, |store| {
+                    if head.moved {
+                        store.apply_moved_rows(&rows)
+                    } else if head.basis.is_some() {
+                        store.apply_rollups(&rows)
+                    } else {
+                        store.apply_rows(&rows)
+                    }
                 })?;
             }
             known = self.note_samples(&head, entry);

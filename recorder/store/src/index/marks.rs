@@ -64,12 +64,6 @@ impl Marks {
         Self { uncounted: expired.clone(), expired, ..Self::unbuilt(lost) }
     }
 
-    /// Narrows what [`Self::adopted`] has guessed.
-    pub(crate) fn limit_expiry_to(&mut self, possible: &Ranges) {
-        self.expired = self.expired.within(possible).coarsened(MAX_RANGES);
-        self.uncounted = self.uncounted.within(&self.expired);
-    }
-
     /// The times at which rows may have expired.
     pub fn gone(&self) -> Ranges {
         self.expired.union(&self.lost)
@@ -94,6 +88,11 @@ impl Rolled {
             .flat_map(|marks| marks.gone().iter().collect::<Vec<Range<i64>>>())
             .collect()
     }
+}
+
+/// The first [`Rolled::number`] above all that are in use.
+pub(crate) fn unused_number(marks: &AllMarks) -> u32 {
+    marks.values().map(|rolled| rolled.number + 1).max().unwrap_or(0)
 }
 
 pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {

@@ -19,6 +19,17 @@ pub const PREFIX: &str = "rollup_";
 /// The column of a rollup that counts the rows of a window.
 pub const ROWS: &str = "_rows";
 
+/// The units in the names of those policies with their lengths in ns, the longest first.
+const UNITS: [(&str, i64); 7] = [
+    ("d", 86_400_000_000_000),
+    ("h", 3_600_000_000_000),
+    ("m", 60_000_000_000),
+    ("s", 1_000_000_000),
+    ("ms", 1_000_000),
+    ("us", 1_000),
+    ("ns", 1),
+];
+
 /// The rollups of some topics and tables, and their progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollup {
@@ -63,17 +74,17 @@ impl Rollup {
 
     /// The retention policy that they are in: `rollup_1m`.
     pub fn policy(&self) -> String {
-        const UNITS: [(&str, i64); 6] = [
-            ("d", 86_400_000_000_000),
-            ("h", 3_600_000_000_000),
-            ("m", 60_000_000_000),
-            ("s", 1_000_000_000),
-            ("ms", 1_000_000),
-            ("us", 1_000),
-        ];
         let unit = UNITS.into_iter().find(|(_, length)| self.every % length == 0);
         let (unit, length) = unit.unwrap_or(("ns", 1));
         format!("{PREFIX}{}{unit}", self.every / length)
+    }
+
+    /// The window length of a rollup table in ns, judged by the name of its retention policy.
+    pub(crate) fn named_length(table: &TableName) -> Option<i64> {
+        let length = table.policy.strip_prefix(PREFIX)?.split('_').next()?;
+        let (count, unit) = length.split_at(length.find(char::is_alphabetic)?);
+        let (_, unit_length) = UNITS.into_iter().find(|(name, _)| *name == unit)?;
+        count.parse::<i64>().ok()?.checked_mul(unit_length)
     }
 
     /// The table with the rollups of another one, or of a topic in the default database.
@@ -153,5 +164,22 @@ impl Rollup {
         let path = dir.join(FILE);
         files::replace(files, &path, &crate::base::json::encode_each(all))
             .map_err(StoreError::io(&path, "write"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_rollup_table_tells_its_window_length() {
+        let sources = [TableName::new("pump"), TableName::of("plant", "two_years", "pump")];
+        for every in [1, 1_500, 2_000_000, 90_000_000_000, 7 * 86_400_000_000_000] {
+            for source in &sources {
+                let table = Rollup::new("*", every).table(source);
+                assert_eq!(Rollup::named_length(&table), Some(every), "{table:?}");
+            }
+        }
+        assert_eq!(Rollup::named_length(&TableName::of("plant", "rollup_old", "pump")), None);
     }
 }

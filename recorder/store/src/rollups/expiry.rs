@@ -9,7 +9,7 @@ use super::coverage::{configured, spans};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
-use crate::index::{Floors, Kind, Ranges, Rolled, Rollup, Source, rollup_table, source_of};
+use crate::index::{Floors, Kind, Ranges, Rollup, Source, source_of};
 use crate::rows::Tables;
 
 /// Rows of a table, or samples of a topic, that are about to expire.
@@ -25,28 +25,6 @@ pub struct Expiring {
 }
 
 impl Tables {
-    /// Where a rollup without marks may stand for expired rows, given the marks of the other rollups of its source.
-    ///
-    /// Those marks tell of every expiry since their rollups were built. Only windows that they lack can be older than that.
-    pub(crate) fn may_have_expired(
-        &self,
-        source: &TableName,
-        known: &Rolled,
-        rollup: &Rollup,
-    ) -> Result<Ranges, StoreError> {
-        let windows_of =
-            |every| self.windows(&rollup_table(source, every), every, i64::MIN..i64::MAX);
-        let mut unexplained = spans(&windows_of(rollup.every)?, rollup.every);
-        for every in known.rollups.keys().copied() {
-            let mut windows = windows_of(every)?;
-            // The first window may have been built from what was left of its rows.
-            windows.pop_first();
-            unexplained = unexplained.minus(&spans(&windows, every).inward(rollup.every));
-        }
-        let before_its_windows = Ranges::from(i64::MIN..rollup.fixed.max(rollup.from));
-        Ok(known.gone().union(&unexplained).outward(rollup.every).union(&before_its_windows))
-    }
-
     /// The window lengths of the rollups that are configured for some rows, and whether each one has them.
     pub(crate) fn rolled_up(&self, rows: &Expiring) -> Result<Vec<(i64, bool)>, StoreError> {
         let Expiring { table, is_topic, times, seq } = rows;

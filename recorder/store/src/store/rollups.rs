@@ -4,17 +4,17 @@ use std::cell::LazyCell;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use tidewire_table::{Batch, TableName};
+use tidewire_table::{Batch, TableName, wire};
 
 use super::Store;
 use crate::base::StoreError;
 use crate::catalog::Retention;
-use crate::index::marks::add;
-use crate::index::{AllMarks, Marks, ROWS, Ranges, Rolled, Rollup, rollup_table};
+use crate::index::marks::{add, named_source, unused_number};
+use crate::index::{AllMarks, Marks, ROWS, Ranges, Rolled, Rollup, rollup_table, source_of};
 use crate::reader::StoreReader;
 use crate::rollups::coverage::configured;
 use crate::rollups::{Basis, Built};
-use crate::rows::to_bytes;
+use crate::rows::{invalid_batch, to_bytes};
 
 impl Store {
     /// Sets the rollups, as patterns and window lengths in ns, together with the retention. From then on no row expires before it
@@ -75,6 +75,46 @@ impl Store {
         self.mark(!self.is_replicated())
     }
 
+    /// Applies committed rows of rollups, which any recorder of the cluster may have computed.
+    #[doc(hidden)]
+    pub fn apply_rollups(&self, batch: &[u8]) -> Result<u64, StoreError> {
+        let runs = wire::get(batch, &self.shared.registry()).map_err(invalid_batch)?;
+        let catalog = self.catalog();
+        let names = runs.iter().map(|(table, _)| &table.name);
+        let new_tables: Vec<&TableName> =
+            names.filter(|name| !catalog.tables.contains(name)).collect();
+        // IMPORTANT: marks before rows. A deletion leaves the windows of a rollup without marks in place, and after a restart
+        // they would be taken for what is left of expired rows.
+        self.mark_new_rollups(&new_tables)?;
+        self.apply_rows(batch)
+    }
+
+    /// Gives marks to rollup tables that are about to get their first rows, even if this recorder has not got their setting yet.
+    fn mark_new_rollups(&self, new_tables: &[&TableName]) -> Result<(), StoreError> {
+        let marks = self.tables().marks;
+        let unmarked: Vec<(TableName, i64)> = new_tables
+            .iter()
+            .filter(|table| source_of(&marks, table).is_none())
+            .filter_map(|table| named_source(table).zip(Rollup::named_length(table)))
+            .collect();
+        if unmarked.is_empty() {
+            return Ok(());
+        }
+        let topics: HashSet<TableName> =
+            self.shared.topic_names().into_iter().map(TableName::new).collect();
+        self.shared.update_marks(|all| {
+            let unused_numbers = unused_number(all)..;
+            for ((source, every), number) in unmarked.into_iter().zip(unused_numbers) {
+                let is_topic = topics.contains(&source);
+                let rolled =
+                    all.entry(source).or_insert(Rolled { number, is_topic, ..Rolled::default() });
+                let unbuilt = Marks::unbuilt(rolled.gone());
+                rolled.rollups.entry(every).or_insert(unbuilt);
+                rolled.version += 1;
+            }
+        })
+    }
+
     /// With `adopts`, a rollup that exists without marks may stand for expired rows.
     fn mark(&self, adopts: bool) -> Result<(), StoreError> {
         let (tables, shared) = (self.tables(), &*self.shared);
@@ -129,20 +169,11 @@ impl Store {
                         Ok(next.map_or(i64::MIN, |next| next.saturating_add(every).min(old.end)))
                     };
                     let complete = first.unwrap_or(now).max(expired().unwrap_or(old.end)).min(now);
-                    // The marks of another rollup know how far rows have expired, as when a peer has built this one first.
+                    // The marks of another rollup know how far rows have expired.
                     let gone = known.and_then(|known| known.gone().outward(every).hull());
                     let complete = gone.map_or(complete, |gone| complete.min(gone.end));
                     let has_older = tables.first_time(&target).is_none_or(|own| own < complete);
-                    let mut marks =
-                        Marks::adopted(rollup, if has_older { complete } else { i64::MIN });
-                    // If the other rollups cannot be read, the wider guess stands.
-                    if !is_other_kind
-                        && let Some(known) = known
-                        && let Ok(possible) = tables.may_have_expired(source, known, rollup)
-                    {
-                        marks.limit_expiry_to(&possible);
-                    }
-                    marks
+                    Marks::adopted(rollup, if has_older { complete } else { i64::MIN })
                 });
                 changes.push((source, is_topic, every, adopted));
             }
@@ -151,7 +182,7 @@ impl Store {
             return Ok(());
         }
         shared.update_marks(|all| {
-            let mut next = all.values().map(|rolled| rolled.number + 1).max().unwrap_or(0);
+            let mut next = unused_number(all);
             // Adopted rollups first: the others learn from them what has expired.
             changes.sort_by_key(|(.., adopted)| adopted.is_none());
             for (source, is_topic, every, adopted) in changes {

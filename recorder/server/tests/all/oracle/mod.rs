@@ -26,7 +26,7 @@ use events::{EVENTS, Events};
 use model::Model;
 use node::{Environment, Node, until};
 use script::{
-    DAY, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_faulty,
+    DAY, Fault, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_faulty,
     generate_lost_groups, generate_sharded,
 };
 
@@ -466,6 +466,35 @@ fn replicas_equal_the_model_on_a_seed_that_has_failed() {
 #[test]
 fn a_rollup_from_peers_hides_no_late_rows_after_it_is_switched_off() {
     assert_eq!(run(Shape::Cluster(&[3]), &generate_faulty(1_798_769_815)[..27], false), Ok(()));
+}
+
+/// A replica applies its peers' rollup of a new table and a deletion before it has looked at that table itself. The deleted
+/// windows must not be taken for expired ones.
+#[test]
+fn a_deletion_reaches_a_rollup_that_only_the_peers_have_built() {
+    let row = |time, x| ((0, 0, time), [Some(x), None]);
+    // The deletion begins within a window.
+    let deleted_time = START - 2 * DAY + HOUR / 2;
+    let while_down = vec![
+        Step::Write(vec![row(deleted_time, 5.0), row(START - HOUR, 7.0)]),
+        Step::Roll,
+        Step::Delete { table: 0, series: None, times: deleted_time..deleted_time + HOUR },
+    ];
+    for fine_rollup in [None, Some(0)] {
+        let mut while_down = while_down.clone();
+        while_down.insert(0, Step::FineRollup(fine_rollup));
+        let steps = [
+            Step::Keep(None),
+            Step::Faulty(Fault::Down, while_down),
+            Step::Write(vec![row(deleted_time + HOUR / 4, 9.0)]),
+            Step::Flush,
+            Step::Flush,
+            Step::Roll,
+        ];
+        // Each recorder is asked in turn.
+        let script: Vec<_> = steps.into_iter().zip(0..).collect();
+        assert_eq!(run(Shape::Cluster(&[3]), &script, false), Ok(()), "{fine_rollup:?}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::map::{Assignment, GroupId, INTERNAL_DATABASE, ShardMap};
 use crate::base::StoreError;
 use crate::catalog::{Table, TopicMeta};
 use crate::engine::Shared;
-use crate::index::marks::add;
+use crate::index::marks::{add, unused_number};
 use crate::index::{Marks, Ranges, Removal, Rolled, Rollup, TableEntry, source_of};
 use crate::maintenance::compaction::rewrite::Omit;
 use crate::reader::{Scan, StoreReader};
@@ -272,7 +272,7 @@ impl Shared {
             return Ok(());
         }
         self.update_marks(|all| {
-            let number = all.values().map(|rolled| rolled.number + 1).max().unwrap_or(0);
+            let number = unused_number(all);
             let new = Rolled { number, is_topic: moved.table.is_none(), ..Rolled::default() };
             let rolled = all.entry(source).or_insert(new);
             rolled.version += 1;
