@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_store::tables::{Retention, Rule};
-use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
+use tidewire_store::{Kind, Store, StoreReader, TableName, TopicMeta, Value, Want};
 use tidewire_tiers::{Manifest, ObjectStorage, expire, install, offload, recall};
 
 /// Samples by topic, point, time and number.
@@ -77,6 +77,35 @@ fn files(dir: &Path) -> usize {
     let Ok(all) = std::fs::read_dir(dir) else { return 0 };
     let paths = all.map(|file| file.unwrap().path());
     paths.map(|path| if path.is_dir() { files(&path) } else { 1 }).sum()
+}
+
+/// Its object has no dictionaries, and is read in several batches.
+#[test]
+fn a_table_of_thousands_of_sparse_fields_comes_back_whole() {
+    const FIELD_COUNT: i64 = 2500;
+    install();
+    let dir = tempfile::tempdir().unwrap();
+    let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
+    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("signals"));
+    for number in 0..2 * FIELD_COUNT {
+        let column = rows.column(&format!("s{}", number * 7 % FIELD_COUNT), Kind::Integer);
+        rows.set(column, Value::Integer(number));
+        let series = rows.series([("host", ["east", "west"][number as usize % 2])]);
+        rows.end(series, number);
+    }
+    store.write(batch).unwrap();
+    store.seal().unwrap();
+    store.flush().unwrap();
+    let written = read(&store.tables());
+    assert_eq!(written.len() as i64, 2 * FIELD_COUNT);
+
+    let moved = offload(&store, &place, 48 * HOUR, &|| false, &mut |_| {}).unwrap();
+    assert_eq!(moved.objects, 1);
+    assert!(read(&store.tables()) == written, "rows in the tier");
+    recall(&store, &mut |_| {}).unwrap();
+    assert!(read(&store.tables()) == written, "rows that came back");
 }
 
 #[test]

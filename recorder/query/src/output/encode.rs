@@ -16,6 +16,9 @@ use crate::error::QueryError;
 /// The rows of a Parquet row group, which is buffered in memory.
 const ROW_GROUP_ROWS: usize = 256 << 10;
 
+/// The Parquet writer keeps a zstd context and a dictionary for each column, about 70 KiB. Wider results do without both.
+const MAX_ZSTD_COLUMNS: usize = 2048;
+
 /// A format for streamed results.
 ///
 /// ```
@@ -36,7 +39,7 @@ pub enum Encoding {
     Csv,
     /// A stream of Arrow IPC messages.
     Arrow,
-    /// A Parquet file, compressed with zstd.
+    /// A Parquet file, compressed with zstd, or with Snappy if it has more than 2,048 columns.
     Parquet,
 }
 
@@ -96,6 +99,15 @@ impl std::fmt::Debug for Kind {
     }
 }
 
+fn parquet_properties(columns: usize) -> WriterProperties {
+    let common = WriterProperties::builder().set_max_row_group_row_count(Some(ROW_GROUP_ROWS));
+    if columns > MAX_ZSTD_COLUMNS {
+        common.set_compression(Compression::SNAPPY).set_dictionary_enabled(false).build()
+    } else {
+        common.set_compression(Compression::ZSTD(Default::default())).build()
+    }
+}
+
 impl Encoder {
     /// Fails if the format does not support a column's type.
     pub fn new(encoding: Encoding, schema: &SchemaRef) -> Result<Self, QueryError> {
@@ -109,10 +121,7 @@ impl Encoder {
                 StreamWriter::try_new(Vec::new(), schema).map_err(|error| failed(&error))?,
             ),
             Encoding::Parquet => {
-                let properties = WriterProperties::builder()
-                    .set_compression(Compression::ZSTD(Default::default()))
-                    .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
-                    .build();
+                let properties = parquet_properties(names.len());
                 let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties));
                 Kind::Parquet(Box::new(writer.map_err(|error| failed(&error))?))
             }

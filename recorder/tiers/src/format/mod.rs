@@ -23,6 +23,12 @@ const ROW_GROUP_ROWS: usize = 256 << 10;
 const READ_BATCH_ROWS: usize = 64 << 10;
 pub const MAX_OBJECT_ROWS: u64 = 2 << 20;
 
+/// A batch has a cell for each row and column, NULL or not, so that of a very wide object has fewer rows.
+const MAX_READ_BATCH_CELLS: usize = 8 << 20;
+
+/// Writers and readers keep a zstd context and a dictionary for each column, about 70 KiB. Wider objects do without both.
+const MAX_ZSTD_COLUMNS: usize = 2048;
+
 /// The metadata key for a column's original name, where the object uses another one.
 const NAME_KEY: &str = "tidewire:name";
 
@@ -31,8 +37,12 @@ pub type ParquetWriter = ArrowWriter<Vec<u8>>;
 fn begin(schema: &SchemaRef, note: Option<KeyValue>) -> Result<ParquetWriter, ParquetError> {
     // Timestamps are close together, so their deltas are small.
     let time = ColumnPath::from("time");
+    let is_wide = schema.fields().len() > MAX_ZSTD_COLUMNS;
+    let compression =
+        if is_wide { Compression::SNAPPY } else { Compression::ZSTD(Default::default()) };
     let properties = WriterProperties::builder()
-        .set_compression(Compression::ZSTD(Default::default()))
+        .set_compression(compression)
+        .set_dictionary_enabled(!is_wide)
         .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
         .set_column_dictionary_enabled(time.clone(), false)
         .set_column_encoding(time, Encoding::DELTA_BINARY_PACKED)
@@ -43,10 +53,12 @@ fn begin(schema: &SchemaRef, note: Option<KeyValue>) -> Result<ParquetWriter, Pa
 }
 
 fn open(bytes: Bytes) -> Result<(ParquetRecordBatchReader, Vec<KeyValue>), ParquetError> {
-    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?.with_batch_size(READ_BATCH_ROWS);
-    let intent_log = builder.metadata().file_metadata().key_value_metadata();
-    let intent_log = intent_log.cloned().unwrap_or_default();
-    Ok((builder.build()?, intent_log))
+    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?;
+    let columns = builder.schema().fields().len().max(1);
+    let batch_rows = READ_BATCH_ROWS.min(MAX_READ_BATCH_CELLS.div_ceil(columns));
+    let notes = builder.metadata().file_metadata().key_value_metadata();
+    let notes = notes.cloned().unwrap_or_default();
+    Ok((builder.with_batch_size(batch_rows).build()?, notes))
 }
 
 /// Time columns are UTC, in ns.
