@@ -1,5 +1,8 @@
 //! Turns the rows of a series into examples: the standardised signals of a row, those of the row before it, and a 1.
 
+use std::f64::consts::TAU;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 use tidewire_novelty::{Cadence, Counter};
 
@@ -13,6 +16,13 @@ const STEP_SHARE: f64 = 0.7;
 const STEP_PARTS: usize = 40;
 /// The weight of a value in the recent level of a field that wanders.
 const LEVEL_WEIGHT: f64 = 0.18;
+/// A direction jumps by this share of a turn when it passes north. A field is taken for one if it does so this often.
+const WRAP_SHARE: f64 = 0.9;
+const MIN_WRAPS: usize = 2;
+/// Sensors round a direction, so its range may exceed a turn a little.
+const MAX_TURNS: f64 = 1.01;
+const HALF_TURN: Range<f64> = 0.35..0.65;
+const DEGREES_PER_TURN: f64 = 360.0;
 /// Standardised signals are clipped to this, so that one wild value decides no fit.
 pub const MAX_STANDARD: f64 = 30.0;
 /// Larger values count as missing, since their squares would overflow.
@@ -30,6 +40,10 @@ pub enum Treatment {
     Counter,
     /// Its distance from its recent level, since training has not seen how far that goes.
     Wanderer,
+    /// The same for a direction in degrees, for which 359 is next to 0.
+    Degrees,
+    /// The same for a direction in radians.
+    Radians,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -49,6 +63,10 @@ impl Signal {
         };
         if is_common(counts) {
             treatment = Treatment::Counter;
+        } else if is_common(|values| goes_round(values, DEGREES_PER_TURN)) {
+            treatment = Treatment::Degrees;
+        } else if is_common(|values| goes_round(values, TAU)) {
+            treatment = Treatment::Radians;
         } else if is_common(wanders) {
             treatment = Treatment::Wanderer;
         }
@@ -90,6 +108,28 @@ fn counts(values: &[f64]) -> bool {
         counter.push(*value, 1.0);
     }
     counter.is_counter()
+}
+
+/// Whether the values are directions, of which `turn` is the full circle.
+fn goes_round(values: &[f64], turn: f64) -> bool {
+    let lowest = quantile(values, 0.0);
+    let turns: Vec<f64> = values.iter().map(|value| (value - lowest) / turn).collect();
+    let steps: Vec<f64> = turns.windows(2).map(|pair| (pair[1] - pair[0]).abs()).collect();
+    let wraps = count_within(&steps, WRAP_SHARE..MAX_TURNS);
+    // Noise jumps as far now and then, but far more often by half of its range.
+    let is_smooth = count_within(&steps, HALF_TURN) < wraps;
+    // A load that is switched between 0 and 350 does too, but is hardly ever in the middle of its range.
+    let passes_middle = count_within(&turns, HALF_TURN) > wraps / 2;
+    turns.iter().all(|turns| *turns < MAX_TURNS) && wraps >= MIN_WRAPS && is_smooth && passes_middle
+}
+
+fn count_within(values: &[f64], range: Range<f64>) -> usize {
+    values.iter().filter(|value| range.contains(value)).count()
+}
+
+/// The direction that equals `direction`, and is within half a turn of `near`.
+fn nearest_equal(direction: f64, near: f64, turn: f64) -> f64 {
+    direction + turn * ((near - direction) / turn).round()
 }
 
 fn wanders(values: &[f64]) -> bool {
@@ -143,8 +183,13 @@ impl FieldReader {
                 (self.counter.is_counter() && is_current)
                     .then_some(Reading { value: rate, level: 0.0 })
             }
-            Treatment::Wanderer => {
+            Treatment::Wanderer | Treatment::Degrees | Treatment::Radians => {
                 let before = if interval.is_gap { value } else { self.level.unwrap_or(value) };
+                let before = match treatment {
+                    Treatment::Degrees => nearest_equal(before, value, DEGREES_PER_TURN),
+                    Treatment::Radians => nearest_equal(before, value, TAU),
+                    _ => before,
+                };
                 let level = before + LEVEL_WEIGHT * (value - before);
                 self.level = Some(level);
                 Some(Reading { value, level })
