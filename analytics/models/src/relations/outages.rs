@@ -5,7 +5,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::examples::Examples;
-use super::limits::HEALTHY_SHARE;
 use super::matrix::Matrix;
 use crate::numeric::quantile;
 
@@ -15,13 +14,13 @@ const MIN_EXAMPLES: usize = 2000;
 const USUAL_SHARE: f64 = 0.9;
 /// A relation is close if its usual residual is at most this share of the field's usual deviation.
 const MAX_CLOSE_RESIDUAL: f64 = 0.2;
-/// The residuals that decide a limit are below this multiple of their usual size in a healthy history, even if they vary with the load.
-const MAX_HEALTHY_TAIL: f64 = 7.0;
+/// Outages with a smaller share of a field's squared residuals hardly widen its limits, and may be rare loads.
+const MIN_SHARE_OF_SQUARES: f64 = 0.25;
 /// An outage has residuals of this many times their usual size, and of this share of the field's usual deviation.
 const OUTAGE_RESIDUALS: f64 = 5.0;
 const OUTAGE_DEVIATIONS: f64 = 0.25;
-/// It includes the rows around these while their residuals have this share of that size.
-const FRINGE_SHARE: f64 = 0.8;
+/// It includes the rows around these while their residuals have this share of that size, as a stop goes on when the wind drops.
+const FRINGE_SHARE: f64 = 0.4;
 /// Shorter deviations are rather the switches that a machine makes in its usual work.
 const MIN_OUTAGE_ROWS: usize = 3;
 
@@ -50,7 +49,7 @@ impl Outages {
         let rows = is_outage.iter().filter(|is_outage| **is_outage).count();
         let share = rows as f64 / count as f64;
         // Where many relations break in turn, the machine does more than the model can learn.
-        if share <= 1.0 - HEALTHY_SHARE || share > 1.0 - USUAL_SHARE {
+        if rows == 0 || share > 1.0 - USUAL_SHARE {
             return None;
         }
         let periods = is_outage.chunk_by(bool::eq).filter(|run| run[0]).count();
@@ -66,11 +65,10 @@ fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &
     let errors = distances(residuals, field);
     let usual_error = quantile(&errors, USUAL_SHARE);
     let is_close = usual_error < MAX_CLOSE_RESIDUAL * usual_deviation;
-    let has_wide_limit = quantile(&errors, HEALTHY_SHARE) >= MAX_HEALTHY_TAIL * usual_error;
-    if !is_close || !has_wide_limit {
+    let bound = f64::max(OUTAGE_RESIDUALS * usual_error, OUTAGE_DEVIATIONS * usual_deviation);
+    if !is_close || share_of_squares_beyond(&errors, bound) < MIN_SHARE_OF_SQUARES {
         return 0.0;
     }
-    let bound = f64::max(OUTAGE_RESIDUALS * usual_error, OUTAGE_DEVIATIONS * usual_deviation);
     let fringe = FRINGE_SHARE * bound;
     let mut severity = 0.0;
     let mut start = 0usize;
@@ -85,6 +83,16 @@ fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &
         start = end;
     }
     severity
+}
+
+/// The share of all squared errors that lies in lasting runs beyond a bound.
+fn share_of_squares_beyond(errors: &[f64], bound: f64) -> f64 {
+    let runs = errors.split(|error| *error <= bound).filter(|run| run.len() >= MIN_OUTAGE_ROWS);
+    runs.map(sum_of_squares).sum::<f64>() / sum_of_squares(errors).max(f64::MIN_POSITIVE)
+}
+
+fn sum_of_squares(values: &[f64]) -> f64 {
+    values.iter().map(|value| value * value).sum()
 }
 
 /// The distance of each value of a column from their median.
