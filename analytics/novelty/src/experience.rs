@@ -12,7 +12,7 @@ use crate::{DEFAULT_SENSITIVITY, FieldOptions, Watch};
 /// Healthy rows raise a threshold at most this much, since they may hide a real fault.
 const MAX_TOLERANCE: f64 = 3.0;
 /// A threshold is raised to this quantile of the false alarms' scores.
-const TOLERATED_SHARE: f64 = 0.9;
+const TOLERATED_SHARE: f64 = 0.97;
 /// Fewer false alarms of one kind are no habit of the machine.
 const MIN_FALSE_ALARMS: usize = 3;
 const BATCH_ROWS: usize = 256;

@@ -18,6 +18,9 @@ const WARM_UP_ROWS: u64 = 400;
 const FREE_WARM_UP_ROWS: u64 = 4000;
 const FREE_MARGIN: f64 = 1.4;
 
+/// The covariance view is linear, so it has this margin beside a model that has found curves.
+const CURVE_MARGIN: f64 = 2.0;
+
 /// The level view applies from this many fields on, and to fewer if they have operating modes.
 const MIN_LEVEL_FIELDS: usize = 3;
 
@@ -79,6 +82,8 @@ pub struct Joint {
     /// A factor on the threshold.
     tolerance: f64,
     recovery_share: f64,
+    #[serde(default)]
+    expects_curves: bool,
     /// The rows are known to be healthy, so each excursion is a mode.
     is_taught: bool,
     quota: Option<Quota>,
@@ -104,6 +109,7 @@ impl Joint {
             min_threshold: 1.0,
             tolerance: 1.0,
             recovery_share: RECOVERY_SHARE,
+            expects_curves: false,
             is_taught: false,
             quota: None,
             rows: 0,
@@ -126,6 +132,10 @@ impl Joint {
     pub fn tolerate(&mut self, tolerance: f64) {
         self.tolerance = tolerance;
         self.recovery_share = TRAINED_RECOVERY_SHARE;
+    }
+
+    pub fn expect_curves(&mut self, expects_curves: bool) {
+        self.expects_curves = expects_curves;
     }
 
     pub fn add_field(&mut self) {
@@ -183,6 +193,9 @@ impl Joint {
         let mut covariance = self.score_covariance(row, level < threshold && !is_free, threshold);
         if is_free {
             covariance = if self.rows > FREE_WARM_UP_ROWS { covariance / FREE_MARGIN } else { 0.0 };
+        }
+        if self.expects_curves {
+            covariance /= CURVE_MARGIN;
         }
         if row.len() < MIN_LEVEL_FIELDS && !has_modes {
             level = 0.0;

@@ -148,6 +148,12 @@ impl Watch {
         self.joint.tolerate(tolerance.states.max(1.0));
     }
 
+    /// Tells whether a model beside it knows relations that are not linear. Slightly broken relations are then left to that model.
+    #[doc(hidden)]
+    pub fn expect_curves(&mut self, expects_curves: bool) {
+        self.joint.expect_curves(expects_curves);
+    }
+
     /// Compares the spectrum of a field with these bands from now on.
     pub fn set_bands(&mut self, field: usize, known: KnownBands) {
         if let Some(channel) = self.channels.get_mut(field) {

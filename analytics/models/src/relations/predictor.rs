@@ -94,6 +94,11 @@ impl Predictor {
         Ok(residuals)
     }
 
+    /// Whether the network has found relations that are not linear.
+    pub fn has_curves(&self) -> bool {
+        self.correction.is_some()
+    }
+
     pub fn fits(&self, fields: usize) -> bool {
         self.weights.has_size(example_width(fields), fields)
             && self.correction.iter().all(|it| it.gains.len() == fields && it.network.fits(fields))
