@@ -127,8 +127,7 @@ fn a_finding_ends_with_its_fault() {
     let found = model.scan("fan", &later, 0.3).unwrap();
     let states = found.iter().filter(|finding| finding.kind == Kind::State);
     let last_row = states.map(|finding| finding.end / MINUTE - 1500).max();
-    // The rows before a row are inputs too, so the step back to normal takes a few rows.
-    assert!(matches!(last_row, Some(379..=385)), "{found:?}");
+    assert!(matches!(last_row, Some(379..=381)), "{found:?}");
 }
 
 #[test]
@@ -185,4 +184,76 @@ fn a_flag_is_reported_only_when_it_is_wrong() {
     let (_, mut residuals) = model.start("pump", later[0].0, 0.3);
     let deviations = residuals.push_all(&model, &later).unwrap();
     assert_eq!(deviations.iter().position(|row| row[0].score >= 1.0), Some(60));
+}
+
+#[test]
+fn one_stop_among_many_healthy_rows_is_not_learned_either() {
+    let mut history = fan(0..6000, 10.0);
+    add_power(&mut history[4000..4020], -600.0);
+    let outages = fit(&one("fan", history), None).outages();
+    assert_eq!(outages.map(|it| (it.periods, it.field)), Some((1, POWER)));
+}
+
+#[test]
+fn a_relation_may_be_less_exact_at_a_load_that_the_history_has_seldom_seen() {
+    // The load is high in one of 50 rows.
+    let drive = |row: i64, efficiency: f64, is_high: bool| {
+        let load = if is_high { 30.0 } else { 10.0 } + (row * row % 47) as f64 / 10.0;
+        (row * MINUTE, vec![load, efficiency * load + (row * row % 13) as f64 / 100.0])
+    };
+    let history = (0..900).map(|row| drive(row, 1.0, row % 50 == 0)).collect();
+    let model = fit(&one("drive", history), None);
+    let alarms_at = |efficiency| {
+        let later: Vec<TimedRow> = (900..1000).map(|row| drive(row, efficiency, true)).collect();
+        alarms(&model, "drive", &later, 0.3).len()
+    };
+    assert_eq!(alarms_at(0.97), 0);
+    assert!(alarms_at(0.5) > 90);
+}
+
+#[test]
+fn a_direction_may_pass_north() {
+    // The nacelle follows the wind, which turns by some degrees in each row.
+    let turbine = |rows: Range<i64>, mut direction: f64| {
+        let mut random = StdRng::seed_from_u64(rows.start as u64);
+        let all = rows.map(|row| {
+            direction += random.random_range(-20.0..20.0);
+            let nacelle = direction + random.random_range(-3.0..3.0);
+            (row * MINUTE, vec![direction.rem_euclid(360.0), f64::rem_euclid(nacelle, 360.0)])
+        });
+        all.collect::<Vec<TimedRow>>()
+    };
+    let model = fit(&one("turbine", turbine(0..900, 350.0)), None);
+    let mut later = turbine(900..2900, 0.0);
+    // The nacelle jams.
+    let jammed_at = later[1900].1[1];
+    later[1900..].iter_mut().for_each(|(_, row)| row[1] = jammed_at);
+    let found = alarms(&model, "turbine", &later, 0.3);
+    assert!(found.len() > 50 && found[0] > 1900, "{found:?}");
+}
+
+#[test]
+fn a_new_machine_inherits_what_its_fleet_tolerates() {
+    let mut fleet = serde_json::to_value(fit(&one("old", fan(0..900, 3.0)), None)).unwrap();
+    fleet["tolerance"] = serde_json::json!({"events": 2.5, "states": 2.0});
+    let base: Relations = serde_json::from_value(fleet.clone()).unwrap();
+    let adapted = fit(&one("new", fan(5000..5100, 3.0)), Some(&base));
+    assert_eq!(serde_json::to_value(adapted).unwrap()["tolerance"], fleet["tolerance"]);
+}
+
+#[test]
+fn the_usual_load_of_one_large_machine_in_a_fleet_is_not_rare() {
+    let drive = |rows: Range<i64>, size: f64, loss: f64| {
+        let all = rows.map(|row| {
+            let load = size + (row * row % 47) as f64 / 10.0;
+            (row * MINUTE, vec![load, load - loss + (row * row % 13) as f64 / 100.0])
+        });
+        all.collect::<Vec<TimedRow>>()
+    };
+    let mut fleet: Fleet =
+        (0..8).map(|at| (format!("small{at}"), drive(0..100, 10.0, 0.0))).collect();
+    fleet.insert("large".to_owned(), drive(0..100, 40.0, 0.0));
+    let model = fit(&fleet, None);
+    assert_eq!(alarms(&model, "large", &drive(100..200, 40.0, 0.0), 0.3), [0usize; 0]);
+    assert!(alarms(&model, "large", &drive(100..200, 40.0, 2.0), 0.3).len() > 90);
 }

@@ -84,6 +84,22 @@ impl Examples {
         rows.filter(move |row| self.is_present[row * fields + field])
     }
 
+    /// For each series, the mean of each standardised signal.
+    pub fn means(&self) -> Vec<Vec<f32>> {
+        let fields = self.inputs.width / 2;
+        let means_of = |rows: &Range<usize>| {
+            (0..fields).map(|field| self.inputs.mean_of(field, rows.clone())).collect()
+        };
+        self.ranges.iter().map(means_of).collect()
+    }
+
+    /// The deviation of each standardised signal within a series.
+    pub fn spreads(&self) -> Vec<f32> {
+        let fields = self.inputs.width / 2;
+        let within_series = self.inputs.clone().centred(&self.ranges, fields);
+        (0..fields).map(|field| within_series.rms(field)).collect()
+    }
+
     /// The examples that are not marked.
     pub fn without(&self, is_marked: &[bool]) -> Self {
         let fields = self.inputs.width / 2;

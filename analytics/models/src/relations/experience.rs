@@ -20,6 +20,9 @@ const FRESH_PARTS: i64 = 20;
 pub struct Experience {
     /// The mean of each kind of residual, in the order of the model's limits.
     pub offsets: Vec<f32>,
+    /// The mean of each standardised signal.
+    #[serde(default)]
+    pub means: Vec<f32>,
     /// The bands of the fast signals, by field.
     pub bands: BTreeMap<usize, KnownBands>,
     /// The last healthy rows. They are kept in place of the detector's state, which changes with every release.
@@ -29,7 +32,7 @@ pub struct Experience {
 
 impl Experience {
     /// It keeps at most `max_rows` of the rows.
-    pub fn of(rows: &[TimedRow], offsets: Vec<f32>, max_rows: usize) -> Self {
+    pub fn of(rows: &[TimedRow], offsets: Vec<f32>, means: Vec<f32>, max_rows: usize) -> Self {
         let fields = rows.first().map_or(0, |(_, row)| row.len());
         let bands = (0..fields).filter_map(|field| {
             Some((field, KnownBands::of(rows.iter().map(|(time, row)| (*time, row[field])))?))
@@ -45,6 +48,7 @@ impl Experience {
         });
         Self {
             offsets,
+            means,
             bands: bands.collect(),
             rows: kept.collect(),
             fresh_for_ns: span / FRESH_PARTS,

@@ -4,14 +4,15 @@ use tidewire_novelty::Tolerance;
 
 use super::examples::{Examples, MIN_ROWS};
 use super::experience::Experience;
-use super::limits::{HEALTHY_SHARE, Limits, statistics_of};
+use super::limits::{HEALTHY_SHARE, Limits, statistics_of, unit_of};
 use super::matrix::Matrix;
 use super::outages::Outages;
 use super::predictor::Predictor;
+use super::rare_loads::UsualLoad;
 use super::ridge::OwnPast;
 use super::signals::Signal;
 use super::{Fleet, Relations, TimedRow};
-use crate::numeric::{mean_std, quantile};
+use crate::numeric::quantile;
 use crate::{FitOptions, ModelError, Start};
 
 /// The cost of the regressions grows with the cube of the fields.
@@ -25,11 +26,6 @@ const MAX_WATCHED_VALUES: usize = 300_000;
 /// A base model knows conditions that a short history lacks, so it is kept unless its errors are this many times as large.
 const MAX_BASE_ERROR: f64 = 1.5;
 
-fn mean_of(residuals: &Matrix, field: usize, rows: impl Iterator<Item = usize>) -> f32 {
-    let values: Vec<f64> = rows.map(|row| residuals.row(row)[field].into()).collect();
-    mean_std(&values).0 as f32
-}
-
 /// Predictors, and what their residuals in the healthy rows are.
 struct Candidate {
     signals: Vec<Signal>,
@@ -38,6 +34,8 @@ struct Candidate {
     limits: Vec<Limits>,
     /// For each series its offsets; none if it had too few examples.
     offsets: Vec<Option<Vec<f32>>>,
+    /// For each series the mean of each standardised signal.
+    means: Vec<Vec<f32>>,
     outages: Option<Outages>,
 }
 
@@ -66,7 +64,9 @@ impl Candidate {
         }
         let (sudden, sudden_residuals) = fit(&examples, OwnPast::Seen)?;
         let residuals = [lasting_residuals, sudden_residuals];
-        Ok(Self { outages, ..Self::calibrate(signals, [lasting, sudden], &examples, residuals)? })
+        let candidate =
+            Self::calibrate(signals, examples.spreads(), [lasting, sudden], &examples, residuals)?;
+        Ok(Self { outages, ..candidate })
     }
 
     fn from_base(fleet: &Fleet, base: &Relations) -> Result<Self, ModelError> {
@@ -76,10 +76,14 @@ impl Candidate {
         let (outages, healthy) = Outages::find(&all, &centred).unzip();
         let examples = healthy.unwrap_or(all);
         let residuals = [lasting.residuals(&examples.inputs)?, sudden.residuals(&examples.inputs)?];
-        let mut candidate =
-            Self::calibrate(base.signals.clone(), base.predictors.clone(), &examples, residuals)?;
+        let mut candidate = Self::calibrate(
+            base.signals.clone(),
+            base.spreads.clone(),
+            base.predictors.clone(),
+            &examples,
+            residuals,
+        )?;
         candidate.outages = outages;
-        candidate.spreads.clone_from(&base.spreads);
         for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
             own.raise_to(*of_base);
         }
@@ -88,6 +92,7 @@ impl Candidate {
 
     fn calibrate(
         signals: Vec<Signal>,
+        spreads: Vec<f32>,
         predictors: [Predictor; 2],
         examples: &Examples,
         unseen: [Matrix; 2],
@@ -95,24 +100,31 @@ impl Candidate {
         let fields = signals.len();
         let mut offsets: Vec<_> =
             examples.ranges.iter().map(|own| (own.len() >= MIN_ROWS).then(Vec::new)).collect();
+        let means = examples.means();
         let mut limits = Vec::new();
         let mut highest_scores = vec![0.0f64; examples.inputs.height()];
         for (predictor, unseen) in predictors.iter().zip(&unseen) {
             let fitted = predictor.residuals(&examples.inputs)?;
             for field in 0..fields {
                 let mut centred = Vec::new();
-                for (range, offsets) in examples.ranges.iter().zip(&mut offsets) {
+                let mut loads = Vec::new();
+                for (series, range) in examples.ranges.iter().enumerate() {
                     let rows = || examples.with_value(field, range.clone());
-                    let mean = mean_of(unseen, field, rows());
+                    let mean = unseen.mean_of(field, rows());
                     centred.extend(rows().map(|row| unseen.row(row)[field] - mean));
-                    if let Some(offsets) = offsets {
-                        offsets.push(mean_of(&fitted, field, rows()));
+                    loads
+                        .resize(centred.len(), UsualLoad::of(means[series][field], spreads[field]));
+                    if let Some(offsets) = &mut offsets[series] {
+                        offsets.push(fitted.mean_of(field, rows()));
                     }
                 }
+                let rows = || examples.with_value(field, 0..unseen.height());
+                let unit = unit_of(&centred);
+                for ((row, load), residual) in rows().zip(loads).zip(&mut centred) {
+                    *residual = load.scale(examples.inputs.row(row)[field], *residual, unit);
+                }
                 let own = Limits::fit(&centred, examples.rows_per_day);
-                for (row, statistics) in
-                    examples.with_value(field, 0..unseen.height()).zip(statistics_of(&centred))
-                {
+                for (row, statistics) in rows().zip(statistics_of(&centred)) {
                     highest_scores[row] =
                         highest_scores[row].max(own.excess(&statistics).score.into());
                 }
@@ -127,9 +139,7 @@ impl Candidate {
                 limits.allow_for_flag(step);
             }
         }
-        let within_series = examples.inputs.clone().centred(&examples.ranges, fields);
-        let spreads = (0..fields).map(|field| within_series.rms(field)).collect();
-        Ok(Self { signals, spreads, predictors, limits, offsets, outages: None })
+        Ok(Self { signals, spreads, predictors, limits, offsets, means, outages: None })
     }
 
     /// The geometric mean of the errors of the more exact predictor, each in the unit of its field.
@@ -169,12 +179,18 @@ impl Relations {
             start = Some(Start { from_other, error, own_error });
         }
 
-        let Candidate { signals, spreads, predictors, limits, offsets, outages } = chosen;
+        let Candidate { signals, spreads, predictors, limits, offsets, means, outages } = chosen;
         let kept_rows = MAX_KEPT_VALUES / (fields * fleet.len());
-        let series = fleet.iter().zip(offsets).filter_map(|((name, rows), offsets)| {
-            Some((name.clone(), Experience::of(rows, offsets?, kept_rows)))
+        let series = fleet.iter().zip(offsets).zip(means);
+        let series = series.filter_map(|(((name, rows), offsets), means)| {
+            Some((name.clone(), Experience::of(rows, offsets?, means, kept_rows)))
         });
-        let tolerance = Tolerance::of(last_rows(longest, MAX_WATCHED_VALUES / fields));
+        let mut tolerance = Tolerance::of(last_rows(longest, MAX_WATCHED_VALUES / fields));
+        if let Some(base) = base {
+            // A short history has not shown what the fleet has taught the other detector to put up with.
+            tolerance.events = tolerance.events.max(base.tolerance.events);
+            tolerance.states = tolerance.states.max(base.tolerance.states);
+        }
         Ok(Self {
             signals,
             spreads,

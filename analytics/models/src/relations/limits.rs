@@ -22,9 +22,11 @@ const MIN_UNIT: f64 = 0.01;
 /// A flag is right or wrong. A prediction that misses it by this share of its step still says the same.
 const FLAG_SHARE: f32 = 0.3;
 /// A statistic counts as at most this multiple of the last few residuals, so that an alarm ends with its cause.
-const MAX_AFTERGLOW: f32 = 2.0;
+const MAX_AFTERGLOW: f32 = 1.5;
 /// A fault has ended when the last few residuals are this share of the earlier ones.
 const RECOVERED_SHARE: f32 = 0.35;
+/// A fault is fading when the last residual is this share of the last few.
+const FADING_SHARE: f32 = 0.5;
 /// The number of independent rows is estimated from at most so many.
 const MAX_CORRELATED_ROWS: usize = 1000;
 
@@ -49,8 +51,12 @@ impl RecentResiduals {
     pub fn forget_fault(&mut self, statistics: &Statistics) {
         let [_, recent, longer @ ..] = statistics.sizes;
         if longer.iter().any(|size| recent < RECOVERED_SHARE * size) {
-            self.0.truncate(WIDTHS[1]);
+            self.keep_last_few();
         }
+    }
+
+    pub fn keep_last_few(&mut self) {
+        self.0.truncate(WIDTHS[1]);
     }
 
     /// The statistics of the residuals less an offset. Those before the first count as 0.
@@ -100,7 +106,7 @@ pub struct Limits {
 impl Limits {
     pub fn fit(residuals: &[f32], rows_per_day: f64) -> Self {
         let all = statistics_of(residuals);
-        let unit = rms(&Vec::from_iter(residuals.iter().copied().map(f64::from))) + MIN_UNIT;
+        let unit = f64::from(unit_of(residuals));
         let spike = recurring_peak(residuals, rows_per_day);
         let mut highest = Statistics::default();
         for (at, width) in WIDTHS.into_iter().enumerate() {
@@ -143,9 +149,15 @@ impl Limits {
         self.each().zip(other.each()).for_each(|(own, other)| *own = own.max(*other));
     }
 
+    /// The score of the last few residuals alone. The limit is 1.
+    pub fn score_of_last_few(&self, statistics: &Statistics) -> f32 {
+        let mean = statistics.means[1].abs() / self.highest.means[1];
+        mean.max(statistics.sizes[1] / self.highest.sizes[1])
+    }
+
     pub fn excess(&self, statistics: &Statistics) -> Excess {
         let Statistics { means, sizes } = statistics;
-        let is_fading = sizes[0] < self.highest.sizes[0].min(RECOVERED_SHARE * sizes[1]);
+        let is_fading = sizes[0] < self.highest.sizes[0].min(FADING_SHARE * sizes[1]);
         let mut excess = Excess { is_fading, ..Excess::default() };
         for at in 0..WIDTHS.len() {
             // The long statistics end with that of four rows, and this one with the last row.
@@ -170,6 +182,12 @@ fn recurring_peak(residuals: &[f32], rows_per_day: f64) -> f64 {
         .chunks(part_rows)
         .map(|part| part.iter().map(|residual| f64::from(residual.abs())).fold(0.0, f64::max));
     quantile(&Vec::from_iter(peaks), 0.5)
+}
+
+/// The usual size of some residuals, which is never 0.
+pub fn unit_of(residuals: &[f32]) -> f32 {
+    let residuals = Vec::from_iter(residuals.iter().copied().map(f64::from));
+    (rms(&residuals) + MIN_UNIT) as f32
 }
 
 /// The statistics after each residual.

@@ -6,6 +6,7 @@ use burn::tensor::{Device, Tensor, TensorData};
 use serde::{Deserialize, Serialize};
 
 use crate::ModelError;
+use crate::numeric::mean_std;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Matrix {
@@ -49,6 +50,12 @@ impl Matrix {
         self.values.iter().skip(column).step_by(self.width).copied()
     }
 
+    /// The mean of a column in some rows.
+    pub fn mean_of(&self, column: usize, rows: impl Iterator<Item = usize>) -> f32 {
+        let values: Vec<f64> = rows.map(|row| self.row(row)[column].into()).collect();
+        mean_std(&values).0 as f32
+    }
+
     /// The root mean square of a column.
     pub fn rms(&self, column: usize) -> f32 {
         let squares: f64 = self.column(column).map(|value| f64::from(value * value)).sum();
@@ -59,8 +66,7 @@ impl Matrix {
     pub fn centred(mut self, ranges: &[Range<usize>], columns: usize) -> Self {
         for rows in ranges {
             for column in 0..columns {
-                let sum: f64 = rows.clone().map(|row| f64::from(self.row(row)[column])).sum();
-                let mean = (sum / rows.len() as f64) as f32;
+                let mean = self.mean_of(column, rows.clone());
                 rows.clone().for_each(|row| self.row_mut(row)[column] -= mean);
             }
         }

@@ -28,6 +28,7 @@ mod matrix;
 mod network;
 mod outages;
 mod predictor;
+mod rare_loads;
 mod residuals;
 mod ridge;
 mod signals;
@@ -95,11 +96,11 @@ impl Relations {
     pub fn take_over(&self, series: &str, watch: &mut Watch, per_day: f64) -> Residuals {
         let experience = self.series.get(series);
         watch.tolerate(self.tolerance);
+        watch.expect_curves(self.predictors[0].has_curves());
         for (field, bands) in experience.iter().flat_map(|it| &it.bands) {
             watch.set_bands(*field, bands.clone());
         }
-        let offsets = experience.map(|it| &it.offsets[..]);
-        Residuals::new(self, offsets, per_day, watch.strictness())
+        Residuals::new(self, experience, per_day, watch.strictness())
     }
 
     /// What it finds in the rows of a series, together with the detector without training.

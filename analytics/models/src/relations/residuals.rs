@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::experience::Experience;
 use super::limits::{Excess, Limits, MIN_DEVIATIONS, RecentResiduals};
 use super::matrix::Matrix;
+use super::rare_loads::UsualLoad;
 use super::signals::{Example, ExampleReader, example_width};
 use super::{Relations, TimedRow};
 use crate::ModelError;
@@ -14,8 +16,12 @@ const MIN_THRESHOLD: f64 = 1.25;
 const DEADBAND: f64 = 0.7;
 /// A machine settles after a strong fault. Meanwhile the threshold is this share of the fault's strength, and falls by
 /// this factor with each row.
-const RECOVERY_SHARE: f64 = 0.45;
+const RECOVERY_SHARE: f64 = 0.55;
 const RECOVERY_DECAY: f64 = 0.998;
+/// The machine has settled once all its fields have been calm for so many rows.
+const SETTLED_ROWS: u32 = 30;
+/// A fault that showed in the last few residuals is over when their score is below this.
+const STRONG_FAULT_END: f32 = 0.65;
 /// The strength of a fault is its mean score over about so many rows, up to a limit.
 const STRENGTH_ROWS: f64 = 100.0;
 const MAX_STRENGTH: f64 = 6.0;
@@ -66,6 +72,9 @@ struct Track {
     recent: RecentResiduals,
     /// A second kind of residuals that is normal for this series.
     accepted: Option<Accepted>,
+    /// The last few residuals have exceeded their limits, and are not back to normal yet.
+    #[serde(default)]
+    has_strong_fault: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -77,9 +86,25 @@ struct Accepted {
 
 impl Track {
     /// Returns the excess, and the offset of the residuals that it refers to.
-    fn push(&mut self, residual: f32, limits: &Limits) -> (Excess, f32) {
-        self.recent.push(residual);
-        let statistics = self.recent.statistics(self.offset);
+    fn push(
+        &mut self,
+        load: UsualLoad,
+        signal: f32,
+        residual: f32,
+        limits: &Limits,
+    ) -> (Excess, f32) {
+        let scaled = load.scale(signal, residual - self.offset, limits.unit());
+        self.recent.push(self.offset + scaled);
+        let mut statistics = self.recent.statistics(self.offset);
+        let recent_score = limits.score_of_last_few(&statistics);
+        if recent_score >= 1.0 {
+            self.has_strong_fault = true;
+        } else if self.has_strong_fault && recent_score < STRONG_FAULT_END {
+            // The long statistics would report the fault for as many rows as they hold.
+            self.has_strong_fault = false;
+            self.recent.keep_last_few();
+            statistics = self.recent.statistics(self.offset);
+        }
         let excess = limits.excess(&statistics);
         if excess.score >= 1.0 {
             self.recent.forget_fault(&statistics);
@@ -117,36 +142,45 @@ pub struct Residuals {
     reader: ExampleReader,
     /// In the order of the model's limits.
     tracks: Vec<Track>,
+    /// The mean of each standardised signal in training. It is empty for a series that is new to the model.
+    #[serde(default)]
+    means: Vec<f32>,
     /// The alarm of each field.
     alarms: Vec<Option<Alarm>>,
     per_day: f64,
     strictness: f64,
     /// The least score that counts while the machine settles.
     recovery: f64,
+    /// The rows since any field was near its threshold.
+    #[serde(default)]
+    calm_rows: u32,
     rows_to_calibrate: u32,
     is_unfit: bool,
 }
 
 impl Residuals {
-    /// A series without `offsets` is new to the model.
+    /// A series without `experience` is new to the model.
     pub(super) fn new(
         model: &Relations,
-        offsets: Option<&[f32]>,
+        experience: Option<&Experience>,
         per_day: f64,
         strictness: f64,
     ) -> Self {
         let mut tracks = vec![Track::default(); model.limits.len()];
-        for (track, offset) in tracks.iter_mut().zip(offsets.unwrap_or_default()) {
+        let offsets = experience.iter().flat_map(|it| &it.offsets);
+        for (track, offset) in tracks.iter_mut().zip(offsets) {
             track.offset = *offset;
         }
         Self {
             reader: ExampleReader::new(model.signals.len()),
             tracks,
+            means: experience.map(|it| it.means.clone()).unwrap_or_default(),
             alarms: vec![None; model.signals.len()],
             per_day,
             strictness,
-            rows_to_calibrate: if offsets.is_some() { 0 } else { CALIBRATION_ROWS },
+            rows_to_calibrate: if experience.is_some() { 0 } else { CALIBRATION_ROWS },
             recovery: 0.0,
+            calm_rows: 0,
             is_unfit: false,
         }
     }
@@ -198,13 +232,19 @@ impl Residuals {
                     deviations[at][field] = Deviation { score, ..deviation };
                 }
             }
-            self.recovery *= RECOVERY_DECAY;
+            self.follow_recovery();
             if self.rows_to_calibrate == 1 {
                 (0..fields).for_each(|field| self.accept_recent(model, field));
             }
             self.rows_to_calibrate = self.rows_to_calibrate.saturating_sub(1);
         }
         Ok(deviations)
+    }
+
+    /// Lowers the threshold of a machine that settles, after each row.
+    fn follow_recovery(&mut self) {
+        self.calm_rows = self.calm_rows.saturating_add(1);
+        self.recovery *= if self.calm_rows > SETTLED_ROWS { 0.0 } else { RECOVERY_DECAY };
     }
 
     /// The multiple of the limits that normal noise exceeds no more often than false alarms are allowed.
@@ -223,11 +263,14 @@ impl Residuals {
         threshold: f64,
     ) -> Judgement {
         let scale = model.signals[field].scale;
+        let mean = self.means.get(field).copied().unwrap_or_default();
+        let load = UsualLoad::of(mean, model.spreads[field]);
         let judgements = [0, 1].map(|predictor| {
             let track = predictor * model.signals.len() + field;
+            let signal = example.inputs[field];
             let (excess, offset) =
-                self.tracks[track].push(residuals[predictor], &model.limits[track]);
-            let predicted = example.inputs[field] - residuals[predictor] + offset;
+                self.tracks[track].push(load, signal, residuals[predictor], &model.limits[track]);
+            let predicted = signal - residuals[predictor] + offset;
             let deviation = Deviation {
                 score: f64::from(excess.score) / threshold,
                 actual: example.actual[field],
@@ -249,6 +292,9 @@ impl Residuals {
     fn follow_alarm(&mut self, model: &Relations, field: usize, time: i64, score: f64) -> f64 {
         let is_lone = model.explained(field).is_none();
         let score = if is_lone { score / LONE_THRESHOLD } else { score };
+        if score >= DEADBAND {
+            self.calm_rows = 0;
+        }
         let score = if score < self.recovery { 0.0 } else { score };
         if self.alarms[field].is_none() && score < 1.0 {
             return score;
