@@ -115,12 +115,16 @@ fn goes_round(values: &[f64], turn: f64) -> bool {
     let lowest = quantile(values, 0.0);
     let turns: Vec<f64> = values.iter().map(|value| (value - lowest) / turn).collect();
     let steps: Vec<f64> = turns.windows(2).map(|pair| (pair[1] - pair[0]).abs()).collect();
-    let wraps = count_within(&steps, WRAP_SHARE..MAX_TURNS);
+    let wraps: Vec<f64> = steps.iter().copied().filter(|step| *step >= WRAP_SHARE).collect();
+    if wraps.len() < MIN_WRAPS || turns.iter().any(|turns| *turns >= MAX_TURNS) {
+        return false;
+    }
     // Noise jumps as far now and then, but far more often by half of its range.
-    let is_smooth = count_within(&steps, HALF_TURN) < wraps;
-    // A load that is switched between 0 and 350 does too, but is hardly ever in the middle of its range.
-    let passes_middle = count_within(&turns, HALF_TURN) > wraps / 2;
-    turns.iter().all(|turns| *turns < MAX_TURNS) && wraps >= MIN_WRAPS && is_smooth && passes_middle
+    let is_smooth = count_within(&steps, HALF_TURN) < wraps.len();
+    // A valve that opens and closes does too, but rests in between. A direction takes steps like those over north everywhere.
+    let step_over_north = (1.0 - quantile(&wraps, 0.5)).abs();
+    let keeps_turning = count_within(&steps, step_over_north..HALF_TURN.start) > wraps.len();
+    is_smooth && keeps_turning
 }
 
 fn count_within(values: &[f64], range: Range<f64>) -> usize {
