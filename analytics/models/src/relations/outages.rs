@@ -21,6 +21,8 @@ const OUTAGE_RESIDUALS: f64 = 5.0;
 const OUTAGE_DEVIATIONS: f64 = 0.25;
 /// It includes the rows around these while their residuals have this share of that size, as a stop goes on when the wind drops.
 const FRINGE_SHARE: f64 = 0.4;
+/// A load is rare if it is this many times the field's usual deviation from its mean.
+const RARE_DEVIATIONS: f64 = 2.0;
 /// Shorter deviations are rather the switches that a machine makes in its usual work.
 const MIN_OUTAGE_ROWS: usize = 3;
 
@@ -62,7 +64,8 @@ impl Outages {
 /// Marks the rows in which a field breaks a close relation, and returns the sum of their residuals over the size that an outage has.
 fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &mut [bool]) -> f64 {
     let usual_deviation = quantile(&distances(signals, field), USUAL_SHARE);
-    let errors = distances(residuals, field);
+    let mut errors = distances(residuals, field);
+    forgive_rare_loads(signals, residuals, field, usual_deviation, &mut errors);
     let usual_error = quantile(&errors, USUAL_SHARE);
     let is_close = usual_error < MAX_CLOSE_RESIDUAL * usual_deviation;
     let bound = f64::max(OUTAGE_RESIDUALS * usual_error, OUTAGE_DEVIATIONS * usual_deviation);
@@ -83,6 +86,26 @@ fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &
         start = end;
     }
     severity
+}
+
+/// Clears the errors of rows in which both a value and its prediction are far out on the same side.
+///
+/// The machine then does what is asked of it, and only the curve is not known yet. In a stop one of the two has a usual value.
+fn forgive_rare_loads(
+    signals: &Matrix,
+    residuals: &Matrix,
+    field: usize,
+    usual_deviation: f64,
+    errors: &mut [f64],
+) {
+    let rare = (RARE_DEVIATIONS * usual_deviation) as f32;
+    let rows = signals.column(field).zip(residuals.column(field));
+    for (error, (signal, residual)) in errors.iter_mut().zip(rows) {
+        let predicted = signal - residual;
+        if signal.min(predicted) > rare || signal.max(predicted) < -rare {
+            *error = 0.0;
+        }
+    }
 }
 
 /// The share of all squared errors that lies in lasting runs beyond a bound.
