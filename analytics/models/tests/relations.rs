@@ -257,3 +257,26 @@ fn the_usual_load_of_one_large_machine_in_a_fleet_is_not_rare() {
     assert_eq!(alarms(&model, "large", &drive(100..200, 40.0, 0.0), 0.3), [0usize; 0]);
     assert!(alarms(&model, "large", &drive(100..200, 40.0, 2.0), 0.3).len() > 90);
 }
+
+#[test]
+fn a_valve_with_the_range_of_a_circle_is_no_direction() {
+    let mut random = StdRng::seed_from_u64(1);
+    let rows = (0..900).map(|row| {
+        let level = [4.0, 356.0, 4.0, 356.0, 4.0, 356.0, 4.0, 200.0, 200.0][row as usize / 10 % 9];
+        let position: f64 = level + random.random_range(-1.0..1.0);
+        (row * MINUTE, vec![position, position / 7.0 + random.random_range(-0.3..0.3)])
+    });
+    let explained = fit(&one("valve", rows.collect()), None).explained(1);
+    assert!(explained > Some(0.99), "{explained:?}");
+}
+
+#[test]
+fn rare_high_loads_in_the_history_are_no_outages() {
+    let mut random = StdRng::seed_from_u64(1);
+    let rows = (0..3000).map(|row| {
+        let usual = 30.0 + 10.0 * (row as f64 / 20.0).sin();
+        let load = if row % 1500 > 1485 { 90.0 } else { usual } + random.random_range(-3.0..3.0);
+        (row * MINUTE, vec![load, load * load / 10.0 + random.random_range(-3.0..3.0)])
+    });
+    assert_eq!(fit(&one("drive", rows.collect()), None).outages(), None);
+}

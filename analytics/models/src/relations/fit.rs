@@ -85,7 +85,7 @@ impl Candidate {
         )?;
         candidate.outages = outages;
         for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
-            own.raise_to(*of_base);
+            own.adapt_to(*of_base);
         }
         Ok(candidate)
     }

@@ -17,6 +17,8 @@ pub const MIN_DEVIATIONS: f64 = 3.5;
 const PEAK_PARTS: usize = 10;
 /// Few independent rows have not shown how far a statistic goes. Its limit grows by this over their number.
 const SHORT_TRAINING_MARGIN: f64 = 10.0;
+/// Beside a base model, the limits of a new machine are at most this many times the size of its residuals.
+const MAX_ADAPTED_UNITS: f32 = 5.0;
 /// Residuals below this share of a field's deviation are no fault, however exact a relation was.
 const MIN_UNIT: f64 = 0.01;
 /// A flag is right or wrong. A prediction that misses it by this share of its step still says the same.
@@ -145,8 +147,11 @@ impl Limits {
         self.each().for_each(|limit| *limit = limit.max(FLAG_SHARE * step));
     }
 
-    pub fn raise_to(&mut self, mut other: Self) {
-        self.each().zip(other.each()).for_each(|(own, other)| *own = own.max(*other));
+    /// Joins the limits of a new machine with those of a base model.
+    pub fn adapt_to(&mut self, mut base: Self) {
+        // The wide margin for a short history is not needed, since the base model has seen the other conditions.
+        let highest = MAX_ADAPTED_UNITS * self.unit;
+        self.each().zip(base.each()).for_each(|(own, base)| *own = own.min(highest).max(*base));
     }
 
     /// The score of the last few residuals alone. The limit is 1.
