@@ -186,11 +186,11 @@ fn detector_table(models: &[(&Path, Model)]) -> String {
     output::table(&headers, rows)
 }
 
-/// The first of many names, and how many others there are.
+/// The first of many names, and how many more there are.
 fn some(names: &[String]) -> String {
     const MAX_NAMES: usize = 3;
     match names.len().checked_sub(MAX_NAMES + 1) {
-        Some(more) => format!("{} and {} others", names[..MAX_NAMES].join(", "), more + 1),
+        Some(more) => format!("{} and {} more", names[..MAX_NAMES].join(", "), more + 1),
         None => names.join(", "),
     }
 }

@@ -235,6 +235,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 "trained from scratch: error {own:.4} on held-out rows, {error:.4} with the other model"
             )
         });
+        if start.from_other && error > own {
+            output::say(
+                "the other model is less exact here, but knows conditions that a short history lacks",
+            );
+        }
     }
     error::left_out(damaged, &args.dir)
 }
