@@ -58,6 +58,16 @@ pub(super) struct SeriesIndex {
     pub(super) own: Vec<HashMap<usize, usize>>,
 }
 
+/// For each field of the raw rows, the indices of its parts among the fields of a rollup.
+fn find_parts(of_rows: &[Field], of_rollup: &[Field]) -> Vec<Parts> {
+    let places: HashMap<&str, usize> =
+        of_rollup.iter().enumerate().map(|(at, field)| (&*field.name, at)).collect();
+    let parts_of = |field: &Field| {
+        PARTS.map(|part| places.get(format!("{part}_{}", field.name).as_str()).copied())
+    };
+    of_rows.iter().map(parts_of).collect()
+}
+
 impl WithRollups {
     /// Opens a table for reading by series, as [`TableSource::series`] does, together with its rollups.
     pub(crate) fn open(
@@ -72,9 +82,7 @@ impl WithRollups {
         let mut rollups = Vec::new();
         for coverage in coverage(source, catalog)? {
             let Some(table) = catalog.rollup(&coverage.table).series(memory)? else { continue };
-            let place = |name: String| table.fields().iter().position(|own| own.name == name);
-            let parts = |field: &Field| PARTS.map(|part| place(format!("{part}_{}", field.name)));
-            let parts = rows.fields().iter().map(parts).collect();
+            let parts = find_parts(rows.fields(), table.fields());
             rollups.push(RollupReader { coverage, table, parts });
         }
         if rollups.is_empty() {
