@@ -163,6 +163,8 @@ fn results_beyond_the_limit_are_refused() {
         ("SELECT flow FROM pump GROUP BY * LIMIT 3", true),
         ("SELECT mean(x) FROM (SELECT flow AS x FROM pump)", false),
         ("SELECT mean(flow) FROM pump", true),
+        // Each series holds the names of the columns.
+        (&format!("SELECT last(flow) AS {} FROM pump GROUP BY *", "x".repeat(1000)), false),
     ] {
         let response = run(&parse(text).unwrap()[0], &view, &options);
         assert_eq!(response.is_ok(), fits, "{text}");

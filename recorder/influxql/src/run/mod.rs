@@ -39,7 +39,7 @@ pub struct Options {
     pub strict: bool,
     /// The maximum rows of a result, and of what subqueries and functions hold in memory.
     pub most_rows: usize,
-    /// The maximum bytes of the values of a result or a subquery.
+    /// The maximum bytes of the values and column names of a result or a subquery.
     pub most_bytes: usize,
     /// The caller computes with the rows of the result, so the source is notified through [`miss`](crate::Table::miss),
     /// as for a function or a subquery.

@@ -63,6 +63,9 @@ pub(super) fn select(
 
     let mut series = Vec::new();
     let (mut rows, mut bytes) = (0, 0);
+    // Each series has the names of all columns, which take more memory than a row of values.
+    let header_bytes: usize =
+        query.columns.iter().map(|column| size_of::<String>() + column.name.len()).sum();
     // SLIMIT and SOFFSET count the groups of each measurement.
     let mut counted = (String::new(), 0);
     for group in groups(query, &opened, &by) {
@@ -104,7 +107,7 @@ pub(super) fn select(
         if rows > around.max_rows {
             return Err(QueryError::TooLarge { most: around.max_rows });
         }
-        bytes += memory_bytes(&cells);
+        bytes += memory_bytes(&cells) + header_bytes;
         if bytes > around.bytes {
             return Err(QueryError::TooLong { most: around.bytes });
         }
