@@ -140,9 +140,10 @@ fn is_portable(expr: &Arc<dyn PhysicalExpr>) -> bool {
     expr.exists(|expr| Ok(expr.is::<ScalarSubqueryExpr>())).is_ok_and(|depends| !depends)
 }
 
-/// A scan with a limit would return other rows if it were split.
+/// A scan with a limit would return other rows if it were split. Peers know no bundles.
 fn distributable(plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
-    plan.downcast_ref::<ScanExec>().filter(|scan| scan.request.limit.is_none())
+    plan.downcast_ref::<ScanExec>()
+        .filter(|scan| scan.request.limit.is_none() && !scan.has_bundles())
 }
 
 /// Splits a scan into one [`RemoteScan`] for each recorder.

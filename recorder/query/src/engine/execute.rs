@@ -7,7 +7,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use futures::TryStreamExt;
 
-use super::plan::{Plan, Planned};
+use super::plan::{Columns, Plan, Planned};
 use super::shared::Shared;
 use crate::error::QueryError;
 use crate::output::Table;
@@ -15,7 +15,7 @@ use crate::source::shards::Attempt;
 use crate::source::{Diagnostics, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{
-    asof, batch_bytes, buffer_start, column_names, decimals, limits, lists, series, wide,
+    asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series, wide,
 };
 use crate::{continuous, distributed};
 
@@ -104,7 +104,7 @@ impl Shared {
         attempt: &Arc<Attempt>,
     ) -> Result<Outcome, QueryError> {
         let Plan { context, logical, catalog, tables, used, known, mut notes, has_lists } =
-            match self.plan(sql, scope, attempt).await? {
+            match self.plan(sql, scope, attempt, Columns::Bundled).await? {
                 Planned::Table(table) => return Ok(Outcome::Table(table)),
                 Planned::Plan(plan) => *plan,
             };
@@ -125,12 +125,12 @@ impl Shared {
         let plan = series::fill(plan, &mut notes)
             .and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
         let plan = plan.map_err(failed)?;
-        let column_count = plan.schema().fields().len();
         let has_events = tables.iter().any(|table| table.arrival_column().is_some());
-        let plan = if has_events { wide::order_ties(plan) } else { Ok(plan) };
+        let plan = if has_events { events::order_ties(plan) } else { Ok(plan) };
         let plan = plan.and_then(asof::join).map_err(failed)?;
-        let mut names = column_names(plan.schema(), &used, &tables);
-        names.truncate(column_count);
+        let planned = Arc::clone(plan.schema());
+        let columns = wide::unbundled_schema(&planned).map_err(failed)?;
+        let names = column_names(&columns, &used, &tables);
         let restart = Restart::allow(&context);
         let is_explain = matches!(plan, LogicalPlan::Explain(_));
         let stream = match (catalog.session(), self.coordinator.get()) {
@@ -143,7 +143,7 @@ impl Shared {
             Ok(stream) if may_lose_files => buffer_start(stream).await,
             other => other,
         };
-        let stream = stream.and_then(|stream| wide::keep_first_columns(stream, column_count));
+        let stream = stream.and_then(|stream| wide::unpack(stream, &planned));
         let stream = decimals::check_digits(stream.map_err(failed)?);
         // `EXPLAIN` shows an error of planning as its result.
         if is_explain && attempt.was_interrupted() && attempt.next().is_some() {

@@ -4,6 +4,7 @@ mod check;
 mod execute;
 mod handle;
 mod plan;
+mod planner;
 mod running;
 mod runtime;
 mod schema;
@@ -26,7 +27,7 @@ use tokio::runtime::Runtime;
 
 pub use check::{check_influxql, check_sql};
 pub use handle::TableHandle;
-use plan::Planned;
+use plan::{Columns, Planned};
 pub use running::Running;
 use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
 pub use schema::{FieldSchema, TableSchema};
@@ -346,7 +347,7 @@ impl Engine {
         let (shared, numbered, scope) = (self.shared.clone(), numbered(sql)?, scope.clone());
         let threads = self.idle.take()?;
         let types = threads.spawn(async move {
-            match shared.plan(&numbered, &scope, &Attempt::only()).await {
+            match shared.plan(&numbered, &scope, &Attempt::only(), Columns::Bundled).await {
                 Ok(Planned::Plan(plan)) => {
                     Ok(plan.logical.get_parameter_types().unwrap_or_default())
                 }
@@ -372,7 +373,7 @@ impl Engine {
     pub fn continuous(&self, sql: &str) -> Result<ContinuousQuery, QueryError> {
         let (shared, text) = (self.shared.clone(), sql.to_owned());
         self.block_on(async move {
-            match shared.plan(&text, &ReadScope::all(), &Attempt::only()).await? {
+            match shared.plan(&text, &ReadScope::all(), &Attempt::only(), Columns::Single).await? {
                 // A window is complete when the time of one table has passed its end.
                 Planned::Plan(ref plan) if let Some(pattern) = plan.pattern() => {
                     Err(QueryError::Plan(format!(

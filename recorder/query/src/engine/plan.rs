@@ -4,25 +4,31 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::FieldRef;
-use datafusion::common::TableReference;
-use datafusion::execution::context::{SQLOptions, SessionContext};
+use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
+use super::planner::{StatementPlanner, read_only};
 use super::shared::Shared;
-use crate::error::{QueryError, verb};
+use crate::error::QueryError;
 use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::lists::list_type;
 use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
-use crate::sql::pattern::{self, PatternTable};
-use crate::sql::{
-    Provider, decimals, limits, lists, names, rewrite, show_columns, show_tables, syntax, temporal,
-    wide, workarounds,
-};
+use crate::sql::pattern::PatternTable;
+use crate::sql::wide::{self, Bundles};
+use crate::sql::{limits, lists, names, rewrite, show_tables, syntax, temporal};
+
+/// How a plan has the columns of wide tables.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Columns {
+    Single,
+    /// Its result has to go through [`wide::unpack`].
+    Bundled,
+}
 
 /// A statement before any row is read.
 pub(super) enum Planned {
@@ -58,9 +64,10 @@ impl Shared {
         sql: &str,
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
+        columns: Columns,
     ) -> Result<Planned, QueryError> {
         let catalog = Arc::new(self.catalog(scope, attempt)?);
-        let planned = self.plan_in(catalog.clone(), sql, scope).await;
+        let planned = self.plan_in(catalog.clone(), sql, scope, columns).await;
         if let Err(QueryError::UnknownTable { .. } | QueryError::UnknownColumn { .. }) = planned {
             // A group that was not asked may have it.
             catalog.require_all().map_err(|error| self.failed(error))?;
@@ -73,6 +80,7 @@ impl Shared {
         catalog: Arc<Catalog>,
         sql: &str,
         scope: &ReadScope,
+        columns: Columns,
     ) -> Result<Planned, QueryError> {
         let require_all = || catalog.require_all().map_err(|error| self.failed(error));
         let all = self.names.of(&catalog);
@@ -134,81 +142,41 @@ impl Shared {
         let Resolved { used, hidden, notes: of_names } =
             names::resolve(&mut statement, &table_names, &listed_schema, columns_of);
         notes.extend(of_names);
-        for table in &tables {
-            let (name, provider) =
-                (TableReference::bare(table.name()), Provider::new(table.clone(), &hidden));
-            let schema = state.schema_for_ref(name).map_err(failed)?;
-            schema.register_table(table.name().to_owned(), Arc::new(provider)).map_err(failed)?;
-        }
-        for table in &patterns {
-            let name = TableReference::bare(table.pattern.as_str());
-            let schema = state.schema_for_ref(name).map_err(failed)?;
-            let view = table.view(&hidden).map_err(failed)?;
-            schema.register_table(table.pattern.clone(), view).map_err(failed)?;
-        }
+        let opened = tables.clone();
         tables.retain(|table| {
             let is_named = used.iter().any(|name| name == table.name());
             is_named || patterns.iter().any(|pattern| pattern.includes(table.name()))
         });
-        // Only sequences and arrays spread over columns become lists of a topic.
-        let is_list = |field: &FieldRef| list_type(field).is_some() || field.name().ends_with(']');
-        let has_lists = tables.iter().any(|table| table.schema().fields().iter().any(is_list));
-        let is_decimal = |field: &FieldRef| field.data_type().is_decimal();
-        let has_decimals =
-            tables.iter().any(|table| table.schema().fields().iter().any(is_decimal));
-        let decimals =
-            names::inner(&mut statement).and_then(|sql| decimals::prepare(sql, has_decimals));
-        if has_lists {
-            lists::accept_text(&mut state).map_err(failed)?;
-            names::inner(&mut statement).into_iter().for_each(lists::wrap_operands);
-        }
-        // IMPORTANT: this comes after the macros and the other additions to the syntax, since it refuses what the planner lacks.
-        let findings = syntax::prepare(&mut statement, &state)?;
-        for reference in state.resolve_table_references(&statement).map_err(failed)? {
-            let written = written(&reference);
-            if written.starts_with("information_schema.") {
-                require_all()?;
-                continue;
+        let has_lists = has_column(&tables, may_be_list);
+        let planner = StatementPlanner {
+            shared: self,
+            catalog: &catalog,
+            sql,
+            known: &known,
+            listed_schema: &listed_schema,
+            tables: &opened,
+            patterns: &patterns,
+            hidden: &hidden,
+            has_lists,
+            has_decimals: has_column(&tables, |field| field.data_type().is_decimal()),
+            wants_lists,
+        };
+        let mut bundled = None;
+        if columns == Columns::Bundled
+            && let Some((bundles, narrow)) = wide::choose_bundles(&statement, &tables)
+        {
+            let mut own = sessions.start_in(&listed_schema, scope.time_range()).map_err(failed)?;
+            // An error comes again below, where it cannot mention a bundle.
+            let planned = planner.plan(&mut own, narrow, &bundles).await;
+            bundled = planned.ok().filter(wide::keeps_meaning);
+            if bundled.is_some() {
+                state = own;
             }
-            let is_table = !state.table_functions().contains_key(reference.table());
-            let is_in_schema = reference.schema() == Some(listed_schema.as_str());
-            let name = if is_in_schema { reference.table() } else { written.as_str() };
-            if is_table && !table_names.iter().any(|table| table == name) {
-                return Err(QueryError::unknown_table(&written, known.to_vec()));
-            }
         }
-
-        names::inner(&mut statement).map(crate::sql::settle_frames).transpose()?;
-        names::inner(&mut statement).into_iter().for_each(show_columns::escape_table);
-        if let Some(sql) = names::inner(&mut statement) {
-            workarounds::merge_join_keys(sql, &state, &hidden).map_err(failed)?;
-            workarounds::rename_sort_keys(sql, &state);
-            workarounds::mark_result_columns(sql);
-            workarounds::mark_distinct_keys(sql);
-        }
-        let mut logical =
-            wide::plan_statement(&mut state, statement, &tables).await.map_err(failed)?;
-        logical = workarounds::resolve_result_columns(logical).map_err(failed)?;
-        logical = workarounds::resolve_distinct_keys(logical).map_err(failed)?;
-        logical = workarounds::compute_set_keys_first(logical).map_err(failed)?;
-        logical = findings.complete(logical, &state).map_err(failed)?;
-        logical = workarounds::limit_inner_offsets(logical).map_err(failed)?;
-        logical = workarounds::compute_with_signed_ranks(logical).map_err(failed)?;
-        if !patterns.is_empty() {
-            pattern::check_scan_count(&logical).map_err(failed)?;
-        }
-        SQLOptions::new()
-            .with_allow_ddl(false)
-            .with_allow_dml(false)
-            .with_allow_statements(false)
-            .verify_plan(&logical)
-            .map_err(|_| read_only(sql))?;
-        if let Some(origin) = decimals {
-            logical = decimals::coerce(logical, origin).map_err(failed)?;
-        }
-        if wants_lists {
-            logical = lists::with_lists(logical).map_err(failed)?;
-        }
+        let logical = match bundled {
+            Some(logical) => logical,
+            None => planner.plan(&mut state, statement, &Bundles::default()).await?,
+        };
         let context = SessionContext::new_with_state(state);
         if catalog.has_rollups() {
             context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
@@ -226,11 +194,11 @@ impl Shared {
     }
 }
 
-fn written(reference: &TableReference) -> String {
-    let parts = [reference.catalog(), reference.schema(), Some(reference.table())];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(".")
+fn has_column(tables: &[Arc<dyn TableSource>], test: fn(&FieldRef) -> bool) -> bool {
+    tables.iter().any(|table| table.schema().fields().iter().any(test))
 }
 
-fn read_only(sql: &str) -> QueryError {
-    QueryError::ReadOnly(verb(sql))
+/// Only sequences and arrays spread over columns become lists of a topic.
+fn may_be_list(field: &FieldRef) -> bool {
+    list_type(field).is_some() || field.name().ends_with(']')
 }

@@ -1,6 +1,7 @@
 //! The column names of a result.
 
-use std::collections::HashMap;
+use std::cell::LazyCell;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
@@ -13,6 +14,7 @@ pub(crate) fn column_names(
     topics: &[String],
     tables: &[Arc<dyn TableSource>],
 ) -> Vec<String> {
+    let stored = LazyCell::new(|| stored_columns(tables));
     let mut short = Vec::with_capacity(schema.fields().len());
     for (relation, field) in schema.iter() {
         let name = field.name();
@@ -21,7 +23,7 @@ pub(crate) fn column_names(
             _ => plain(name),
         };
         // The table `pose` can have a column `pose.position.x`, which is no expression.
-        let is_damaged = label != *name && relation.is_some() && is_column(name, tables);
+        let is_damaged = label != *name && relation.is_some() && stored.contains(name);
         short.push(if is_damaged { name.clone() } else { label });
     }
     let mut counts: HashMap<&str, usize> = HashMap::new();
@@ -37,8 +39,8 @@ pub(crate) fn column_names(
     names
 }
 
-fn is_column(name: &str, tables: &[Arc<dyn TableSource>]) -> bool {
-    tables.iter().any(|table| table.schema().column_with_name(name).is_some())
+fn stored_columns(tables: &[Arc<dyn TableSource>]) -> HashSet<String> {
+    tables.iter().flat_map(|table| table.columns()).collect()
 }
 
 /// The planner writes the type around every literal: `round(x,Int64(2))` is read as `round(x,2)`.

@@ -17,6 +17,7 @@ use tidewire_qos::names::{matches, ros_topic};
 use super::Provider;
 use super::limits::MAX_RELATIONS;
 use super::names::TableColumns;
+use super::wide::Bundles;
 use crate::error::QueryError;
 use crate::source::{Catalog, TableId, TableSource};
 
@@ -65,10 +66,18 @@ impl PatternTable {
     }
 
     /// The table for DataFusion, with the `hidden` columns that the statement names.
-    pub fn view(&self, hidden: &HashSet<String>) -> Result<Arc<dyn TableProvider>> {
+    pub fn view(
+        &self,
+        hidden: &HashSet<String>,
+        bundles: &Bundles,
+    ) -> Result<Arc<dyn TableProvider>> {
         let mut branches = Vec::with_capacity(self.topics.len());
         for topic in &self.topics {
-            branches.push(Arc::new(self.branch(topic, hidden)?));
+            branches.push(Arc::new(self.branch(Provider::bundled(
+                topic.clone(),
+                hidden,
+                bundles,
+            ))?));
         }
         let plan = match &branches[..] {
             [only] => LogicalPlan::clone(only),
@@ -77,12 +86,8 @@ impl PatternTable {
         Ok(Arc::new(ViewTable::new(plan, None)))
     }
 
-    fn branch(
-        &self,
-        topic: &Arc<dyn TableSource>,
-        hidden: &HashSet<String>,
-    ) -> Result<LogicalPlan> {
-        let provider = Arc::new(Provider::new(topic.clone(), hidden));
+    fn branch(&self, provider: Provider) -> Result<LogicalPlan> {
+        let topic = provider.table.clone();
         let schema = provider.schema();
         let mut columns = Vec::new();
         for field in schema.fields() {
@@ -92,7 +97,7 @@ impl PatternTable {
         }
         columns.insert(TOPIC_POSITION, lit(self.label(topic.name())).alias(TOPIC_COLUMN));
         let name = TableReference::bare(topic.name());
-        LogicalPlanBuilder::scan(name, provider_as_source(provider), None)?
+        LogicalPlanBuilder::scan(name, provider_as_source(Arc::new(provider)), None)?
             .project(columns)?
             .build()
     }

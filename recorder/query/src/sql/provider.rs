@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
-use datafusion::arrow::datatypes::{Fields, Schema, SchemaRef};
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
@@ -15,29 +15,42 @@ use datafusion::physical_plan::empty::EmptyExec;
 use futures::future::{BoxFuture, ready};
 
 use super::scan::ScanExec;
+use super::wide::{Bundle, Bundles, Packing, ScanColumn};
 use crate::source::{ScanRequest, TableSource};
 
 pub(crate) struct Provider {
     pub table: Arc<dyn TableSource>,
     /// The hidden columns that it has too, if the table has them.
     hidden: HashSet<String>,
-    /// Indices into the table's scan schema, and their fields. Most tables of a session are never read.
-    columns: OnceLock<(Vec<usize>, SchemaRef)>,
+    /// It has these in place of their members.
+    bundles: Vec<Bundle>,
+    /// Most tables of a session are never read, so this is computed on demand.
+    layout: OnceLock<ProvidedColumns>,
+}
+
+struct ProvidedColumns {
+    columns: Vec<ScanColumn>,
+    schema: SchemaRef,
 }
 
 impl Provider {
     pub fn new(table: Arc<dyn TableSource>, hidden: &HashSet<String>) -> Self {
-        Self { table, hidden: hidden.clone(), columns: OnceLock::new() }
+        Self { table, hidden: hidden.clone(), bundles: Vec::new(), layout: OnceLock::new() }
+    }
+
+    pub fn bundled(table: Arc<dyn TableSource>, hidden: &HashSet<String>, all: &Bundles) -> Self {
+        let bundles = all.of(&*table);
+        Self { bundles, ..Self::new(table, hidden) }
     }
 
     /// The same columns of a share of its table.
     pub fn of_share(&self, share: Arc<dyn TableSource>) -> Self {
-        Self::new(share, &self.hidden)
+        Self { bundles: self.bundles.clone(), ..Self::new(share, &self.hidden) }
     }
 
     /// The same with one more hidden column.
     pub fn with(&self, hidden: &str) -> Self {
-        let mut wider = Self::new(self.table.clone(), &self.hidden);
+        let mut wider = self.of_share(self.table.clone());
         wider.hidden.insert(hidden.to_owned());
         wider
     }
@@ -46,23 +59,30 @@ impl Provider {
         &self,
         session: &dyn Session,
         request: ScanRequest,
+        schema: SchemaRef,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         if rejects_all_rows(session, &request.filters)? {
-            let schema = self.table.scan_schema().project(&request.projection)?;
-            return Ok(Arc::new(EmptyExec::new(Arc::new(schema))));
+            return Ok(Arc::new(EmptyExec::new(schema)));
         }
-        Ok(Arc::new(ScanExec::new(self.table.clone(), session, request)?))
+        Ok(Arc::new(ScanExec::with_schema(self.table.clone(), session, request, &schema)?))
     }
 
-    fn columns(&self) -> &(Vec<usize>, SchemaRef) {
-        self.columns.get_or_init(|| {
-            let (visible, all) = (self.table.schema(), self.table.scan_schema());
-            let is_wanted = |at: &usize| {
-                *at < visible.fields().len() || self.hidden.contains(all.field(*at).name())
-            };
-            let columns: Vec<usize> = (0..all.fields().len()).filter(is_wanted).collect();
-            let fields: Fields = columns.iter().map(|at| all.fields()[*at].clone()).collect();
-            (columns, Arc::new(Schema::new_with_metadata(fields, all.metadata().clone())))
+    fn layout(&self) -> &ProvidedColumns {
+        self.layout.get_or_init(|| {
+            let visible = self.table.schema().fields().len();
+            let all = self.table.scan_schema();
+            let mut places = Vec::with_capacity(all.fields().len());
+            for (at, field) in all.fields().iter().enumerate() {
+                let is_wanted = at < visible || self.hidden.contains(field.name());
+                places.push(is_wanted.then_some(ScanColumn::Single(at)));
+            }
+            for bundle in &self.bundles {
+                bundle.members.iter().for_each(|member| places[*member] = None);
+                places[bundle.members[0]] = Some(ScanColumn::Bundle(bundle.clone()));
+            }
+            let columns: Vec<ScanColumn> = places.into_iter().flatten().collect();
+            let schema = Packing::of(&Vec::from_iter(&columns), &all).schema;
+            ProvidedColumns { columns, schema }
         })
     }
 }
@@ -75,7 +95,7 @@ impl fmt::Debug for Provider {
 
 impl TableProvider for Provider {
     fn schema(&self) -> SchemaRef {
-        self.columns().1.clone()
+        self.layout().schema.clone()
     }
 
     fn table_type(&self) -> TableType {
@@ -103,16 +123,19 @@ impl TableProvider for Provider {
         filters: &'filters [Expr],
         limit: Option<usize>,
     ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>> {
+        let all = &self.layout().columns;
+        let columns: Vec<&ScanColumn> = match projection {
+            Some(projection) => projection.iter().map(|at| &all[*at]).collect(),
+            None => all.iter().collect(),
+        };
+        let Packing { schema, projection } = Packing::of(&columns, &self.table.scan_schema());
         let request = ScanRequest {
-            projection: match projection {
-                Some(projection) => projection.iter().map(|at| self.columns().0[*at]).collect(),
-                None => self.columns().0.clone(),
-            },
+            projection,
             filters: filters.to_vec(),
             limit,
             max_partitions: session.config().target_partitions(),
         };
-        Box::pin(ready(self.plan_scan(session, request)))
+        Box::pin(ready(self.plan_scan(session, request, schema)))
     }
 }
 

@@ -19,6 +19,7 @@ use datafusion::physical_plan::{
 };
 
 use super::top_k::{Threshold, TopK};
+use super::wide::Packing;
 use crate::source::shards::ShardScan;
 use crate::source::{
     BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableSource,
@@ -48,6 +49,16 @@ impl ScanExec {
         request: ScanRequest,
     ) -> Result<Self> {
         let schema = Arc::new(table.scan_schema().project(&request.projection)?);
+        Self::with_schema(table, session, request, &schema)
+    }
+
+    /// The request's projection and the schema are those of a [`Packing`].
+    pub fn with_schema(
+        table: Arc<dyn TableSource>,
+        session: &dyn Session,
+        request: ScanRequest,
+        schema: &SchemaRef,
+    ) -> Result<Self> {
         let scan: Arc<dyn BatchScan> = table.scan(session, &request)?.into();
         // The groups of a cluster read at once, however few threads this recorder has.
         let max = if (&*scan as &dyn Any).is::<ShardScan>() {
@@ -56,8 +67,18 @@ impl ScanExec {
             request.max_partitions
         };
         let partitions: Arc<[_]> = Partition::shares(&*scan, scan.series(), max).into();
-        let properties = properties(&schema, partitions.len());
+        let properties = properties(schema, partitions.len());
         Ok(Self { table, request, scan, partitions, top_k: None, properties })
+    }
+
+    /// Whether it returns some of the columns that it reads in bundles.
+    pub fn has_bundles(&self) -> bool {
+        self.schema().fields().len() < self.request.projection.len()
+    }
+
+    /// Gives a batch that was read from the table the schema of this plan.
+    pub fn packed(&self, batch: RecordBatch) -> Result<RecordBatch> {
+        if self.has_bundles() { Packing::pack(&batch, self.schema()) } else { Ok(batch) }
     }
 
     /// Whether it reads all rows that its filters allow, in no particular order.
@@ -107,6 +128,7 @@ impl ScanExec {
         let columns = &self.request.projection;
         let threshold = self.top_k.and_then(|it| it.threshold(&*self.scan, &partition, columns));
         threshold.iter().for_each(|threshold| threshold.narrow(&mut partition));
+        let send = &mut |batch| send(self.packed(batch)?);
         let sink = &mut ChannelSink { batch_rows, send, is_closed, threshold };
         match self.sharded() {
             Some(scan) => scan.read_top(&partition, self.top_k.map(Into::into), sink),

@@ -1,13 +1,18 @@
-//! `SELECT *` of a wide table is planned in its own way, and must equal the statement that names each column.
+//! The columns of a wide table are planned in bundles, which must not change any result.
 
+use serde_json::json;
+use tidewire_idl::TypeRegistry;
 use tidewire_query::Engine;
 use tidewire_store::{Kind, TableName, Value};
 
-use crate::common::{MS, NOON, open};
+use crate::common::{MS, NOON, open, publish};
 
 const FIELD_COUNT: usize = 260;
+/// A part of the name that a bundle has in a plan.
+const BUNDLE: &str = " columns #";
 
-/// The table `scans` and the event table `alarms`, which have the same values. Three alarms share each time.
+/// The table `scans` and the event table `alarms`, which have the same values. Three alarms share each time. The narrow table
+/// `lines` has one of their fields too.
 fn wide_tables() -> (tempfile::TempDir, Engine) {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
@@ -24,6 +29,13 @@ fn wide_tables() -> (tempfile::TempDir, Engine) {
             rows.end(series, NOON + step as i64 * MS);
         }
     }
+    let rows = batch.rows(&TableName::new("lines"));
+    for (line, limit) in [("east", 3.0), ("north", 1.0)] {
+        let column = rows.column("v005", Kind::Float);
+        rows.set(column, Value::Float(limit));
+        let series = rows.series([("line", line)]);
+        rows.end(series, NOON + 2 * MS);
+    }
     batch.number_events(&|table| table.name == "alarms", &|_| 1);
     store.write(batch).unwrap();
     store.sync().unwrap();
@@ -35,10 +47,44 @@ fn csv(engine: &Engine, sql: &str) -> String {
     engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}")).to_csv()
 }
 
+/// The table `scans`, whose rows have the same value in all fields, each a millisecond after the last.
+fn uniform_table(field_count: usize, values: &[f64]) -> (tempfile::TempDir, Engine) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("scans"));
+    for (row, value) in values.iter().enumerate() {
+        for field in 0..field_count {
+            let column = rows.column(&format!("v{field:04}"), Kind::Float);
+            rows.set(column, Value::Float(*value));
+        }
+        let series = rows.series([("line", "east")]);
+        rows.end(series, NOON + row as i64 * MS);
+    }
+    store.write(batch).unwrap();
+    store.close().unwrap();
+    let engine = Engine::open(dir.path()).unwrap();
+    (dir, engine)
+}
+
+/// A statement that could list the columns of its tables gets no bundles.
+fn without_bundles(sql: &str) -> String {
+    format!("WITH unused AS (SELECT 1 FROM information_schema.tables) {sql}")
+}
+
+fn has_bundles(engine: &Engine, sql: &str) -> bool {
+    csv(engine, &format!("EXPLAIN {sql}")).contains(BUNDLE)
+}
+
+fn assert_same_without_bundles(engine: &Engine, sql: &str) {
+    let found = csv(engine, sql);
+    assert!(found.lines().count() > 1, "{sql}");
+    assert_eq!(found, csv(engine, &without_bundles(sql)), "{sql}");
+}
+
 #[test]
 fn a_wildcard_equals_the_list_of_all_columns() {
     let (_dir, engine) = wide_tables();
-    // The arithmetic keeps the reference from being a projection that changes nothing.
     let fields: Vec<String> = (1..FIELD_COUNT).map(|field| format!("v{field:03}")).collect();
     let columns = format!("time, line, v000 + 0.0 AS v000, {}", fields.join(", "));
     for (rest, row_count) in [
@@ -55,15 +101,113 @@ fn a_wildcard_equals_the_list_of_all_columns() {
         ("alarms WHERE v001 < (SELECT v001 FROM alarms ORDER BY time DESC LIMIT 1) ORDER BY 1", 5),
         ("alarms WHERE _arrival > 2 ORDER BY time", 4),
     ] {
+        let listed = format!("SELECT {columns} FROM {rest}");
         let found = csv(&engine, &format!("SELECT * FROM {rest}"));
-        assert_eq!(found, csv(&engine, &format!("SELECT {columns} FROM {rest}")), "{rest}");
+        assert_eq!(found, csv(&engine, &without_bundles(&listed)), "{rest}");
         assert_eq!(found.lines().count(), 1 + row_count, "{rest}");
     }
 }
 
 #[test]
-fn an_error_does_not_mention_the_stand_in() {
+fn bundles_pass_through_all_operators() {
     let (_dir, engine) = wide_tables();
-    let error = engine.sql_blocking("SELECT * FROM scans ORDER BY lime").unwrap_err().to_string();
-    assert!(error.contains("lime") && !error.contains('\0'), "{error}");
+    assert!(!has_bundles(&engine, &without_bundles("SELECT * FROM scans")));
+    let backwards: Vec<String> = (0..FIELD_COUNT).rev().map(|it| format!("v{it:03}")).collect();
+    for sql in [
+        "SELECT * EXCLUDE (v100, line) FROM scans ORDER BY v200 DESC, time LIMIT 3",
+        "SELECT v007, * REPLACE (-v010 AS v010), V003 * 2 FROM scans ORDER BY time",
+        "SELECT * EXCLUDE (v001) FROM scans ORDER BY 7 DESC, 1",
+        "SELECT * FROM (SELECT *, v001 + v002 AS total FROM alarms) WHERE total > 3 ORDER BY time DESC",
+        "SELECT * FROM scans QUALIFY row_number() OVER (PARTITION BY line ORDER BY time DESC) = 1 ORDER BY line",
+        "SELECT * FROM scans s FULL JOIN lines l USING (line) ORDER BY line, s.time",
+        "SELECT * FROM (SELECT * FROM scans s JOIN alarms a ON s.v001 = a.v002) AS pairs ORDER BY 1",
+        "SELECT * FROM lines l ASOF JOIN scans s MATCH_CONDITION (l.time >= s.time) ON l.line = s.line ORDER BY l.line",
+        "SELECT * FROM scans UNION ALL SELECT * FROM alarms ORDER BY time, v001",
+        "SELECT * FROM scans UNION SELECT * FROM alarms ORDER BY time, v001",
+        "SELECT * FROM scans EXCEPT SELECT * FROM alarms ORDER BY time",
+        "SELECT * FROM scans INTERSECT ALL SELECT * FROM alarms",
+        "SELECT DISTINCT s.* FROM lines l LEFT JOIN scans s ON s.line = l.line ORDER BY s.time",
+        "SELECT *, unnest([1, 2]) AS copy FROM scans ORDER BY time, copy",
+        &format!("SELECT {} FROM scans WHERE v100 > 0 ORDER BY 3, time", backwards.join(", ")),
+        &format!(
+            "SELECT l.line, s.{} FROM scans s, lines l ORDER BY 1, s.time",
+            backwards.join(", s.")
+        ),
+    ] {
+        assert!(has_bundles(&engine, sql), "{sql}");
+        assert_same_without_bundles(&engine, sql);
+    }
+}
+
+#[test]
+fn a_statement_that_depends_on_unnamed_columns_keeps_its_meaning() {
+    let (_dir, engine) = wide_tables();
+    for sql in [
+        "SELECT * FROM scans NATURAL LEFT JOIN (SELECT * EXCLUDE (time) FROM lines) l ORDER BY time",
+        "SELECT * FROM (SELECT * FROM scans s JOIN lines l ON s.line = l.line) AS pairs ORDER BY 1",
+        "SELECT * FROM scans UNION ALL BY NAME SELECT * FROM lines ORDER BY time, line, v001",
+        "SELECT * EXCLUDE (v001) FROM scans UNION ALL SELECT * EXCLUDE (v200) FROM alarms ORDER BY 1, 4, 5",
+    ] {
+        assert_same_without_bundles(&engine, sql);
+    }
+    assert_eq!(csv(&engine, "DESCRIBE SELECT * FROM scans").lines().count(), 3 + FIELD_COUNT);
+}
+
+#[test]
+fn the_zeros_in_a_bundle_are_equal() {
+    let (_dir, engine) = uniform_table(FIELD_COUNT, &[0.0, -0.0, 1.0]);
+    let sql = "SELECT DISTINCT * EXCLUDE (time) FROM scans";
+    assert!(has_bundles(&engine, sql));
+    assert_eq!(engine.sql_blocking(sql).unwrap().len(), 2);
+}
+
+#[test]
+fn the_last_row_of_thousands_of_columns_is_found_in_bundles() {
+    let (_dir, engine) = uniform_table(2100, &[1.0, 3.0, 2.0]);
+    let sql = "SELECT DISTINCT ON (line) * FROM scans ORDER BY line, time DESC";
+    assert!(has_bundles(&engine, sql));
+    assert_eq!(csv(&engine, sql), csv(&engine, "SELECT * FROM scans WHERE v0000 = 2"));
+}
+
+#[test]
+fn the_members_of_wide_topics_keep_their_types_and_units() {
+    let members: String =
+        (0..FIELD_COUNT).map(|at| format!(r#"@unit("V") float m{at};"#)).collect();
+    let mut types = TypeRegistry::new();
+    types
+        .add_str("test.idl", &format!("struct Cells {{ {members} sequence<long> codes; }};"))
+        .unwrap();
+    let mut sample = json!({"codes": [4, 5]});
+    (0..FIELD_COUNT).for_each(|at| sample[format!("m{at}")] = json!(at));
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    for topic in ["left/cells", "right/cells"] {
+        publish(&store, topic, &types.get("Cells").unwrap(), [(NOON, sample.clone())]);
+    }
+    store.close().unwrap();
+    let engine = Engine::open(dir.path()).unwrap();
+    for sql in [
+        r#"SELECT *, codes[1] FROM "left/cells" WHERE m100 > 1"#,
+        r#"SELECT * FROM "*/cells" ORDER BY topic"#,
+    ] {
+        assert!(has_bundles(&engine, sql), "{sql}");
+        assert_same_without_bundles(&engine, sql);
+        let reference = engine.sql_blocking(&without_bundles(sql)).unwrap();
+        assert_eq!(engine.sql_blocking(sql).unwrap().schema(), reference.schema(), "{sql}");
+    }
+}
+
+#[test]
+fn an_error_does_not_mention_a_bundle() {
+    let (_dir, engine) = wide_tables();
+    for sql in [
+        "SELECT * FROM scans ORDER BY lime",
+        "SELECT (SELECT * EXCLUDE (time, line) FROM scans LIMIT 1)",
+        "SELECT * FROM scans AS s(a, b, c)",
+        "SELECT * FROM scans UNION ALL SELECT * FROM lines",
+    ] {
+        let error = engine.sql_blocking(sql).unwrap_err().to_string();
+        assert_eq!(error, engine.sql_blocking(&without_bundles(sql)).unwrap_err().to_string());
+        assert!(!error.contains(BUNDLE), "{error}");
+    }
 }

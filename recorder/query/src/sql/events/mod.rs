@@ -29,18 +29,6 @@ pub(crate) fn order_ties(plan: LogicalPlan) -> Result<LogicalPlan> {
     ordered.data()
 }
 
-/// As [`order_ties`] for a sort of a table's rows, but the arrival numbers stay as its last column.
-pub(super) fn sort_with_arrivals(mut sort: Sort) -> Result<LogicalPlan> {
-    // A filter may have subqueries that sort.
-    let input = order_ties(LogicalPlan::clone(&sort.input))?;
-    let mut added = 0;
-    let mut arrivals = arrivals_of(&input, "arrival", &mut added);
-    let more = arrival_keys(&sort.expr, &mut arrivals)?;
-    sort.expr.extend(more);
-    sort.input = arrivals.into_input().into();
-    Ok(LogicalPlan::Sort(sort))
-}
-
 /// The plan with the arrival numbers that belong to a time, if it has any. `added` counts the columns that were added to a statement.
 pub(super) fn with_arrivals(
     plan: &LogicalPlan,

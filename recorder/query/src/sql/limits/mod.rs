@@ -14,7 +14,7 @@ pub(crate) use cancel::{CancellableJoins, Cancellation};
 pub(crate) use fanout::BoundedFanOut;
 pub(crate) use functions::{LargeValues, register, unbounded};
 pub(crate) use restart::{Restart, execute};
-pub(crate) use statement::{MAX_RELATIONS, parse};
+pub(crate) use statement::{MAX_COMPUTED_COLUMNS, MAX_RELATIONS, parse};
 
 /// Stack of the threads that parse, plan and run statements. Pages that are not touched cost nothing.
 pub(crate) const STACK_BYTES: usize = 128 << 20;

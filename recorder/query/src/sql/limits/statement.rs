@@ -40,7 +40,7 @@ const MAX_NODES: usize = 500_000;
 const MAX_GROUPING_SETS: usize = 1024;
 
 /// Columns of one SELECT that are not plain names. DataFusion plans them in quadratic time, and cannot be cancelled meanwhile.
-const MAX_COMPUTED_COLUMNS: usize = 2048;
+pub(crate) const MAX_COMPUTED_COLUMNS: usize = 2048;
 
 /// Must be called on a thread with [`STACK_BYTES`](super::STACK_BYTES).
 pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFusionError> {

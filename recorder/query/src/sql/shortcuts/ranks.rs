@@ -223,6 +223,7 @@ impl BatchSink for CountingSink<'_> {
     }
 
     fn send(&mut self, batch: RecordBatch, runs: &[Run], _: &[ArrayRef]) -> Result<bool> {
+        let batch = self.plan.input.packed(batch)?;
         let filter = self.plan.filter.as_ref();
         let passes = filter.map(|filter| passing_rows(filter, &batch)).transpose()?;
         for (run, rows) in Run::with_rows(runs) {

@@ -13,13 +13,11 @@ use super::{
     empty_subquery, guarded_division, narrowing_casts, operator_shortcuts, pruned_columns,
     set_duplicates, simplifications,
 };
-use crate::sql::wide::DropWideIdentities;
 
 /// DataFusion's analyzer rules, after ours.
 pub(crate) fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     let mut rules = Analyzer::new().rules;
     rules.insert(0, Arc::new(RelationalCorrections));
-    rules.insert(1, Arc::new(DropWideIdentities));
     rules
 }
 

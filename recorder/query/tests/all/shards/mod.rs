@@ -3,6 +3,7 @@
 mod cluster;
 
 use std::ops::ControlFlow;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::Value as Json;
@@ -580,4 +581,23 @@ fn a_feed_has_the_rows_and_samples_of_all_groups() {
         (0..3000).any(|_| feed.next(Duration::from_millis(10)).is_none() && feed.take_lost() > 0)
     );
     assert_eq!(feed.missing(), ["b"]);
+}
+
+#[test]
+fn the_rows_of_a_wide_table_are_bundled_on_the_coordinator() {
+    static FIELDS: LazyLock<Vec<String>> =
+        LazyLock::new(|| (0..260).map(|field| format!("v{field:03}")).collect());
+    let cluster = Cluster::new(EPOCHS);
+    for series in 0..6 {
+        let point = format!("p{series}");
+        cluster.write(("wide", &[("point", &point)]), times(series, 4 * MINUTE), |time| {
+            let values = ((time - NOON) / MS..).map(Value::Integer);
+            FIELDS.iter().map(String::as_str).zip(values).collect()
+        });
+    }
+    let statements = [
+        "SELECT * EXCLUDE (v050) FROM wide ORDER BY v100 DESC LIMIT 4",
+        "SELECT DISTINCT * FROM wide ORDER BY time",
+    ];
+    compare(&cluster, &statements, &[]);
 }

@@ -107,6 +107,10 @@ impl Aggregation {
             // Its batches have no runs. The workers apply this shortcut.
             return None;
         }
+        if input.scan.has_bundles() {
+            // This shortcut reads single columns from the table.
+            return None;
+        }
         let keys = Keys::of(old, &input)?;
         let mut functions = Vec::new();
         for (call, filter) in old.aggr_expr().iter().zip(old.filter_expr()) {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, SortExpr};
+use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, SortExpr};
 
-use super::float_order::{CANONICAL, has_float_type, is_canonical};
+use super::float_order::{CANONICAL, has_canonical_form, is_canonical};
 use super::operands::project_as;
 
 /// Corrects the keys of a call of an aggregate or a window function.
@@ -86,7 +86,7 @@ fn correct_keys(keys: Vec<&mut Expr>, schema: &DFSchema) -> bool {
 fn is_raw_float(key: &Expr, schema: &DFSchema) -> bool {
     match key {
         Expr::Alias(alias) => is_raw_float(&alias.expr, schema),
-        _ => !is_canonical(key) && has_float_type(key, schema),
+        _ => !is_canonical(key) && key.get_type(schema).is_ok_and(|ty| has_canonical_form(&ty)),
     }
 }
 

@@ -19,6 +19,7 @@ use super::float_keys;
 use super::operands::{is_choice, is_comparison};
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::kernel::{CallTypes, Kernel};
+use crate::sql::wide;
 use crate::sql::workarounds::inspect::{calls, input_schema};
 
 pub(in crate::sql) static CANONICAL: Kernel =
@@ -68,7 +69,7 @@ fn is_float(ty: &DataType) -> bool {
     matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
-pub(super) fn has_float_type(expr: &Expr, schema: &DFSchema) -> bool {
+fn has_float_type(expr: &Expr, schema: &DFSchema) -> bool {
     is_canonical(expr) || expr.get_type(schema).is_ok_and(|ty| is_float(&ty))
 }
 
@@ -217,15 +218,28 @@ impl Zeros {
 
 fn types(types: &[DataType]) -> Option<CallTypes> {
     let [ty] = types else { return None };
-    is_float(ty).then(|| CallTypes::new(types, ty.clone()))
+    has_canonical_form(ty).then(|| CallTypes::new(types, ty.clone()))
+}
+
+/// A bundle may have floats among its members.
+pub(super) fn has_canonical_form(ty: &DataType) -> bool {
+    is_float(ty) || wide::is_bundle(ty)
+}
+
+fn compute(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+    match arrays[0].as_struct_opt() {
+        Some(bundle) => wide::map_members(bundle, canonical_values),
+        None => Ok(canonical_values(&arrays[0])),
+    }
 }
 
 /// Adding 0 changes only -0.0.
-fn compute(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
-    if let Some(values) = arrays[0].as_primitive_opt::<Float32Type>() {
+fn canonical_values(array: &ArrayRef) -> ArrayRef {
+    if let Some(values) = array.as_primitive_opt::<Float32Type>() {
         let canonical = |value: f32| if value.is_nan() { f32::NAN } else { value + 0.0 };
-        return Ok(Arc::new(values.unary::<_, Float32Type>(canonical)));
+        return Arc::new(values.unary::<_, Float32Type>(canonical));
     }
+    let Some(values) = array.as_primitive_opt::<Float64Type>() else { return Arc::clone(array) };
     let canonical = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 };
-    Ok(Arc::new(arrays[0].as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical)))
+    Arc::new(values.unary::<_, Float64Type>(canonical))
 }
