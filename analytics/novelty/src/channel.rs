@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cadence::Cadence;
 use crate::counter::Counter;
+use crate::direction::DirectionSteps;
 use crate::field::{Field, FieldOptions, LONG_WINDOW};
 use crate::finding::{Likeness, Observation, compress};
 use crate::flag::Flag;
@@ -47,6 +48,10 @@ pub struct Scored {
 pub struct Channel {
     cadence: Cadence,
     counter: Counter,
+    /// A model may know that the field is a direction.
+    steps: Option<DirectionSteps>,
+    /// A model predicts it from the other fields.
+    is_predicted: bool,
     views: Views,
     spectrum: Spectrum,
     stuck: Stuck,
@@ -59,6 +64,8 @@ impl Channel {
         Self {
             cadence: Cadence::default(),
             counter: Counter::default(),
+            steps: None,
+            is_predicted: false,
             views: Views::new(options, None),
             spectrum: Spectrum::default(),
             stuck: Stuck::default(),
@@ -76,6 +83,21 @@ impl Channel {
         self.spectrum = Spectrum::trained(known);
     }
 
+    /// Takes the full circle if the field is a direction. Returns whether that changes its signal.
+    pub fn set_turn(&mut self, turn: Option<f64>) -> bool {
+        let is_redefined = self.steps.as_ref().map(|steps| steps.turn) != turn;
+        if is_redefined {
+            self.steps = turn.map(DirectionSteps::new);
+            self.counter = Counter::default();
+            self.views = Views::new(self.views.options, self.views.per_day);
+        }
+        is_redefined
+    }
+
+    pub fn set_predicted(&mut self, is_predicted: bool) {
+        self.is_predicted = is_predicted;
+    }
+
     /// Learns how long healthy values stay the same.
     pub fn teach_rests(&mut self, values: impl Iterator<Item = f64>) {
         for value in values {
@@ -87,6 +109,7 @@ impl Channel {
     /// Records that values before the next one were lost.
     pub fn lost_rows(&mut self) {
         self.counter.splice();
+        self.steps.iter_mut().for_each(DirectionSteps::splice);
         self.spectrum.splice();
         self.views.splice();
         self.views.mute(LONG_WINDOW as u64);
@@ -109,12 +132,13 @@ impl Channel {
         let mut tone = None;
         if let Some(signal) = signal
             && !self.counter.is_counter()
+            && self.steps.is_none()
         {
             self.spectrum.push(signal, &self.cadence, strictness);
             tone = self.spectrum.tone();
         }
         let event = match signal {
-            Some(signal) => self.views.push(time, signal),
+            Some(signal) => self.views.push(time, signal, self.is_predicted),
             None => Observation::of(time, 0.0),
         };
         let (signal, has_modes) = (signal.unwrap_or(f64::NAN), self.views.switches.has_modes());
@@ -127,7 +151,14 @@ impl Channel {
         if interval.is_zero && self.counter.stands_at(value) {
             return None;
         }
-        let signal = self.counter.push(value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE), interval.length);
+        let value = value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE);
+        if interval.is_gap {
+            self.steps.iter_mut().for_each(DirectionSteps::splice);
+        }
+        let signal = match &mut self.steps {
+            Some(steps) => steps.push(value),
+            None => self.counter.push(value, interval.length),
+        };
         if interval.is_gap || signal.is_none() {
             self.views.splice();
             self.spectrum.splice();
@@ -191,7 +222,7 @@ impl Views {
         self.held = None;
     }
 
-    fn push(&mut self, time: i64, value: f64) -> Observation {
+    fn push(&mut self, time: i64, value: f64, is_predicted: bool) -> Observation {
         let is_usual_flag = self.flag.push(value);
         let phase = self.follow_switch(value);
         let judged = self.field.push(value);
@@ -232,6 +263,11 @@ impl Views {
         let quiet =
             self.options.quiet.saturating_add(if own < 1.0 { self.period.length() } else { 0 });
         now.begins = now.begins && self.may_raise(row, now.score, quiet);
+        let is_old = self.last_event.is_some_and(|(start, _)| row - start > LONG_WINDOW as u64);
+        if is_predicted && own < 1.0 && is_old {
+            // Only the view of one period still remembers the event. The model says whether the fault lasts.
+            now.score = now.score.min(1.0f64.next_down());
+        }
         now.score = on_fixed_scale(now.score, threshold / self.options.threshold);
         now
     }

@@ -33,9 +33,16 @@ impl Default for Tolerance {
 impl Tolerance {
     /// Runs the detector on healthy rows, and tolerates most of what it finds in them.
     pub fn of(rows: &[(i64, Vec<f64>)]) -> Self {
+        Self::with_directions(rows, &[])
+    }
+
+    /// The same for a detector that is given these [`Watch::expect_directions`].
+    #[doc(hidden)]
+    pub fn with_directions(rows: &[(i64, Vec<f64>)], turns: &[Option<f64>]) -> Self {
         let Some((settled, first)) = rows.get(rows.len() / 4) else { return Self::default() };
         let mut watch =
             Watch::new(first.len(), FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
+        watch.expect_directions(turns);
         let mut found = Vec::new();
         for batch in rows.chunks(BATCH_ROWS) {
             watch.push_all(batch, |_, ended, _| found.extend(ended));

@@ -11,6 +11,7 @@ mod channel;
 mod counter;
 mod covariance;
 mod creep;
+mod direction;
 mod experience;
 mod field;
 mod finding;
@@ -32,6 +33,8 @@ mod watch;
 pub use cadence::{Cadence, Interval};
 pub use counter::Counter;
 pub use covariance::invert;
+#[doc(hidden)]
+pub use direction::nearest_equal;
 pub use experience::Tolerance;
 pub use field::{Field, FieldOptions, Judgement};
 pub use finding::{Finding, Kind, Likeness};
@@ -43,7 +46,7 @@ pub use stuck::Stuck;
 pub use watch::Watch;
 
 /// The version of a serialised [`Watch`]. One of another version must not be restored.
-pub const STATE_VERSION: u32 = 3;
+pub const STATE_VERSION: u32 = 4;
 
 /// The false alarms a day that are allowed by default.
 pub const DEFAULT_SENSITIVITY: f64 = 0.3;

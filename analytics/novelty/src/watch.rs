@@ -154,6 +154,24 @@ impl Watch {
         self.joint.expect_curves(expects_curves);
     }
 
+    /// Takes the full circle of each field that is a direction. The steps of those are watched in place of their values.
+    #[doc(hidden)]
+    pub fn expect_directions(&mut self, turns: &[Option<f64>]) {
+        for (field, (channel, turn)) in self.channels.iter_mut().zip(turns).enumerate() {
+            if channel.set_turn(*turn) {
+                self.joint.forget(field);
+            }
+        }
+    }
+
+    /// Tells for each field whether a model beside it predicts that from the others.
+    #[doc(hidden)]
+    pub fn expect_predictions(&mut self, is_predicted: &[bool]) {
+        for (channel, is_predicted) in self.channels.iter_mut().zip(is_predicted) {
+            channel.set_predicted(*is_predicted);
+        }
+    }
+
     /// Compares the spectrum of a field with these bands from now on.
     pub fn set_bands(&mut self, field: usize, known: KnownBands) {
         if let Some(channel) = self.channels.get_mut(field) {
